@@ -10,6 +10,7 @@ mod parking;
 mod pause;
 mod retries;
 mod room;
+mod sender;
 mod sent;
 mod standing;
 mod tally;
@@ -33,6 +34,7 @@ use crate::time::Instant;
 
 pub(crate) use retries::LOST;
 pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES};
+pub(crate) use sender::{ENGINE, LAST_LOOK, Sender};
 pub use standing::Standing;
 pub use tally::AcrossCounts;
 pub(crate) use tally::Slow;
@@ -48,11 +50,6 @@ use written::WrittenPartitions;
 
 /// Open commands of a new client, at most.
 const FIRST_OPEN: usize = 16;
-
-/// Stands for the engine itself: it sends commands on behalf of clients that wait, and to reshard.
-pub(crate) const ENGINE: ClientId = ClientId(u32::MAX);
-/// The part in its tickets when it looks at the keys of a blocking command that has timed out.
-pub(crate) const LAST_LOOK: u16 = u16::MAX;
 
 /// The clients of one engine.
 #[derive(Debug, Default)]

@@ -26,7 +26,7 @@ use crate::config::{Flaw, planted};
 use crate::context::{Context, writes};
 use crate::engine::clients::questions::{Place, Questions};
 use crate::engine::clients::router::homes_of;
-use crate::engine::clients::{Asked, Clients, across};
+use crate::engine::clients::{Asked, Clients, StoredCommand, across};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;
 use crate::ids::{ClientId, PartitionId};
@@ -111,16 +111,15 @@ impl Blocked {
     fn put_back(&mut self, number: u64, taken: Value<'_>, now: Instant) {
         let wait = self.waits.get_mut(&number).expect("its answer has come");
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-        let args = buffer.decode(&wait.args).expect("it was encoded here");
-        let words = put_back(&args, taken);
+        let words = put_back(&wait.command.args(&mut buffer), taken);
         if wait.puts_back || words.is_empty() {
             self.remove(number);
             return;
         }
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        let args = buffer.compose(&mut bytes, &words);
-        wait.args.clear();
-        args.put(&mut wait.args);
+        let mut encoded = Vec::new();
+        buffer.compose(&mut bytes, &words).put(&mut encoded);
+        wait.command.replace(encoded);
         wait.puts_back = true;
         self.set(number, State::Ready, Some(now));
     }
@@ -131,8 +130,8 @@ impl Blocked {
         (wait.runs_first, wait.may_end) = (false, wait.may_end || wait.is_last_try);
         if let Some(last_ids) = last_ids {
             let mut buffer = ArgsBuffer::default();
-            let first = buffer.decode(&wait.args).expect("it was encoded here");
-            wait.args = command::later_try(&first, last_ids);
+            let later = command::later_try(&wait.command.args(&mut buffer), last_ids);
+            wait.command.replace(later);
         }
         self.set(number, State::Behind, Some(now));
     }
@@ -143,8 +142,8 @@ impl Blocked {
         if let Some(at) = wait.timer {
             self.timers.remove(&(at, number));
         }
-        if self.clients.get(&wait.ticket.client) == Some(&number) {
-            self.clients.remove(&wait.ticket.client);
+        if self.clients.get(&wait.command.ticket.client) == Some(&number) {
+            self.clients.remove(&wait.command.ticket.client);
         }
         Some(wait)
     }
@@ -159,8 +158,7 @@ impl Clients {
         {
             return context.reply(ticket, proto, |reply| refusal.put(reply));
         }
-        let homes = Homes::of((spec, keyspace, args), ticket.client, context);
-        let (homes, span) = match (homes, timeout(spec, args)) {
+        let (homes, span) = match (Homes::of(asked, context), timeout(spec, args)) {
             (Ok(homes), Ok(span)) => (homes, span),
             (Err(text), _) | (_, Err(text)) => {
                 return context.reply(ticket, proto, |reply| reply.error(text));
@@ -187,13 +185,10 @@ impl Clients {
         blocked.last += 1;
         let number = blocked.last;
         let (since, until) = (None, span.map(|span| now.plus(span)));
-        let (state, timer, args) = (State::Behind, Some(now), command::first_try(spec, args));
+        let (state, timer) = (State::Behind, Some(now));
         let wait = Wait {
-            ticket,
+            command: StoredCommand::with_encoded(asked, command::first_try(spec, args)),
             homes,
-            keyspace,
-            proto,
-            args,
             since,
             until,
             unblocked: false,
@@ -259,19 +254,17 @@ impl Clients {
     fn step(&mut self, number: u64, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
         let wait = self.blocked.waits.get_mut(&number).expect("its timer was set");
-        context.sessions.begin_now(wait.ticket, now);
+        context.sessions.begin_now(wait.command.ticket, now);
         let has_moved = wait.puts_back || !context.partitioning.has(wait.homes.awaited[0]);
         if has_moved && wait.state != State::Running {
             let mut buffer = ArgsBuffer::default();
-            let args = buffer.decode(&wait.args).expect("it was encoded here");
-            let Ok(spec) = command::resolve(&args) else { unreachable!("it was resolved") };
-            match Homes::of((spec, wait.keyspace, &args), wait.ticket.client, context) {
+            match Homes::of(&wait.command.asked(&mut buffer), context) {
                 Ok(homes) => wait.homes = homes,
                 Err(text) => return self.end_blocked(number, |reply| reply.error(text), context),
             }
         }
         if wait.state == State::Ready
-            && let Some(error) = self.users.recheck(wait.ticket, &wait.args, context)
+            && let Some(error) = self.users.recheck(&wait.command, context)
         {
             self.withdraw(number, partitions, context);
             return self.end_blocked(number, |reply| reply.raw(&error), context);
@@ -287,7 +280,7 @@ impl Clients {
             State::Ready if self.resharding.is_paused(now) => {
                 self.blocked.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
             }
-            State::Behind if !context.sessions.is_first(wait.ticket) => {
+            State::Behind if !context.sessions.is_first(wait.command.ticket) => {
                 self.blocked.set(number, State::Behind, Some(now.plus(CHECK_EVERY)));
             }
             State::Behind
@@ -345,7 +338,7 @@ impl Clients {
         let wait = waits.get(&number).expect("its client waits");
         for &id in &wait.homes.awaited {
             let place = questions.open(id, self.router.leader(id), number, context.now.mono);
-            send((id, place), number, wait, &wait.args, partitions, context);
+            send((id, place), number, wait, wait.command.encoded(), partitions, context);
         }
     }
 
@@ -366,7 +359,8 @@ impl Clients {
         write: impl FnOnce(&mut Reply<'_>),
         context: &mut Context<'_>,
     ) {
-        let Some(Wait { ticket, proto, .. }) = self.blocked.remove(number) else { return };
+        let Some(wait) = self.blocked.remove(number) else { return };
+        let StoredCommand { ticket, proto, .. } = wait.command;
         if let Some(client) = context.sessions.client_mut(ticket.client) {
             client.held = false;
             client.connection.blocked = false;
@@ -377,7 +371,7 @@ impl Clients {
     /// Takes the answer to a command that was sent on behalf of a client.
     pub(super) fn take_popped(&mut self, number: u64, answer: &[u8], context: &mut Context<'_>) {
         let Some(wait) = self.blocked.waits.get(&number) else { return };
-        let (now, ticket) = (context.now.mono, wait.ticket);
+        let (now, ticket) = (context.now.mono, wait.command.ticket);
         let gone = !context.sessions.is_open(ticket);
         let answer = if wait.homes.is_across { across::only_reply(answer) } else { answer };
         let decoded = decode(answer).ok().flatten().map(|(value, _)| value);
@@ -455,7 +449,7 @@ fn send(
     partitions: &mut Partitions,
     context: &mut Context<'_>,
 ) {
-    let keyspace = wait.keyspace;
+    let keyspace = wait.command.keyspace;
     let waited = wait.since.map_or(Span(0), |since| context.now.mono.since(since));
     let question = Question::Elements { series, place, number, waited, keyspace, args };
     let (engine, life) = (context.config.engine, context.life);

@@ -8,23 +8,20 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::command::connection::{Facts, shows_keyspace};
-use crate::command::{self, CommandId, parse_integer};
+use crate::command::{CommandId, parse_integer};
 use crate::context::Context;
 use crate::engine::clients::login::Looked;
 use crate::engine::clients::router::{Router, partitioning_for};
-use crate::engine::clients::{Asked, Clients};
+use crate::engine::clients::{Asked, Clients, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, KEYSPACES, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
-use crate::resp::{ArgsBuffer, Proto};
+use crate::resp::ArgsBuffer;
 use crate::ring::Ack;
-use crate::session::ENGINE;
+use crate::session::Sender;
 use crate::time::{Instant, Span};
 
 const INFO: CommandId = CommandId::named("info");
-
-/// Marks the tickets of its questions.
-pub(super) const SENDER: u32 = u32::MAX - 1;
 
 /// The longest time that INFO waits for one round of questions.
 const PATIENCE: Span = Span::millis(200);
@@ -41,15 +38,7 @@ pub(in crate::engine) struct Census {
     /// When the present round ends.
     until: Option<Instant>,
     /// The commands that wait for that.
-    waiting: BTreeMap<ClientId, Info>,
-}
-
-#[derive(Debug)]
-struct Info {
-    ticket: Ticket,
-    keyspace: Keyspace,
-    proto: Proto,
-    args: Vec<u8>,
+    waiting: BTreeMap<ClientId, StoredCommand>,
 }
 
 impl Clients {
@@ -66,13 +55,10 @@ impl Clients {
         }
         let mut buffer = ArgsBuffer::default();
         for info in core::mem::take(&mut self.census.waiting).into_values() {
-            let Info { ticket, keyspace, proto, .. } = info;
-            context.sessions.client_mut(ticket.client).expect("it would have left").held = false;
-            context.sessions.begin_now(ticket, now);
-            let args = buffer.decode(&info.args).expect("it was encoded here");
-            let (spec, agreed) = (INFO.spec(), Agreed::default());
-            let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
-            self.on_connection(&asked, &Looked::NotYet, partitions, context);
+            context.sessions.client_mut(info.ticket.client).expect("it would have left").held =
+                false;
+            context.sessions.begin_now(info.ticket, now);
+            self.on_connection(&info.asked(&mut buffer), &Looked::NotYet, partitions, context);
         }
     }
 }
@@ -99,11 +85,8 @@ impl Census {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let Asked { ticket, keyspace, proto, .. } = *asked;
-        let mut args = Vec::with_capacity(asked.args.encoded_len());
-        asked.args.put(&mut args);
-        context.sessions.client_mut(ticket.client).expect("it has just asked").held = true;
-        self.waiting.insert(ticket.client, Info { ticket, keyspace, proto, args });
+        context.sessions.client_mut(asked.ticket.client).expect("it has just asked").held = true;
+        self.waiting.insert(asked.ticket.client, StoredCommand::new(asked));
         if self.until.is_none() {
             self.until = Some(context.now.mono.plus(PATIENCE));
             let parts = elsewhere(context);
@@ -116,7 +99,7 @@ impl Census {
 
     /// The bytes of the parked commands.
     pub(super) fn memory(&self) -> usize {
-        self.waiting.values().map(|info| info.args.capacity()).sum()
+        self.waiting.values().map(StoredCommand::memory).sum()
     }
 
     /// Takes the answer to a question.
@@ -174,10 +157,8 @@ fn ask(
 ) {
     let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
     let args = buffer.compose(&mut bytes, &[b"DBSIZE"]);
-    let Ok(spec) = command::resolve(&args) else { unreachable!("it is a command") };
-    let sequence = u64::from(id.0) << 8 | u64::from(keyspace.0);
-    let ticket = Ticket { client: ENGINE, generation: SENDER, sequence, part: 0 };
+    let ticket = Sender::Census.ticket(u64::from(id.0) << 8 | u64::from(keyspace.0));
     let agreed = Agreed { eventual: level_of(keyspace, context), ..Agreed::default() };
-    let asked = Asked { spec, args, ticket, keyspace, proto: Proto::Resp2, agreed, home: None };
+    let asked = Asked { keyspace, agreed, ..Asked::internal(ticket, args) };
     router.ask(id, &asked, 0, &args, partitions, context);
 }

@@ -5,16 +5,14 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::command::Spec;
 use crate::command::access::{MOST_BYTES, Passwords};
 use crate::command::connection::Login;
 use crate::context::Context;
-use crate::engine::clients::Asked;
 use crate::engine::clients::users::Users;
-use crate::ids::{ClientId, Keyspace};
-use crate::message::{Agreed, Ticket};
+use crate::engine::clients::{Asked, StoredCommand};
+use crate::ids::ClientId;
 use crate::outputs::{Given, Secret, SecretOutcome, SecretWork};
-use crate::resp::{ArgsBuffer, Proto};
+use crate::resp::ArgsBuffer;
 use crate::time::Instant;
 
 /// Passwords in one command, at most.
@@ -35,13 +33,9 @@ pub(in crate::engine) struct Logins {
 /// A command that runs again later. Later commands of its client wait meanwhile, since their
 /// permissions depend on it.
 #[derive(Debug)]
-pub(super) struct Held {
+struct Held {
     number: u64,
-    spec: &'static Spec,
-    args: Vec<u8>,
-    pub(super) ticket: Ticket,
-    keyspace: Keyspace,
-    proto: Proto,
+    command: StoredCommand,
     stage: Stage,
 }
 
@@ -78,18 +72,9 @@ pub(super) enum Next {
 }
 
 impl Held {
-    /// Calls `run` with the command as it was asked.
-    pub(super) fn run(&self, run: impl FnOnce(&Asked<'_>)) {
-        let mut buffer = ArgsBuffer::default();
-        let args = buffer.decode(&self.args).expect("it was encoded here");
-        let Self { spec, ticket, keyspace, proto, .. } = *self;
-        let agreed = Agreed::default();
-        run(&Asked { spec, args, ticket, keyspace, proto, agreed, home: None });
-    }
-
     /// Reads commands of the client again.
     fn release(&self, users: &mut Users, context: &mut Context<'_>) {
-        if let Some(state) = context.sessions.client_mut(self.ticket.client) {
+        if let Some(state) = context.sessions.client_mut(self.command.ticket.client) {
             state.held = false;
         }
         users.urgent = true;
@@ -97,14 +82,14 @@ impl Held {
 
     fn refuse(&self, text: &str, users: &mut Users, context: &mut Context<'_>) {
         self.release(users, context);
-        context.reply(self.ticket, self.proto, |reply| reply.error(text));
+        context.reply(self.command.ticket, self.command.proto, |reply| reply.error(text));
     }
 
     /// The words of ACL SETUSER, with hashes in place of passwords. `None`: the user lacks a
     /// password to remove.
     fn hashed_words(&self, known: &[String], outcomes: &[SecretOutcome]) -> Option<Vec<Vec<u8>>> {
         let mut buffer = ArgsBuffer::default();
-        let args = buffer.decode(&self.args).expect("it was encoded here");
+        let args = self.command.args(&mut buffer);
         let mut outcomes = outcomes.iter();
         let hashed = |(at, word): (usize, &[u8])| {
             if at < 3 || given_in(word).is_none() {
@@ -127,7 +112,7 @@ impl Held {
 impl Logins {
     /// Drops the waiting commands of a disconnected client.
     pub(super) fn client_gone(&mut self, client: ClientId) {
-        self.held.retain(|held| held.ticket.client != client);
+        self.held.retain(|held| held.command.ticket.client != client);
     }
 
     /// Whether a login waits until the leader was asked for the users.
@@ -143,10 +128,10 @@ impl Logins {
         outcomes: Option<&[SecretOutcome]>,
         users: &mut Users,
         context: &mut Context<'_>,
-    ) -> Option<(Held, Next)> {
+    ) -> Option<(StoredCommand, Next)> {
         let at = self.held.iter().position(|held| held.number == number)?;
         let held = self.held.remove(at);
-        if !context.sessions.is_open(held.ticket) {
+        if !context.sessions.is_open(held.command.ticket) {
             return None;
         }
         let Some(outcomes) = outcomes else {
@@ -177,7 +162,7 @@ impl Logins {
             Stage::Refreshing { .. } => unreachable!("the driver has no work for it"),
         };
         held.release(users, context);
-        Some((held, next))
+        Some((held.command, next))
     }
 
     /// Checks a login. Returns the result if it is known at once.
@@ -228,13 +213,10 @@ impl Logins {
 
     /// Keeps a command for later. Further commands of its client wait meanwhile.
     fn hold(&mut self, asked: &Asked<'_>, stage: Stage, context: &mut Context<'_>) -> u64 {
-        let Asked { spec, ticket, keyspace, proto, .. } = *asked;
-        let mut args = Vec::new();
-        asked.args.put(&mut args);
         self.next += 1;
         let number = self.next;
-        self.held.push(Held { number, spec, args, ticket, keyspace, proto, stage });
-        if let Some(state) = context.sessions.client_mut(ticket.client) {
+        self.held.push(Held { number, command: StoredCommand::new(asked), stage });
+        if let Some(state) = context.sessions.client_mut(asked.ticket.client) {
             state.held = true;
         }
         number
@@ -247,15 +229,15 @@ impl Logins {
         asked_at: Instant,
         users: &mut Users,
         context: &mut Context<'_>,
-    ) -> Vec<(Held, Looked)> {
+    ) -> Vec<(StoredCommand, Looked)> {
         let mut ready = Vec::new();
         for held in core::mem::take(&mut self.held) {
             match &held.stage {
                 Stage::Refreshing { tried, since } if *since <= asked_at => {
                     let looked = Looked::Refreshed(tried.clone());
-                    if context.sessions.is_open(held.ticket) {
+                    if context.sessions.is_open(held.command.ticket) {
                         held.release(users, context);
-                        ready.push((held, looked));
+                        ready.push((held.command, looked));
                     }
                 }
                 _ => self.held.push(held),

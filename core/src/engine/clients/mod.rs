@@ -2,6 +2,7 @@
 
 mod ack;
 mod across;
+mod asked;
 mod backup;
 mod blocking;
 mod census;
@@ -73,29 +74,19 @@ use crate::engine::clients::users::{Bar, Users};
 use crate::engine::clients::users_copy::UsersCopy;
 use crate::engine::clients::wait::Waits;
 use crate::engine::partitions::Partitions;
-use crate::ids::{ClientId, Keyspace, PartitionId};
-use crate::message::{Agreed, Ticket};
+use crate::ids::{ClientId, PartitionId};
+use crate::message::Agreed;
 use crate::outputs::SecretOutcome;
-use crate::resp::{Args, ArgsBuffer, Proto, Reply};
+use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::ring::Ack;
 use crate::session::{Client, Kind};
 use crate::time::{Instant, Span};
 
+pub(super) use asked::Asked;
+use asked::StoredCommand;
+
 pub(super) const WATCH: CommandId = CommandId::named("watch");
 const RESET: CommandId = CommandId::named("reset");
-
-/// A command of a client that may run.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Asked<'a> {
-    pub(super) spec: &'static Spec,
-    pub(super) args: Args<'a>,
-    pub(super) ticket: Ticket,
-    pub(super) keyspace: Keyspace,
-    pub(super) proto: Proto,
-    pub(super) agreed: Agreed,
-    /// The partition of its only key, if that is known already.
-    pub(super) home: Option<PartitionId>,
-}
 
 /// The result of the checks before a command runs.
 struct Checked {
@@ -491,8 +482,10 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let next = self.logins.secrets_done(number, outcomes, &mut self.users, context);
-        let Some((held, next)) = next else { return };
-        held.run(|asked| match next {
+        let Some((command, next)) = next else { return };
+        let mut buffer = ArgsBuffer::default();
+        let asked = &command.asked(&mut buffer);
+        match next {
             Next::Run(looked) => self.on_connection(asked, &looked, partitions, context),
             Next::SetUser(words) => {
                 let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
@@ -500,20 +493,21 @@ impl Clients {
                 let args = buffer.compose(&mut bytes, &words);
                 self.router.ask_one(&Asked { args, ..*asked }, partitions, context);
             }
-        });
+        }
     }
 
     /// Takes news of the users, and goes on with the logins that waited for them.
     pub(super) fn hear_of_users(&mut self, partitions: &Partitions, context: &mut Context<'_>) {
         let Some(asked_at) = self.users.hear(partitions, context) else { return };
         core::hint::cold_path();
-        for (held, looked) in self.logins.refreshed(asked_at, &mut self.users, context) {
-            held.run(|asked| match asked.spec.scope {
-                Scope::WriteUsers => {
-                    self.logins.on_set_user(asked, &looked, &mut self.users, context);
-                }
-                _ => self.on_connection(asked, &looked, partitions, context),
-            });
+        let mut buffer = ArgsBuffer::default();
+        for (command, looked) in self.logins.refreshed(asked_at, &mut self.users, context) {
+            let asked = &command.asked(&mut buffer);
+            if asked.spec.scope == Scope::WriteUsers {
+                self.logins.on_set_user(asked, &looked, &mut self.users, context);
+            } else {
+                self.on_connection(asked, &looked, partitions, context);
+            }
         }
     }
 }

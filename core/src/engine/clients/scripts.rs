@@ -14,19 +14,16 @@ use crate::command::{self, Collected, CommandId, Envelope, MOST_TEXT, Retry, Sha
 use crate::config::{Flaw, Size};
 use crate::context::{Context, writes};
 use crate::engine::clients::router::partition_of;
-use crate::engine::clients::{Asked, Clients, across};
+use crate::engine::clients::{Asked, Clients, StoredCommand, across};
 use crate::engine::partitions::Partitions;
-use crate::ids::{ClientId, Keyspace, PartitionId};
+use crate::ids::{ClientId, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::placement::Partitioning;
-use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
 use crate::room::Lack;
-use crate::session::ENGINE;
+use crate::session::Sender;
 use crate::time::{Instant, Span};
-
-/// Marks the tickets of commands whose answers do not matter, instead of a client's generation.
-pub(super) const SENDER: u32 = u32::MAX - 2;
 
 const LOAD: CommandId = CommandId::named("script|load");
 const FLUSH: CommandId = CommandId::named("script|flush");
@@ -51,12 +48,7 @@ pub(super) struct Scripts {
 /// A command whose script runs as a read.
 #[derive(Debug)]
 struct Trial {
-    spec: &'static Spec,
-    /// [`Args::put`].
-    args: Vec<u8>,
-    keyspace: Keyspace,
-    proto: Proto,
-    agreed: Agreed,
+    command: StoredCommand,
     route: Route,
 }
 
@@ -74,7 +66,7 @@ struct Route {
 impl Scripts {
     /// The bytes of the commands that it keeps for a second attempt.
     pub(super) fn memory(&self) -> usize {
-        self.trials.values().map(|trial| trial.args.capacity()).sum()
+        self.trials.values().map(|trial| trial.command.memory()).sum()
     }
 
     pub(super) fn client_gone(&mut self, client: ClientId) {
@@ -137,10 +129,11 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> bool {
-        let Some(trial) = self.scripts.trials.remove(&ticket.client) else { return false };
-        let Trial { spec, keyspace, proto, agreed, route, .. } = trial;
+        let Some(Trial { command, route }) = self.scripts.trials.remove(&ticket.client) else {
+            return false;
+        };
         let mut buffer = ArgsBuffer::default();
-        let args = buffer.decode(&trial.args).expect("it was encoded here");
+        let asked = command.asked(&mut buffer);
         let route = match Retry::of(answer) {
             None => {
                 context.reply_bytes(ticket, answer);
@@ -151,11 +144,10 @@ impl Clients {
                 if self.scripts.writers.len() == MOST_REMEMBERED.within(&context.config.limits) {
                     self.scripts.writers.clear();
                 }
-                self.scripts.writers.insert(xxh3_64(args.at(1)));
+                self.scripts.writers.insert(xxh3_64(asked.args.at(1)));
                 Route { may_move: false, as_read: false, ..route }
             }
         };
-        let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
         self.send_script(&asked, route, partitions, context);
         true
     }
@@ -167,7 +159,7 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let Asked { spec, ticket, keyspace, proto, .. } = *asked;
+        let Asked { spec, ticket, .. } = *asked;
         // Only a leader lets a read span turns. A client cannot tell where keys are that it has not
         // named, so it is not sent away.
         let moves = asked.agreed.moves && spec.keys_in(&asked.args).next().is_some();
@@ -178,11 +170,9 @@ impl Clients {
         let mut words: Vec<&[u8]> = asked.args.iter().chain([&envelope[..]]).collect();
         words[0] = read_only.as_deref().unwrap_or(spec.name).as_bytes();
         if route.as_read {
-            let mut args = Vec::with_capacity(asked.args.encoded_len());
-            asked.args.put(&mut args);
-            context.sessions.room.take(args.len());
-            let trial = Trial { spec, args, keyspace, proto, agreed, route };
-            self.scripts.trials.insert(ticket.client, trial);
+            let command = StoredCommand::new(&Asked { agreed, ..*asked });
+            context.sessions.room.take(command.encoded().len());
+            self.scripts.trials.insert(ticket.client, Trial { command, route });
             context.sessions.catch(ticket);
         }
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
@@ -358,8 +348,5 @@ fn has_text(spec: &Spec) -> bool {
 
 /// A command of the engine itself, whose answer does not matter.
 fn unanswered(args: Args<'_>) -> Asked<'_> {
-    let spec = command::resolve(&args).expect("it is in the table");
-    let ticket = Ticket { client: ENGINE, generation: SENDER, sequence: 0, part: 0 };
-    let (keyspace, proto, agreed) = (Keyspace(0), Proto::Resp2, Agreed::default());
-    Asked { spec, args, ticket, keyspace, proto, agreed, home: None }
+    Asked::internal(Sender::Unanswered.ticket(0), args)
 }

@@ -34,7 +34,7 @@ use crate::ids::{ClientId, Key, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::resp::{Args, ArgsBuffer, Proto, Reply, Value, decode};
 use crate::ring::Ring;
-use crate::session::{Client, ENGINE, Kind, PARTIAL};
+use crate::session::{Client, Kind, PARTIAL, Sender};
 
 const ARITY: &str = "ERR wrong number of arguments for 'exec' command";
 const ABORTED_BY_ARITY: &str =
@@ -201,12 +201,13 @@ impl Clients {
             return;
         }
         for (ticket, answer) in context.sessions.take_caught() {
-            if ticket.client == ENGINE {
-                match ticket.generation {
-                    0 => self.take_popped(ticket.sequence, &answer, context),
-                    super::census::SENDER => self.census.take_answer(ticket, &answer),
-                    super::scripts::SENDER => {}
-                    _ => self.resharding.take_answer(ticket, &answer),
+            if let Some(sender) = Sender::of(ticket) {
+                match sender {
+                    Sender::Pop => self.take_popped(ticket.sequence, &answer, context),
+                    Sender::Census => self.census.take_answer(ticket, &answer),
+                    Sender::Unanswered => {}
+                    Sender::ReshardPause => self.resharding.take_count(ticket, &answer),
+                    Sender::Copier(source) => self.resharding.take_import(source, ticket, &answer),
                 }
                 continue;
             }

@@ -18,16 +18,16 @@ use crate::command::{self, Scope, Spec, Unmergeable, kept_users};
 use crate::config::{EngineConfig, planted};
 use crate::context::Context;
 use crate::engine::clients::backup::needs_no_leader;
-use crate::engine::clients::channels;
 use crate::engine::clients::full::FullNode;
 use crate::engine::clients::router::Router;
 use crate::engine::clients::users_copy::{Stored, UsersCopy};
+use crate::engine::clients::{StoredCommand, channels};
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::neighbours;
 use crate::event::Event;
 use crate::eventual::is_founded;
 use crate::ids::{Index, Keyspace, NodeId, PartitionId, Term};
-use crate::message::{self, Finding, Message, Query, Question, Ticket, UserList};
+use crate::message::{self, Finding, Message, Query, Question, UserList};
 use crate::replica::{Replica, put_users};
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::ring::{Change, Level, Ring};
@@ -273,16 +273,14 @@ impl Users {
     /// The error for a command that has waited, if its user has lost the right to it meanwhile.
     pub(super) fn recheck(
         &self,
-        ticket: Ticket,
-        command: &[u8],
+        command: &StoredCommand,
         context: &Context<'_>,
     ) -> Option<Vec<u8>> {
+        let StoredCommand { spec, ticket, .. } = *command;
         let is_needed = self.accounts.restricted() && context.sessions.is_open(ticket);
         let client = context.sessions.client(ticket.client).filter(|_| is_needed)?;
         let (mut buffer, mut error) = (ArgsBuffer::default(), Vec::new());
-        let args = buffer.decode(command).expect("it was encoded here");
-        let spec = command::resolve(&args).ok()?;
-        let bar = self.bar(client, (spec, &args), true, context.config)?;
+        let bar = self.bar(client, (spec, &command.args(&mut buffer)), true, context.config)?;
         let connection = &client.connection;
         bar.put(spec, connection.user(), &mut Reply::new(&mut error, connection.proto));
         Some(error)

@@ -40,7 +40,7 @@ use crate::message::{Fate, Forward};
 use crate::replica::{Replica, anyone_tells, recall};
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
-use crate::session::ENGINE;
+use crate::session::Sender;
 
 pub(crate) use answers::{Answers, LARGE_ANSWER, Verdict};
 pub(crate) use former::FormerReceivers;
@@ -103,7 +103,7 @@ pub(crate) fn dispatch(
 /// element. So it gets a number even at the leader, whose entry a snapshot may replace.
 #[inline]
 fn moves_element(origin: Origin, spec: &Spec) -> bool {
-    matches!(origin.client(), Some((_, ENGINE, 0))) && !spec.may_wait_for_entries()
+    origin.ticket().and_then(Sender::of) == Some(Sender::Pop) && !spec.may_wait_for_entries()
 }
 
 /// Takes a command of another node's client, or refuses it. Returns whether it was taken.

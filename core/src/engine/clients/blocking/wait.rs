@@ -3,25 +3,22 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use crate::command::{self, Collected, Spec, awaited_keys, awaited_kind};
+use crate::command::{Collected, awaited_keys, awaited_kind};
 use crate::context::Context;
 use crate::engine::clients::router::{Router, partition_of};
-use crate::engine::clients::{Asked, across};
+use crate::engine::clients::{Asked, StoredCommand, across};
 use crate::engine::partitions::Partitions;
-use crate::ids::{ClientId, Key, Keyspace, PartitionId};
-use crate::message::{Agreed, Ticket};
-use crate::resp::{Args, ArgsBuffer, Proto};
-use crate::session::{ENGINE, LAST_LOOK};
+use crate::ids::{Key, PartitionId};
+use crate::message::Agreed;
+use crate::resp::ArgsBuffer;
+use crate::session::{LAST_LOOK, Sender};
 use crate::store::Kind;
 use crate::time::Instant;
 
 #[derive(Debug)]
 pub(super) struct Wait {
-    pub(super) ticket: Ticket,
+    pub(super) command: StoredCommand,
     pub(super) homes: Homes,
-    pub(super) keyspace: Keyspace,
-    pub(super) proto: Proto,
-    pub(super) args: Vec<u8>,
     /// When the leader was first asked.
     pub(super) since: Option<Instant>,
     /// `None`: no timeout.
@@ -52,12 +49,9 @@ pub(super) struct Homes {
 
 impl Homes {
     /// `Err` is the error to reply with.
-    pub(super) fn of(
-        (spec, keyspace, args): (&Spec, Keyspace, &Args<'_>),
-        client: ClientId,
-        context: &Context<'_>,
-    ) -> Result<Self, &'static str> {
-        let (partitioning, client) = (context.partitioning, context.sessions.client(client));
+    pub(super) fn of(asked: &Asked<'_>, context: &Context<'_>) -> Result<Self, &'static str> {
+        let Asked { spec, ref args, keyspace, ticket, .. } = *asked;
+        let (partitioning, client) = (context.partitioning, context.sessions.client(ticket.client));
         match partition_of(spec, args, keyspace, partitioning) {
             Ok(home) => {
                 let awaited = [home.expect("the command names a key")].into();
@@ -82,16 +76,12 @@ impl Wait {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (Self { keyspace, proto, .. }, mut buffer) = (self, ArgsBuffer::default());
-        let args = buffer.decode(&self.args).expect("it was encoded here");
-        let ticket = Ticket { client: ENGINE, generation: 0, sequence: number, part: 0 };
+        let mut buffer = ArgsBuffer::default();
+        let asked @ Asked { args, keyspace, proto, .. } = self.on_behalf(number, &mut buffer);
         if self.homes.is_across {
-            let words = Collected::of(*keyspace, &args).finish();
-            return across::send((ticket, *proto), &words, router, partitions, context);
+            let words = Collected::of(keyspace, &args).finish();
+            return across::send((asked.ticket, proto), &words, router, partitions, context);
         }
-        let Ok(spec) = command::resolve(&args) else { unreachable!("it was resolved") };
-        let (keyspace, proto, agreed) = (*keyspace, *proto, Agreed::default());
-        let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
         router.ask(self.homes.awaited[0], &asked, 0, &args, partitions, context);
     }
 
@@ -103,25 +93,27 @@ impl Wait {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> State {
-        let (Self { keyspace, proto, .. }, mut buffer) = (self, ArgsBuffer::default());
-        let args = buffer.decode(&self.args).expect("it was encoded here");
-        let Ok(spec) = command::resolve(&args) else { unreachable!("it was resolved") };
+        let mut buffer = ArgsBuffer::default();
+        let Asked { spec, args, ticket, keyspace, proto, .. } = self.on_behalf(number, &mut buffer);
         let length: &[u8] = match awaited_kind(spec) {
             Kind::List => b"llen",
             Kind::SortedSet => b"zcard",
             _ => b"xlen",
         };
-        let ticket = Ticket { client: ENGINE, generation: 0, sequence: number, part: LAST_LOOK };
-        let (keyspace, proto, agreed) = (*keyspace, *proto, Agreed::default());
         let (mut places, mut bytes) = (ArgsBuffer::default(), Vec::new());
         for name in awaited_keys(spec, &args) {
             let args = places.compose(&mut bytes, &[length, name]);
-            let Ok(spec) = command::resolve(&args) else { unreachable!("it is in the table") };
-            let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
+            let asked = Asked { keyspace, proto, ..Asked::internal(ticket, args) };
             let home = context.partitioning.home_of(Key { keyspace, name });
             router.ask(home, &asked, LAST_LOOK, &args, partitions, context);
         }
         State::Looking { left: awaited_keys(spec, &args).count(), found: false }
+    }
+
+    /// The command as the engine sends it. Its reply comes to the engine, from the leader.
+    fn on_behalf<'a>(&'a self, number: u64, buffer: &'a mut ArgsBuffer) -> Asked<'a> {
+        let (ticket, agreed) = (Sender::Pop.ticket(number), Agreed::default());
+        Asked { ticket, agreed, ..self.command.asked(buffer) }
     }
 
     /// Whether a leader has been missing for too long after its timeout.
@@ -133,11 +125,8 @@ impl Wait {
     /// Whether its element goes into another list, or stays in a stream. Then it is safe, whatever
     /// happens to the client.
     pub(super) fn moves(&self) -> bool {
-        let mut buffer = ArgsBuffer::default();
-        let name = buffer.decode(&self.args).expect("it was encoded here").at(0);
-        name.eq_ignore_ascii_case(b"blmove")
-            || name.eq_ignore_ascii_case(b"brpoplpush")
-            || command::lookup(name).is_some_and(Spec::may_wait_for_entries)
+        let spec = self.command.spec;
+        matches!(spec.name, "blmove" | "brpoplpush") || spec.may_wait_for_entries()
     }
 }
 

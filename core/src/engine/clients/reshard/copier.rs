@@ -7,7 +7,7 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use crate::command::{self, Import, Imported};
+use crate::command::{Import, Imported};
 use crate::config::{Bug, Flaw, Size, planted};
 use crate::context::Context;
 use crate::engine::clients::Asked;
@@ -17,12 +17,12 @@ use crate::engine::clients::reshard::shift::Shift;
 use crate::engine::clients::router::Router;
 use crate::engine::partitions::Partitions;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
-use crate::message::{Agreed, Ticket};
+use crate::message::Ticket;
 use crate::placement::{Partitioning, SLOTS};
 use crate::replica::Replica;
-use crate::resp::{ArgsBuffer, Proto};
+use crate::resp::ArgsBuffer;
 use crate::ring::{Level, Phase, Reshard};
-use crate::session::ENGINE;
+use crate::session::Sender;
 use crate::store::{CLOSED, EVENTS_SETTING, KeySet, Store};
 use crate::time::{Instant, Span, Stamp, WallTime};
 
@@ -253,11 +253,7 @@ impl Copier {
             let import = Import { from, source, since, attempt, number: stream.number, sealed_at };
             let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
             let args = buffer.compose(&mut bytes, &[b"ring", b"import", &import.encode(), records]);
-            let spec = command::resolve(&args).expect("it is in the table");
-            let ticket =
-                Ticket { client: ENGINE, generation: source.0, sequence: attempt.1, part: 0 };
-            let (keyspace, proto, agreed) = (Keyspace(0), Proto::Resp2, Agreed::default());
-            let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
+            let asked = Asked::internal(Sender::Copier(source).ticket(attempt.1), args);
             router.ask(*id, &asked, id.0 as u16, &args, partitions, context);
         }
     }

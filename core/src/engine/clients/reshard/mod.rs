@@ -48,11 +48,16 @@ pub(in crate::engine) struct Resharding {
 }
 
 impl Resharding {
-    /// Takes the answer to a command that this part has sent.
-    pub(super) fn take_answer(&mut self, ticket: Ticket, answer: &[u8]) {
-        if let Some(pause) = self.pause.as_mut().filter(|_| ticket.generation == pause::SENDER) {
+    /// Takes the answer of a new partition that has counted subscribers.
+    pub(super) fn take_count(&mut self, ticket: Ticket, answer: &[u8]) {
+        if let Some(pause) = &mut self.pause {
             pause.take_answer(ticket, answer);
-        } else if let Some(copier) = self.copiers.get_mut(&PartitionId(ticket.generation)) {
+        }
+    }
+
+    /// Takes the answer to an import from an old partition.
+    pub(super) fn take_import(&mut self, source: PartitionId, ticket: Ticket, answer: &[u8]) {
+        if let Some(copier) = self.copiers.get_mut(&source) {
             copier.take_answer(ticket, answer);
         }
     }

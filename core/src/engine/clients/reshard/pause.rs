@@ -17,13 +17,11 @@ use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::resp::Args;
 use crate::ring::{Phase, Reshard, Ring};
-use crate::session::{Client, ENGINE};
+use crate::session::{Client, Sender};
 use crate::time::{Instant, Span};
 
 use crate::engine::clients::reshard::Resharding;
 
-/// Marks the tickets of a pause, instead of the generation of a client.
-pub(super) const SENDER: u32 = u32::MAX;
 /// How long a pause waits for clients that watch keys.
 const WATCH_GRACE: Span = Span::millis(100);
 
@@ -110,8 +108,7 @@ impl Clients {
                 || (it.reshard.to == reshard.to && reshard.phase == Phase::Sealing)
         };
         let pause = earlier.filter(goes_on).unwrap_or_else(|| {
-            let sequence = reshard.since.0;
-            let ticket = Ticket { client: ENGINE, generation: SENDER, sequence, part: 0 };
+            let ticket = Sender::ReshardPause.ticket(reshard.since.0);
             let uncounted = self.count_all_subscribers(ticket, &reshard.to, partitions, context);
             let longest = context.now.mono.plus(reshard.longest_pause());
             let until = longest.plus(context.config.timing.patience);

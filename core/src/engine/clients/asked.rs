@@ -1,0 +1,82 @@
+//! A command that has its place among the replies: as it runs, and as it is kept for later.
+
+use alloc::vec::Vec;
+
+use crate::command::{self, Spec};
+use crate::ids::{Keyspace, PartitionId};
+use crate::message::{Agreed, Ticket};
+use crate::resp::{Args, ArgsBuffer, Proto};
+
+/// A command that may run.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::engine) struct Asked<'a> {
+    pub(in crate::engine) spec: &'static Spec,
+    pub(in crate::engine) args: Args<'a>,
+    pub(in crate::engine) ticket: Ticket,
+    pub(in crate::engine) keyspace: Keyspace,
+    pub(in crate::engine) proto: Proto,
+    pub(in crate::engine) agreed: Agreed,
+    /// The partition of its only key, if that is known already.
+    pub(in crate::engine) home: Option<PartitionId>,
+}
+
+impl<'a> Asked<'a> {
+    /// A command that the engine has made up, in the first keyspace.
+    pub(super) fn internal(ticket: Ticket, args: Args<'a>) -> Self {
+        let spec = command::resolve(&args).expect("it is in the table");
+        let (keyspace, proto, agreed) = (Keyspace(0), Proto::Resp2, Agreed::default());
+        Self { spec, args, ticket, keyspace, proto, agreed, home: None }
+    }
+}
+
+/// An [`Asked`] that owns its arguments.
+#[derive(Debug)]
+pub(super) struct StoredCommand {
+    pub(super) spec: &'static Spec,
+    /// [`Args::put`].
+    args: Vec<u8>,
+    pub(super) ticket: Ticket,
+    pub(super) keyspace: Keyspace,
+    pub(super) proto: Proto,
+    agreed: Agreed,
+}
+
+impl StoredCommand {
+    pub(super) fn new(asked: &Asked<'_>) -> Self {
+        let mut args = Vec::with_capacity(asked.args.encoded_len());
+        asked.args.put(&mut args);
+        Self::with_encoded(asked, args)
+    }
+
+    /// The same with other arguments, from [`Args::put`].
+    pub(super) fn with_encoded(asked: &Asked<'_>, args: Vec<u8>) -> Self {
+        let Asked { spec, ticket, keyspace, proto, agreed, .. } = *asked;
+        Self { spec, args, ticket, keyspace, proto, agreed }
+    }
+
+    /// Makes it another command of the same client.
+    pub(super) fn replace(&mut self, encoded: Vec<u8>) {
+        self.args = encoded;
+        self.spec =
+            command::resolve(&self.args(&mut ArgsBuffer::default())).expect("it is in the table");
+    }
+
+    pub(super) fn asked<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Asked<'a> {
+        let Self { spec, ticket, keyspace, proto, agreed, .. } = *self;
+        Asked { spec, args: self.args(buffer), ticket, keyspace, proto, agreed, home: None }
+    }
+
+    pub(super) fn args<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Args<'a> {
+        buffer.decode(&self.args).expect("it was encoded here")
+    }
+
+    /// Its arguments, as [`Args::put`] writes them.
+    pub(super) fn encoded(&self) -> &[u8] {
+        &self.args
+    }
+
+    /// The bytes that its arguments take.
+    pub(super) fn memory(&self) -> usize {
+        self.args.capacity()
+    }
+}
