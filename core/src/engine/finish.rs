@@ -31,27 +31,25 @@ impl Engine {
             self.planner.due = true;
         }
         if core::mem::take(&mut heartbeats.has_new_contact) {
-            clients.blocked.questions.compare_now();
+            clients.parked.blocked.questions.compare_now();
         }
         partitions.tick(context);
         if core::mem::take(&mut self.planner.due) {
             self.planner.run(partitions, context);
         }
         clients.reroute(partitions, context);
-        clients.take_caught(partitions, context);
-        clients.end_census(partitions, context);
-        clients.continue_transactions(partitions, context);
-        clients.submitter.go_on(&clients.router, partitions, context);
+        clients.resume(partitions, context);
+        clients.parked.submitter.go_on(&clients.router, partitions, context);
         clients.transactions.go_on(partitions, context);
         clients.publish_for_scripts(partitions, context);
         clients.copy_keys(partitions, context);
         clients.serve_blocked(partitions, context);
-        clients.waits.go_on(partitions, context);
+        clients.parked.waits.go_on(partitions, context);
         clients.tracking.go_on(partitions, context);
         clients.backups.go_on(partitions, context);
         partitions.end_holds(context);
         clients.idle.hang_up(&clients.backups, context);
-        let awaited = clients.logins.await_users();
+        let awaited = clients.parked.logins.await_users();
         clients.users.ask(awaited, &clients.router, partitions, context);
     }
 
@@ -63,7 +61,7 @@ impl Engine {
             self.meter.note(partition);
             if let Some(eventual) = &mut partition.eventual {
                 if eventual.take_lost_writer() {
-                    clients.waits.announce_lost_writer(partition.id, context);
+                    clients.parked.waits.announce_lost_writer(partition.id, context);
                 }
                 return;
             }
@@ -92,9 +90,9 @@ impl Engine {
         }
         partitions.advance_shadows(context);
         clients.take_answers(partitions, context);
-        clients.savers.end_turn(context);
+        clients.parked.savers.end_turn(context);
         clients.hear_of_users(partitions, context);
-        clients.waits.notice_answers(context);
+        clients.parked.waits.notice_answers(context);
         clients.router.send_notices(context);
         clients.tracking.end_turn(context);
         clients.report_script_calls(context);
@@ -132,18 +130,18 @@ impl Engine {
         sooner(clients.idle.wake(), "silence");
         sooner(clients.users.wake(now), "users");
         sooner(shared.lines.wake(now), "long message");
-        sooner(clients.waits.wake(), "wait");
+        sooner(clients.parked.waits.wake(), "wait");
         sooner(shared.sessions.unconfirmed.wake(), "local write");
         sooner(clients.backups.wake(), "backup");
-        sooner(clients.submitter.wake(&shared.sessions), "submission");
+        sooner(clients.parked.submitter.wake(&shared.sessions), "submission");
         sooner(clients.transactions.due, "coordinator");
         sooner(partitions.shadows.wake(), "hold");
         sooner(self.planner.due.then_some(now), "planner");
         sooner(self.ring.is_asked().then_some(now), "ring");
         sooner(clients.resharding.due, "resharding");
         sooner(partitions.stranded.due(), "stranded");
-        sooner(clients.blocked.wake(), "element");
-        sooner(clients.census.wake(), "census");
+        sooner(clients.parked.blocked.wake(), "element");
+        sooner(clients.parked.census.wake(), "census");
         sooner(shared.sessions.resumed().map(|_| now), "transaction");
         sooner(clients.tracking.wake(now), "tracking");
         sooner(shared.sessions.urgent.then_some(now), "transaction");

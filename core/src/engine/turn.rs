@@ -170,7 +170,7 @@ impl Turn<'_> {
         let users = &clients.users;
         match resp::check_stranger(bytes) {
             Err(_) if users.has_admitted(client, &shared.config) => Ok(Admission::Taken),
-            Err(_) if client.is_parked() || !users.ready() && users.may_come(shared.now.mono) => {
+            Err(_) if client.is_held() || !users.ready() && users.may_come(shared.now.mono) => {
                 Ok(Admission::Busy)
             }
             checked => checked.map(|()| Admission::Taken),
@@ -392,7 +392,7 @@ impl Turn<'_> {
                 }
                 Message::Published(published) => shared.context(self.out).deliver(&published),
                 Message::Eventual(id, Eventual::WriterLost) => {
-                    clients.waits.lose_writer(id, &mut shared.context(self.out));
+                    clients.parked.waits.lose_writer(id, &mut shared.context(self.out));
                 }
                 Message::Departed(generation) => clients.departed.add(Some(from), generation),
                 Message::Memo(memo) => clients.on_memo(from, memo, &mut shared.context(self.out)),
@@ -508,7 +508,7 @@ impl Turn<'_> {
     /// becomes its last answer.
     pub fn client_ended(&mut self, client: ClientId, complaint: Option<&str>) {
         let Engine { shared, clients, .. } = &mut *self.engine;
-        clients.blocked.end(client, false, shared.now.mono);
+        clients.parked.blocked.end(client, false, shared.now.mono);
         clients::end(client, complaint, &mut shared.context(self.out));
     }
 
@@ -518,8 +518,7 @@ impl Turn<'_> {
     pub fn client_waits_no_longer(&mut self, client: ClientId) {
         let Engine { shared, clients, .. } = &mut *self.engine;
         let now = shared.now.mono;
-        clients.blocked.end(client, false, now);
-        clients.waits.end(client, false, &mut shared.context(self.out));
+        clients.parked.unblock(client, false, &mut shared.context(self.out));
         if shared.sessions.client(client).is_some_and(|it| it.connection.is_paused(now)) {
             clients::end(client, None, &mut shared.context(self.out));
         }
@@ -539,7 +538,7 @@ impl Turn<'_> {
     /// Takes the state of the backups that the driver writes: at the start, and after each change.
     pub fn saves(&mut self, saves: &Saves) {
         let Engine { shared, clients, .. } = &mut *self.engine;
-        clients.savers.note(saves, &mut shared.context(self.out));
+        clients.parked.savers.note(saves, &mut shared.context(self.out));
     }
 
     /// Takes the driver's measurements since the process began, for INFO.

@@ -32,6 +32,7 @@ use crate::session::gather::Gather;
 pub(crate) use crate::session::gather::PARTIAL;
 use crate::time::Instant;
 
+pub(crate) use parking::Parked;
 pub(crate) use retries::LOST;
 pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES};
 pub(crate) use sender::{ENGINE, LAST_LOOK, Sender};
@@ -41,6 +42,7 @@ pub(crate) use tally::Slow;
 
 use channels::Channels;
 use joined::Joined;
+use parking::Parking;
 use pause::Pause;
 use retries::Pipeline;
 use sent::Sent;
@@ -61,8 +63,8 @@ pub(crate) struct Sessions {
     lost: Vec<u8>,
     /// Answers that the engine has asked for, instead of the clients.
     caught: Vec<(Ticket, Vec<u8>)>,
-    /// Clients whose EXEC has commands left.
-    stopped: BTreeSet<ClientId>,
+    /// Clients whose EXEC has commands left, and none that is parked.
+    resumed: BTreeSet<ClientId>,
     /// Clients whose next answer is long, and waits for the next turn.
     long: Vec<ClientId>,
     /// Clients whose next answer is an error that libraries retry.
@@ -127,10 +129,7 @@ pub(crate) struct Client {
     /// No replica can count some of its writes: a leader has lost one of level `local`, or an
     /// eventual replica runs them no longer.
     pub(crate) has_lost_writer: bool,
-    /// Further commands of the client wait while one of its passwords is checked, or an answer is
-    /// caught.
-    pub(crate) held: bool,
-    rest: parking::Rest,
+    parking: Parking,
     /// The client is closed once all its commands are answered.
     pub(crate) closing: bool,
     /// It is closed without its unread answers.
@@ -162,7 +161,7 @@ struct Slot {
 #[derive(Debug)]
 enum State {
     Waiting,
-    /// The engine takes the answer, then answers the client.
+    /// It is parked, and its owner takes the answer.
     Caught,
     /// Answered, with these bytes of the stash.
     Ready(usize, usize),
@@ -212,8 +211,7 @@ impl Sessions {
             joined: Joined::default(),
             written: WrittenPartitions::default(),
             has_lost_writer: false,
-            held: false,
-            rest: <_>::default(),
+            parking: Parking::default(),
             closing: false,
             killed: false,
             refused: false,
@@ -225,7 +223,7 @@ impl Sessions {
         if self.clients.get_mut(client.0 as usize).and_then(Option::take).is_some() {
             self.count -= 1;
             self.tally.forget(client);
-            self.stopped.remove(&client);
+            self.resumed.remove(&client);
         }
     }
 
@@ -331,30 +329,15 @@ impl Sessions {
         }
     }
 
-    /// The engine gets the answer to a command. Further commands of the client wait until then.
-    pub(crate) fn catch(&mut self, ticket: Ticket) {
-        if let Some(slot) = self.slot(ticket) {
-            slot.state = State::Caught;
-        }
-        if let Some(client) = self.client_mut(ticket.client) {
-            client.held = true;
-        }
-    }
-
     pub(crate) fn has_caught(&self) -> bool {
         !self.caught.is_empty()
     }
 
-    /// The answers that were caught. Their clients can send commands again.
+    /// The answers to the engine itself, and to parked commands.
     #[cold]
     pub(crate) fn take_caught(&mut self) -> Vec<(Ticket, Vec<u8>)> {
         let mut caught = core::mem::take(&mut self.caught);
         caught.retain(|(ticket, _)| ticket.client == ENGINE || self.is_open(*ticket));
-        for (ticket, _) in &caught {
-            if let Some(client) = self.client_mut(ticket.client) {
-                client.held = false;
-            }
-        }
         self.urgent |= !caught.is_empty();
         caught
     }
@@ -556,11 +539,6 @@ impl Client {
     /// The number of open commands without an answer, except those on eventual keys.
     pub(crate) fn unanswered(&self) -> usize {
         self.slots.iter().filter(|slot| slot.is_open() && !slot.is_eventual).count()
-    }
-
-    /// Whether its newest command is this one, and has no answer.
-    pub(crate) fn awaits(&self, command: CommandId) -> bool {
-        self.held && self.slots.back().is_some_and(|slot| slot.command == Some(command))
     }
 
     /// Whether the client may open another command. Its answers that wait here, and those expected

@@ -1,4 +1,11 @@
-//! The commands of an EXEC that run one by one, while one of them holds its client.
+//! Parked commands: those that have their place among the replies, and hold back all later commands
+//! of their client.
+//!
+//! **Invariant: a client has at most one parked command, and only the reason that has parked it
+//! resumes it.** [`Parked`] is only a tag. The state of the command stays with its owner, because
+//! that may outlive it: a pop puts its element back, and a backup waits for the next page.
+//!
+//! The commands of an EXEC that run one by one wait here too. They begin before any later command.
 
 use alloc::collections::VecDeque;
 
@@ -6,46 +13,137 @@ use crate::command::connection::Other;
 use crate::config::Flaw;
 use crate::ids::ClientId;
 use crate::message::Ticket;
-use crate::session::{Client, Sessions};
+use crate::session::{Client, Sessions, State};
 
-/// The commands of an EXEC that have not begun, each with its place among the replies.
+/// Why a command is parked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Parked {
+    /// BLPOP or a relative waits for an element.
+    Element,
+    /// WAIT or WAITAOF counts replicas.
+    Replicas,
+    /// A password is being hashed, or the users are being fetched.
+    Login,
+    /// The driver writes the backup of SAVE.
+    Save,
+    /// BACKUP waits for its moment, or for a page.
+    Backup,
+    /// CLIENT TRACKING waits for its feeds, or for the engine of its target.
+    Tracking,
+    /// INFO waits until the keys of other nodes are counted.
+    Census,
+    /// WATCH waits for the versions of its keys.
+    Watch,
+    /// EXEC waits for its write, and then runs its commands without keys.
+    Exec,
+    /// A script runs as a read, and may have to be sent again.
+    Trial,
+    /// The coordinator runs a command or transaction across partitions.
+    Across,
+    /// A command across eventual partitions waits for one of its stages.
+    Stage,
+}
+
+impl Parked {
+    /// Whether the reply of the partitions goes to the owner of the command instead of the client.
+    fn catches_reply(self) -> bool {
+        matches!(self, Self::Watch | Self::Exec | Self::Trial | Self::Across | Self::Stage)
+    }
+
+    /// Whether the client counts as blocked, as in Redis. That may last any time.
+    fn blocks(self) -> bool {
+        matches!(self, Self::Element | Self::Replicas)
+    }
+}
+
+/// What holds back the next command of a client.
 #[derive(Debug, Default)]
-pub(super) struct Rest {
-    commands: VecDeque<(Other, Ticket)>,
-    pub(super) bytes: usize,
+pub(super) struct Parking {
+    command: Option<(Ticket, Parked)>,
+    /// The commands of its EXEC that have not begun, each with its place among the replies.
+    rest: VecDeque<(Other, Ticket)>,
+    rest_bytes: usize,
+}
+
+impl Parking {
+    pub(super) fn memory(&self) -> usize {
+        self.rest_bytes
+    }
 }
 
 impl Client {
-    /// Whether its further commands wait for one that has begun.
+    /// Whether its next command has to wait for a parked one, or for the rest of an EXEC.
     #[inline]
-    pub(crate) fn is_parked(&self) -> bool {
-        self.held || !self.rest.commands.is_empty()
+    pub(crate) fn is_held(&self) -> bool {
+        self.parking.command.is_some() || !self.parking.rest.is_empty()
+    }
+
+    /// The reason of its parked command.
+    pub(crate) fn parked(&self) -> Option<Parked> {
+        self.parking.command.map(|(_, reason)| reason)
     }
 }
 
 impl Sessions {
+    /// Parks an open command. Later commands of its client wait until it is resumed.
+    pub(crate) fn park(&mut self, ticket: Ticket, reason: Parked) {
+        let slot = self.slot(ticket).expect("only an open command is parked");
+        if reason.catches_reply() {
+            slot.state = State::Caught;
+        }
+        let client = self.client_mut(ticket.client).expect("it has a slot");
+        let before = client.parking.command.replace((ticket, reason));
+        assert_eq!(before, None, "{reason:?} has begun behind a parked command");
+        client.connection.blocked = reason.blocks();
+        self.resumed.remove(&ticket.client);
+    }
+
+    /// Ends that. The owner then answers the command, sends it on, or parks it again.
+    pub(crate) fn resume(&mut self, ticket: Ticket, reason: Parked) {
+        let client = self.client_mut(ticket.client).expect("its owner hears when a client leaves");
+        let parked = client.parking.command.take();
+        assert_eq!(
+            parked,
+            Some((Ticket { part: 0, ..ticket }, reason)),
+            "only its owner resumes a command"
+        );
+        client.connection.blocked = false;
+        if !client.parking.rest.is_empty() {
+            self.resumed.insert(ticket.client);
+        }
+    }
+
+    /// The reason of the parked command of a client.
+    pub(crate) fn parked(&self, client: ClientId) -> Option<Parked> {
+        self.client(client)?.parked()
+    }
+
     /// Takes the commands of an EXEC that run one by one.
-    pub(crate) fn leave_rest(&mut self, id: ClientId, commands: VecDeque<(Other, Ticket)>) {
-        let bytes = commands.iter().map(|(other, _)| other.args.len()).sum();
-        self.client_mut(id).expect("its EXEC is open").rest = Rest { commands, bytes };
-        self.stopped.insert(id);
+    pub(crate) fn leave_rest(&mut self, id: ClientId, rest: VecDeque<(Other, Ticket)>) {
+        let client = self.client_mut(id).expect("its EXEC is open");
+        assert!(!client.is_held(), "an EXEC has ended behind a parked command");
+        let rest_bytes = rest.iter().map(|(other, _)| other.args.len()).sum();
+        client.parking = Parking { command: None, rest, rest_bytes };
+        self.resumed.insert(id);
     }
 
     /// A client whose EXEC can go on.
     #[inline]
     pub(crate) fn resumed(&self) -> Option<ClientId> {
-        self.stopped.iter().copied().find(|id| self.client(*id).is_some_and(|it| !it.held))
+        self.resumed.first().copied()
     }
 
-    /// The next command of a client's EXEC, unless an earlier one holds it.
+    /// The next command of a client's EXEC, unless an earlier one is parked.
     pub(crate) fn next_in_exec(&mut self, id: ClientId, flaw: Flaw) -> Option<(Other, Ticket)> {
-        let passes = Flaw::ExecPassesParkedCommand.active(flaw);
-        let rest = &mut self.client_mut(id).filter(|it| !it.held || passes)?.rest;
-        let next = rest.commands.pop_front();
-        rest.bytes -= next.as_ref().map_or(0, |(other, _)| other.args.len());
-        if rest.commands.is_empty() {
-            *rest = Rest::default();
-            self.stopped.remove(&id);
+        let parking = &mut self.client_mut(id).expect("its EXEC is open").parking;
+        if parking.command.is_some() && !Flaw::ExecPassesParkedCommand.active(flaw) {
+            return None;
+        }
+        let next = parking.rest.pop_front();
+        parking.rest_bytes -= next.as_ref().map_or(0, |(other, _)| other.args.len());
+        if parking.rest.is_empty() {
+            parking.rest = VecDeque::new();
+            self.resumed.remove(&id);
         }
         next
     }

@@ -184,7 +184,7 @@ impl Client {
         Holding {
             commands: self.slots.len() * COMMAND_BYTES
                 + self.sent.bytes
-                + self.rest.bytes
+                + self.parking.memory()
                 + transaction.as_ref().map_or(0, |it| it.memory())
                 + if *blocked { self.elsewhere.blocked } else { 0 },
             replies: stash + self.long_bytes + self.gathered + self.messages.own_bytes() + leaving,

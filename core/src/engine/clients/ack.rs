@@ -33,7 +33,7 @@ impl Clients {
             }
             let before = asked.ticket;
             asked.ticket = context.sessions.step_back(before);
-            self.waits.await_all(before, &written, context);
+            self.parked.waits.await_all(before, &written, context);
         }
         self.start(&asked, partitions, context);
     }

@@ -11,13 +11,14 @@ use crate::command::{self, Collected, CommandId, Scope};
 use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::clients::blocking::{is_temporary, put_nothing};
+use crate::engine::clients::parked::exec::take_applied;
 use crate::engine::clients::router::{Router, homes_of};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Level, Ring};
-use crate::session::{Client, Sessions};
+use crate::session::{Client, Parked, Sessions};
 use crate::time::{Instant, Span};
 
 const EXEC: CommandId = CommandId::named("exec");
@@ -130,7 +131,7 @@ impl Submitter {
         let is_single = asked.spec.scope != Scope::Exec;
         let watched_under = (commands.watched() > 0).then_some(first);
         let (words, since, pause) = (commands.submit_under(first), None, FIRST_PAUSE);
-        context.sessions.catch(ticket);
+        context.sessions.park(ticket, Parked::Across);
         context.sessions.room.take(words.len());
         let new = Submission { ticket, proto, words, is_single, watched_under, since, pause };
         self.open.insert(ticket.client, new);
@@ -183,32 +184,24 @@ impl Submitter {
         });
     }
 
-    /// Takes a caught answer. Returns false if the session has more to do with it: it is not for a
-    /// submission, or its transaction has commands without keys.
-    pub(super) fn take(
-        &mut self,
-        ticket: Ticket,
-        answer: &[u8],
-        context: &mut Context<'_>,
-    ) -> bool {
-        let Some(mut submission) = self.open.remove(&ticket.client) else { return false };
+    /// Takes the answer of the coordinator.
+    pub(super) fn take(&mut self, ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
+        let mut submission = self.open.remove(&ticket.client).expect("it was parked here");
         let again = context.now.mono.plus(submission.pause);
         let waited = submission.since.map(|since| context.now.mono.since(since));
         if answer.strip_prefix(b"-").is_some_and(is_temporary)
             && waited < Some(context.config.timing.patience)
         {
-            context.sessions.catch(ticket);
+            context.sessions.park(ticket, Parked::Across);
             submission.pause = Span(2 * submission.pause.0).min(LONGEST_PAUSE);
             self.open.insert(ticket.client, submission);
             self.unsent.insert(ticket.client, again);
-            return true;
+            return;
         }
-        let client = context.sessions.client(ticket.client).expect("its command is open");
-        let transaction = client.connection.transaction.as_ref();
-        if transaction.is_some_and(|transaction| !transaction.others.is_empty()) {
-            return false;
-        }
-        context.reply_bytes(ticket, if submission.is_single { only_reply(answer) } else { answer });
-        true
+        take_applied(
+            ticket,
+            if submission.is_single { only_reply(answer) } else { answer },
+            context,
+        );
     }
 }

@@ -21,17 +21,19 @@ mod wait;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::command::{self, put_back, timeout};
+use crate::command::{self, Scope, put_back, timeout};
 use crate::config::{Flaw, planted};
 use crate::context::{Context, writes};
+use crate::engine::clients::parked::Parts;
 use crate::engine::clients::questions::{Place, Questions};
-use crate::engine::clients::router::homes_of;
-use crate::engine::clients::{Asked, Clients, StoredCommand, across};
+use crate::engine::clients::router::{Router, homes_of};
+use crate::engine::clients::{Asked, StoredCommand, across};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;
 use crate::ids::{ClientId, PartitionId};
 use crate::message::{Query, Question};
 use crate::resp::{ArgsBuffer, Reply, Value, decode};
+use crate::session::Parked;
 use crate::time::{Instant, Span};
 use wait::{Homes, State, Wait};
 
@@ -147,11 +149,9 @@ impl Blocked {
         }
         Some(wait)
     }
-}
 
-impl Clients {
     /// Begins to wait for an element.
-    pub(super) fn block(&mut self, asked: &Asked<'_>, context: &mut Context<'_>) {
+    pub(super) fn begin(&mut self, asked: &Asked<'_>, router: &Router, context: &mut Context<'_>) {
         let Asked { spec, ref args, ticket, proto, keyspace, .. } = *asked;
         if writes(spec)
             && let Err(refusal) = command::check(spec, args)
@@ -164,26 +164,24 @@ impl Clients {
                 return context.reply(ticket, proto, |reply| reply.error(text));
             }
         };
-        if self.router.redirect_queued(homes.awaited[0], asked, context) {
+        if router.redirect_queued(homes.awaited[0], asked, context) {
             return;
         }
-        if self.blocked.len() >= MOST {
+        if self.len() >= MOST {
             return context.reply(ticket, proto, |reply| {
                 reply.error_format(format_args!("ERR {MOST} clients wait for an element already"));
             });
         }
         context.sessions.note_blocked(ticket, args);
-        let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
-        client.held = true;
-        client.connection.blocked = true;
+        context.sessions.park(ticket, Parked::Element);
         if writes(spec) {
+            let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
             homes_of(spec, args, keyspace, context.partitioning)
                 .for_each(|id| client.written.add(id));
         }
         let (now, runs_first) = (context.now.mono, spec.may_wait_for_entries());
-        let blocked = &mut self.blocked;
-        blocked.last += 1;
-        let number = blocked.last;
+        self.last += 1;
+        let number = self.last;
         let (since, until) = (None, span.map(|span| now.plus(span)));
         let (state, timer) = (State::Behind, Some(now));
         let wait = Wait {
@@ -199,117 +197,124 @@ impl Clients {
             state,
             timer,
         };
-        blocked.waits.insert(number, wait);
-        blocked.clients.insert(ticket.client, number);
-        blocked.timers.insert((now, number));
+        self.waits.insert(number, wait);
+        self.clients.insert(ticket.client, number);
+        self.timers.insert((now, number));
     }
 
     /// A client has disconnected. An element that was taken for it is put back later.
-    pub(super) fn forget_blocked(
+    pub(super) fn client_gone(
         &mut self,
         client: ClientId,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let Some(number) = self.blocked.clients.remove(&client) else { return };
-        if self.blocked.waits[&number].state != State::Running {
+        let number = self.clients.remove(&client).expect("it was parked here");
+        if self.waits[&number].state != State::Running {
             self.withdraw(number, partitions, context);
-            self.blocked.remove(number);
+            self.remove(number);
         }
     }
 
     /// Lets all commands wait at the new partitions.
-    pub(super) fn switch_blocked(&mut self, context: &Context<'_>) {
-        let blocked = &mut self.blocked;
-        blocked.questions.clear();
-        let asked = blocked.waits.iter().filter(|(_, wait)| wait.state == State::Asked);
+    pub(super) fn switch(&mut self, context: &Context<'_>) {
+        self.questions.clear();
+        let asked = self.waits.iter().filter(|(_, wait)| wait.state == State::Asked);
         for number in asked.map(|(number, _)| *number).collect::<Vec<_>>() {
-            blocked.set(number, State::Behind, Some(context.now.mono));
+            self.set(number, State::Behind, Some(context.now.mono));
         }
     }
 
+    /// New leaders know none of the questions.
+    pub(super) fn leaders_changed(&mut self, router: &Router) {
+        self.questions.leaders_changed(|partition| router.leader(partition));
+    }
+
     /// Handles the waiting commands whose timers are due.
-    pub(in crate::engine) fn serve_blocked(
+    pub(super) fn go_on(
         &mut self,
+        parts @ Parts { router, .. }: Parts<'_>,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
         let now = context.now.mono;
-        let Self { router, blocked, .. } = self;
-        if core::mem::take(&mut router.changed) {
-            blocked.questions.leaders_changed(|partition| router.leader(partition));
-        }
-        if blocked.questions.has_losses() {
-            for number in blocked.questions.begin_again(|partition| router.leader(partition)) {
-                self.ask(number, partitions, context);
+        if self.questions.has_losses() {
+            for number in self.questions.begin_again(|partition| router.leader(partition)) {
+                self.ask(number, router, partitions, context);
             }
         }
-        while let Some(&(at, number)) = self.blocked.timers.first().filter(|(at, _)| *at <= now) {
-            self.blocked.timers.remove(&(at, number));
-            self.step(number, partitions, context);
+        while let Some(&(at, number)) = self.timers.first().filter(|(at, _)| *at <= now) {
+            self.timers.remove(&(at, number));
+            self.step(number, parts, partitions, context);
         }
-        self.blocked.questions.compare(partitions, context);
+        self.questions.compare(partitions, context);
     }
 
-    fn step(&mut self, number: u64, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let now = context.now.mono;
-        let wait = self.blocked.waits.get_mut(&number).expect("its timer was set");
+    fn step(
+        &mut self,
+        number: u64,
+        parts: Parts<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let (Parts { router, users, resharding }, now) = (parts, context.now.mono);
+        let wait = self.waits.get_mut(&number).expect("its timer was set");
         context.sessions.begin_now(wait.command.ticket, now);
         let has_moved = wait.puts_back || !context.partitioning.has(wait.homes.awaited[0]);
         if has_moved && wait.state != State::Running {
             let mut buffer = ArgsBuffer::default();
             match Homes::of(&wait.command.asked(&mut buffer), context) {
                 Ok(homes) => wait.homes = homes,
-                Err(text) => return self.end_blocked(number, |reply| reply.error(text), context),
+                Err(text) => return self.answer(number, |reply| reply.error(text), context),
             }
         }
         if wait.state == State::Ready
-            && let Some(error) = self.users.recheck(&wait.command, context)
+            && let Some(error) = users.recheck(&wait.command, context)
         {
             self.withdraw(number, partitions, context);
-            return self.end_blocked(number, |reply| reply.raw(&error), context);
+            return self.answer(number, |reply| reply.raw(&error), context);
         }
         if wait.since.is_none() && !wait.runs_first && !wait.unblocked {
-            let mut leaders = wait.homes.awaited.iter().map(|id| self.router.leader(*id));
+            let mut leaders = wait.homes.awaited.iter().map(|id| router.leader(*id));
             let is_here = leaders.all(|leader| leader == Some(context.config.node));
             let earliest = now.plus(if is_here { CHECK_EVERY } else { FIRST_LOOK });
             wait.until = wait.until.map(|until| until.max(earliest));
         }
         let over = wait.until.is_some_and(|until| until <= now);
         match wait.state {
-            State::Ready if self.resharding.is_paused(now) => {
-                self.blocked.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
+            State::Ready if resharding.is_paused(now) => {
+                self.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
             }
             State::Behind if !context.sessions.is_first(wait.command.ticket) => {
-                self.blocked.set(number, State::Behind, Some(now.plus(CHECK_EVERY)));
+                self.set(number, State::Behind, Some(now.plus(CHECK_EVERY)));
             }
             State::Behind
                 if wait.runs_first && (wait.since.is_none() || !over || !wait.may_end) =>
             {
                 wait.since.get_or_insert(now);
-                self.blocked.set(number, State::Ready, Some(now));
+                self.set(number, State::Ready, Some(now));
             }
             State::Behind | State::Asked if over && !wait.may_end => {
-                self.look_once_more(number, partitions, context);
+                self.look_once_more(number, parts, partitions, context);
             }
             State::Behind | State::Asked => {
                 if over {
                     let write = if wait.unblocked { put_unblocked } else { put_nothing };
                     self.withdraw(number, partitions, context);
-                    return self.end_blocked(number, write, context);
+                    return self.answer(number, write, context);
                 }
                 wait.since.get_or_insert(now);
                 let until = wait.until;
-                self.ask(number, partitions, context);
-                self.blocked.set(number, State::Asked, until);
+                self.ask(number, router, partitions, context);
+                self.set(number, State::Asked, until);
             }
             State::Ready => {
                 wait.is_last_try = over;
-                wait.run(number, &self.router, partitions, context);
+                wait.run(number, router, partitions, context);
                 self.withdraw(number, partitions, context);
-                self.blocked.set(number, State::Running, None);
+                self.set(number, State::Running, None);
                 if over && planted!(TimeOverWhileTaking, context.config.bug) {
-                    self.end_blocked(number, put_nothing, context);
+                    self.answer(number, put_nothing, context);
                 }
             }
             State::Running | State::Looking { .. } => {}
@@ -320,57 +325,63 @@ impl Clients {
     fn look_once_more(
         &mut self,
         number: u64,
+        Parts { router, resharding, .. }: Parts<'_>,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
         let now = context.now.mono;
         self.withdraw(number, partitions, context);
-        if self.resharding.is_paused(now) {
-            return self.blocked.set(number, State::Behind, Some(now.plus(RETRY_AFTER)));
+        if resharding.is_paused(now) {
+            return self.set(number, State::Behind, Some(now.plus(RETRY_AFTER)));
         }
-        let state = self.blocked.waits[&number].look(number, &self.router, partitions, context);
-        self.blocked.set(number, state, None);
+        let state = self.waits[&number].look(number, router, partitions, context);
+        self.set(number, state, None);
     }
 
     /// Asks the leader for an element.
-    fn ask(&mut self, number: u64, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let Blocked { waits, questions, .. } = &mut self.blocked;
+    fn ask(
+        &mut self,
+        number: u64,
+        router: &Router,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Self { waits, questions, .. } = self;
         let wait = waits.get(&number).expect("its client waits");
         for &id in &wait.homes.awaited {
-            let place = questions.open(id, self.router.leader(id), number, context.now.mono);
+            let place = questions.open(id, router.leader(id), number, context.now.mono);
             send((id, place), number, wait, wait.command.encoded(), partitions, context);
         }
     }
 
     /// Withdraws the question of a command, if the leader was asked.
     fn withdraw(&mut self, number: u64, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let wait = self.blocked.waits.get(&number).expect("its client has waited");
+        let wait = self.waits.get(&number).expect("its client has waited");
         for &id in &wait.homes.awaited {
-            if let Some(place) = self.blocked.questions.withdraw(id, number) {
+            if let Some(place) = self.questions.withdraw(id, number) {
                 send((id, place), number, wait, b"", partitions, context);
             }
         }
     }
 
     /// Answers the client of a command.
-    fn end_blocked(
+    fn answer(
         &mut self,
         number: u64,
         write: impl FnOnce(&mut Reply<'_>),
         context: &mut Context<'_>,
     ) {
-        let Some(wait) = self.blocked.remove(number) else { return };
+        let Some(wait) = self.remove(number) else { return };
         let StoredCommand { ticket, proto, .. } = wait.command;
-        if let Some(client) = context.sessions.client_mut(ticket.client) {
-            client.held = false;
-            client.connection.blocked = false;
+        if context.sessions.is_open(ticket) {
+            context.sessions.resume(ticket, Parked::Element);
         }
         context.reply(ticket, proto, write);
     }
 
     /// Takes the answer to a command that was sent on behalf of a client.
     pub(super) fn take_popped(&mut self, number: u64, answer: &[u8], context: &mut Context<'_>) {
-        let Some(wait) = self.blocked.waits.get(&number) else { return };
+        let Some(wait) = self.waits.get(&number) else { return };
         let (now, ticket) = (context.now.mono, wait.command.ticket);
         let gone = !context.sessions.is_open(ticket);
         let answer = if wait.homes.is_across { across::only_reply(answer) } else { answer };
@@ -378,18 +389,18 @@ impl Clients {
         let is_refused = matches!(decoded, Some(Value::Error(text)) if is_temporary(text));
         match decoded {
             _ if is_refused && !gone && wait.has_lost_patience(context) => {
-                self.end_blocked(number, |reply| reply.raw(answer), context);
+                self.answer(number, |reply| reply.raw(answer), context);
             }
             _ if let State::Looking { left, found } = wait.state => {
                 // A key of another type has nothing for the client. Other errors prove nothing.
                 let is_empty = answer == b":0\r\n" || answer.starts_with(b"-WRONGTYPE");
                 match (left - 1, found || !is_empty) {
-                    (0, true) => self.blocked.set(number, State::Ready, Some(now)),
+                    (0, true) => self.set(number, State::Ready, Some(now)),
                     (0, false) if wait.unblocked => {
-                        self.end_blocked(number, put_unblocked, context);
+                        self.answer(number, put_unblocked, context);
                     }
-                    (0, false) => self.end_blocked(number, put_nothing, context),
-                    (left, found) => self.blocked.set(number, State::Looking { left, found }, None),
+                    (0, false) => self.answer(number, put_nothing, context),
+                    (left, found) => self.set(number, State::Looking { left, found }, None),
                 }
             }
             None => {
@@ -400,29 +411,35 @@ impl Clients {
                         .events
                         .push(Event::ElementLost { partition: wait.homes.awaited[0] });
                 }
-                self.blocked.remove(number);
-                if let Some(client) = context.sessions.client_mut(ticket.client).filter(|_| !gone) {
-                    (client.held, client.connection.blocked) = (false, false);
+                self.remove(number);
+                if !gone {
+                    context.sessions.resume(ticket, Parked::Element);
                 }
                 context.sessions.lose(ticket, context.out);
             }
-            Some(Value::Null) if !gone => self.blocked.ask_next(number, None, now),
-            Some(Value::Simple(ids)) if !gone => self.blocked.ask_next(number, Some(ids), now),
+            Some(Value::Null) if !gone => self.ask_next(number, None, now),
+            Some(Value::Simple(ids)) if !gone => self.ask_next(number, Some(ids), now),
             Some(_) if is_refused && !gone => {
-                self.blocked.set(number, State::Behind, Some(now.plus(RETRY_AFTER)));
+                self.set(number, State::Behind, Some(now.plus(RETRY_AFTER)));
             }
             Some(_) if !gone => {
-                self.end_blocked(number, |reply| reply.raw(answer), context);
+                self.answer(number, |reply| reply.raw(answer), context);
             }
             Some(_) if is_refused && wait.puts_back => {
-                self.blocked.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
+                self.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
             }
             Some(_) if planted!(TakenForNobody, context.config.bug) => {
-                self.blocked.remove(number);
+                self.remove(number);
             }
-            Some(value) => self.blocked.put_back(number, value, now),
+            Some(value) => self.put_back(number, value, now),
         }
     }
+}
+
+/// Whether a command waits if its keys have nothing for it.
+#[inline]
+pub(super) fn blocks(Asked { spec, args, .. }: &Asked<'_>) -> bool {
+    spec.scope == Scope::Write && spec.waits_for_element() || spec.wait_for_entries(args).is_some()
 }
 
 /// The answer after a timeout.

@@ -10,15 +10,14 @@ use alloc::vec::Vec;
 use crate::command::connection::{Facts, shows_keyspace};
 use crate::command::{CommandId, parse_integer};
 use crate::context::Context;
-use crate::engine::clients::login::Looked;
 use crate::engine::clients::router::{Router, partitioning_for};
-use crate::engine::clients::{Asked, Clients, StoredCommand};
+use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, KEYSPACES, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::resp::ArgsBuffer;
 use crate::ring::Ack;
-use crate::session::Sender;
+use crate::session::{Parked, Sender};
 use crate::time::{Instant, Span};
 
 const INFO: CommandId = CommandId::named("info");
@@ -39,28 +38,6 @@ pub(in crate::engine) struct Census {
     until: Option<Instant>,
     /// The commands that wait for that.
     waiting: BTreeMap<ClientId, StoredCommand>,
-}
-
-impl Clients {
-    /// Runs the commands whose round is over.
-    pub(in crate::engine) fn end_census(
-        &mut self,
-        partitions: &Partitions,
-        context: &mut Context<'_>,
-    ) {
-        let now = context.now.mono;
-        if self.census.until.take_if(|until| self.census.open.is_empty() || *until <= now).is_none()
-        {
-            return;
-        }
-        let mut buffer = ArgsBuffer::default();
-        for info in core::mem::take(&mut self.census.waiting).into_values() {
-            context.sessions.client_mut(info.ticket.client).expect("it would have left").held =
-                false;
-            context.sessions.begin_now(info.ticket, now);
-            self.on_connection(&info.asked(&mut buffer), &Looked::NotYet, partitions, context);
-        }
-    }
 }
 
 /// Whether a command shows the number of keys, and other nodes hold some of them.
@@ -85,7 +62,7 @@ impl Census {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        context.sessions.client_mut(asked.ticket.client).expect("it has just asked").held = true;
+        context.sessions.park(asked.ticket, Parked::Census);
         self.waiting.insert(asked.ticket.client, StoredCommand::new(asked));
         if self.until.is_none() {
             self.until = Some(context.now.mono.plus(PATIENCE));
@@ -95,6 +72,18 @@ impl Census {
                 ask(part, router, partitions, context);
             }
         }
+    }
+
+    /// Ends the round if all parts have answered, or its time is over. Returns its commands.
+    #[inline]
+    pub(super) fn end_round(&mut self, context: &mut Context<'_>) -> Option<Vec<StoredCommand>> {
+        let now = context.now.mono;
+        self.until.take_if(|until| self.open.is_empty() || *until <= now)?;
+        for command in self.waiting.values() {
+            context.sessions.resume(command.ticket, Parked::Census);
+            context.sessions.begin_now(command.ticket, now);
+        }
+        Some(core::mem::take(&mut self.waiting).into_values().collect())
     }
 
     /// The bytes of the parked commands.

@@ -28,7 +28,7 @@ impl Clients {
             password: server.password.as_deref(),
             clients: context.sessions.count() as u64,
             most_clients: self.settings.number("maxclients"),
-            blocked_clients: (self.waits.len() + self.blocked.len() + paused) as u64,
+            blocked_clients: (self.parked.blocked_commands() + paused) as u64,
             subscriptions: ChannelKind::ALL
                 .map(|kind| context.sessions.channels.names(kind, context.partitioning)),
             measured: self.measured_since_reset(),
@@ -53,7 +53,7 @@ impl Clients {
             messages: context.counts.messages,
             max_staleness: config.timing.max_staleness,
             log_bytes: context.wal.bytes(),
-            saves: self.savers.saves.as_ref(),
+            saves: self.parked.savers.saves.as_ref(),
             eventual_keyspaces: context.ring.eventual_keyspaces(),
             ..Facts::new(config.node, &self.settings, &self.users.accounts, &self.refusals)
         }

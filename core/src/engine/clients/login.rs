@@ -13,6 +13,7 @@ use crate::engine::clients::{Asked, StoredCommand};
 use crate::ids::ClientId;
 use crate::outputs::{Given, Secret, SecretOutcome, SecretWork};
 use crate::resp::ArgsBuffer;
+use crate::session::Parked;
 use crate::time::Instant;
 
 /// Passwords in one command, at most.
@@ -74,9 +75,7 @@ pub(super) enum Next {
 impl Held {
     /// Reads commands of the client again.
     fn release(&self, users: &mut Users, context: &mut Context<'_>) {
-        if let Some(state) = context.sessions.client_mut(self.command.ticket.client) {
-            state.held = false;
-        }
+        context.sessions.resume(self.command.ticket, Parked::Login);
         users.urgent = true;
     }
 
@@ -131,9 +130,6 @@ impl Logins {
     ) -> Option<(StoredCommand, Next)> {
         let at = self.held.iter().position(|held| held.number == number)?;
         let held = self.held.remove(at);
-        if !context.sessions.is_open(held.command.ticket) {
-            return None;
-        }
         let Some(outcomes) = outcomes else {
             held.refuse(TOO_BUSY, users, context);
             return None;
@@ -216,9 +212,7 @@ impl Logins {
         self.next += 1;
         let number = self.next;
         self.held.push(Held { number, command: StoredCommand::new(asked), stage });
-        if let Some(state) = context.sessions.client_mut(asked.ticket.client) {
-            state.held = true;
-        }
+        context.sessions.park(asked.ticket, Parked::Login);
         number
     }
 
@@ -235,10 +229,8 @@ impl Logins {
             match &held.stage {
                 Stage::Refreshing { tried, since } if *since <= asked_at => {
                     let looked = Looked::Refreshed(tried.clone());
-                    if context.sessions.is_open(held.command.ticket) {
-                        held.release(users, context);
-                        ready.push((held.command, looked));
-                    }
+                    held.release(users, context);
+                    ready.push((held.command, looked));
                 }
                 _ => self.held.push(held),
             }

@@ -143,7 +143,6 @@ impl Clients {
     /// Counts what clients hold, here and in all partitions.
     fn count_memory(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let (mut held, mut spared, mut fixed) = (context.read_queue.holding(), 0, 0);
-        held.commands += self.scripts.memory();
         for (_, client) in context.sessions.iter_mut() {
             let mut own = client.holding(&context.out.replies);
             if !counts_commands(context.flaw) {
@@ -163,7 +162,7 @@ impl Clients {
             held.add(partition.count_for_clients(&mut kept));
             false
         });
-        held.commands += self.submitter.memory() + self.spans.memory() + self.census.memory();
+        held.commands += self.parked.memory();
         held.sessions += self.tracking.count_memory(context);
         let counts = [held.commands, held.replies, held.sessions, held.output];
         let mut share = 0_usize;

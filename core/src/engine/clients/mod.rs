@@ -24,12 +24,14 @@ pub(super) mod node_wide;
 pub(super) mod notices;
 mod observers;
 mod order;
+mod parked;
 mod queries;
 mod questions;
 mod raising;
 mod removal;
 mod report;
 mod reshard;
+mod resumed;
 pub(super) mod rise;
 mod router;
 mod saves;
@@ -54,30 +56,26 @@ use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
 use crate::engine::clients::backup::Backups;
-use crate::engine::clients::blocking::Blocked;
-use crate::engine::clients::census::Census;
 use crate::engine::clients::delays::Delays;
 use crate::engine::clients::full::RoomCheck;
 use crate::engine::clients::idle::Idle;
-use crate::engine::clients::login::{Logins, Looked, Next};
+use crate::engine::clients::login::Looked;
 use crate::engine::clients::monitors::Monitors;
+use crate::engine::clients::parked::ParkedCommands;
 use crate::engine::clients::raising::Raising;
 use crate::engine::clients::removal::Removals;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::router::Router;
-use crate::engine::clients::saves::Savers;
 use crate::engine::clients::scripts::Scripts;
 use crate::engine::clients::sentinel::Sentinel;
 use crate::engine::clients::shared_settings::names_shared_setting;
 use crate::engine::clients::tracking::Tracking;
 use crate::engine::clients::users::{Bar, Users};
 use crate::engine::clients::users_copy::UsersCopy;
-use crate::engine::clients::wait::Waits;
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, PartitionId};
 use crate::message::Agreed;
-use crate::outputs::SecretOutcome;
-use crate::resp::{Args, ArgsBuffer, Reply};
+use crate::resp::{Args, Reply};
 use crate::ring::Ack;
 use crate::session::{Client, Kind};
 use crate::time::{Instant, Span};
@@ -105,15 +103,9 @@ struct Checked {
 #[derive(Debug)]
 pub(super) struct Clients {
     pub(super) users: Users,
-    pub(super) logins: Logins,
-    pub(super) waits: Waits,
-    pub(super) blocked: Blocked,
+    pub(super) parked: ParkedCommands,
     pub(super) backups: Backups,
-    pub(super) submitter: across::Submitter,
-    spans: spanning::Spans,
     pub(super) transactions: super::transactions::Transactions,
-    pub(super) savers: Savers,
-    pub(super) census: Census,
     pub(super) raising: Raising,
     removals: Removals,
     founding: founding::Founding,
@@ -155,15 +147,9 @@ impl Clients {
     ) -> Self {
         Self {
             users: Users::new(now, users, config),
-            logins: Logins::default(),
-            waits: Waits::default(),
-            blocked: Blocked::default(),
+            parked: ParkedCommands::default(),
             backups: Backups::default(),
-            submitter: <_>::default(),
-            spans: <_>::default(),
             transactions: <_>::default(),
-            savers: Savers::default(),
-            census: Census::default(),
             raising: Raising::default(),
             removals: Removals::default(),
             founding: <_>::default(),
@@ -208,22 +194,15 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         self.leave_channels(client, partitions, context);
-        self.forget_blocked(client, partitions, context);
+        self.parked.client_gone(client, partitions, context);
         let state = context.sessions.client(client).filter(|_| context.sessions.room.is_limited());
         if let Some(state) = state.filter(|it| it.has_open_reads()) {
             self.departed.add_own(state.generation(), context);
         }
         context.sessions.close(client);
         self.review_observer(client, context);
-        self.census.client_gone(client);
-        self.waits.client_gone(client);
         self.backups.client_gone(client, partitions, context);
-        self.savers.client_gone(client);
-        self.logins.client_gone(client);
         self.room_check.client_gone(client);
-        self.scripts.client_gone(client);
-        self.submitter.client_gone(client);
-        self.spans.client_gone(client);
         self.resharding.rerouting.client_gone(client);
         context.out.replies.drop_buffer(client.0);
     }
@@ -248,7 +227,7 @@ impl Clients {
         if state.closing || args.is_empty() {
             return Admission::Taken;
         }
-        if state.is_parked() || !state.has_room(&context.out.replies, limits) {
+        if state.is_held() || !state.has_room(&context.out.replies, limits) {
             return Admission::Busy;
         }
         let spec = match command::resolve(args) {
@@ -408,12 +387,12 @@ impl Clients {
             Scope::Connection => {
                 context.sessions.room.take(asked.args.bytes_len());
                 if census::is_needed(asked, context) {
-                    self.census.begin(asked, &self.router, partitions, context);
+                    self.parked.census.begin(asked, &self.router, partitions, context);
                 } else {
                     self.on_connection(asked, &Looked::NotYet, partitions, context);
                 }
             }
-            Scope::Wait => self.waits.begin(asked, context),
+            Scope::Wait => self.parked.waits.begin(asked, context),
             Scope::WriteRing => self.change_ring(asked, partitions, context),
             Scope::Exec => self.exec(asked, partitions, context),
             Scope::Subscribe(_) | Scope::Unsubscribe(_) => {
@@ -421,19 +400,23 @@ impl Clients {
             }
             _ if asked.spec.runs_script() => self.start_script(asked, partitions, context),
             _ if asked.spec.manages_scripts() => self.manage_scripts(asked, partitions, context),
-            Scope::Write if asked.spec.waits_for_element() => self.block(asked, context),
-            _ if asked.spec.wait_for_entries(&asked.args).is_some() => self.block(asked, context),
+            _ if blocking::blocks(asked) => self.parked.blocked.begin(asked, &self.router, context),
             Scope::Read if asked.spec.id == WATCH => self.watch(asked, partitions, context),
             Scope::WriteUsers if asked.spec.name == "acl|setuser" => {
-                if self.logins.on_set_user(asked, &Looked::NotYet, &mut self.users, context) {
+                if self.parked.logins.on_set_user(asked, &Looked::NotYet, &mut self.users, context)
+                {
                     self.router.ask_one(asked, partitions, context);
                 }
             }
             _ if across::crosses(asked, context) => {
-                self.submitter.submit(asked, Collected::of(asked.keyspace, &asked.args), context);
+                self.parked.submitter.submit(
+                    asked,
+                    Collected::of(asked.keyspace, &asked.args),
+                    context,
+                );
             }
             _ if spanning::spans(asked, context) => {
-                self.spans.begin(asked, &self.router, partitions, context);
+                self.parked.spans.begin(asked, &self.router, partitions, context);
             }
             _ => self.router.route(asked, partitions, context),
         }
@@ -471,44 +454,6 @@ impl Clients {
             let text = text.trim_ascii_end();
             reply.error_bytes(&[b"EXECABORT Transaction discarded because of: ", &text[1..]]);
         });
-    }
-
-    /// Goes on with a command whose passwords are hashed.
-    pub(super) fn secrets_done(
-        &mut self,
-        number: u64,
-        outcomes: Option<&[SecretOutcome]>,
-        partitions: &mut Partitions,
-        context: &mut Context<'_>,
-    ) {
-        let next = self.logins.secrets_done(number, outcomes, &mut self.users, context);
-        let Some((command, next)) = next else { return };
-        let mut buffer = ArgsBuffer::default();
-        let asked = &command.asked(&mut buffer);
-        match next {
-            Next::Run(looked) => self.on_connection(asked, &looked, partitions, context),
-            Next::SetUser(words) => {
-                let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-                let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-                let args = buffer.compose(&mut bytes, &words);
-                self.router.ask_one(&Asked { args, ..*asked }, partitions, context);
-            }
-        }
-    }
-
-    /// Takes news of the users, and goes on with the logins that waited for them.
-    pub(super) fn hear_of_users(&mut self, partitions: &Partitions, context: &mut Context<'_>) {
-        let Some(asked_at) = self.users.hear(partitions, context) else { return };
-        core::hint::cold_path();
-        let mut buffer = ArgsBuffer::default();
-        for (command, looked) in self.logins.refreshed(asked_at, &mut self.users, context) {
-            let asked = &command.asked(&mut buffer);
-            if asked.spec.scope == Scope::WriteUsers {
-                self.logins.on_set_user(asked, &looked, &mut self.users, context);
-            } else {
-                self.on_connection(asked, &looked, partitions, context);
-            }
-        }
     }
 }
 

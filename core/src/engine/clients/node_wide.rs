@@ -46,7 +46,7 @@ impl Clients {
         state.connection = connection;
         if let Effect::CheckLogin(login) = effect {
             *context.scratch = bytes;
-            let result = self.logins.check(asked, login, looked, &mut self.users, context);
+            let result = self.parked.logins.check(asked, login, looked, &mut self.users, context);
             if let Some(result) = result {
                 self.on_connection(asked, &result, partitions, context);
             }
@@ -90,7 +90,7 @@ impl Clients {
             Effect::Backup(command) => {
                 self.backups.request(command, asked, &self.users.accounts, context);
             }
-            Effect::Save { .. } => self.savers.wait(asked, context),
+            Effect::Save { .. } => self.parked.savers.wait(asked, context),
             other => unreachable!("{other:?} has its answer"),
         }
     }
@@ -152,7 +152,7 @@ impl Clients {
             self.add_partitions(&mut facts, partitions, context);
             // Only the engine of the client has asked for them.
             if spec.name == "info" && !connection.in_cluster_mode && connection.id != 0 {
-                self.census.add_to(&mut facts, context);
+                self.parked.census.add_to(&mut facts, context);
             }
         }
         let mut reply = Reply::new(bytes, proto).within(context.config.limits.result_bytes);
@@ -186,7 +186,7 @@ impl Clients {
             Effect::CheckLogin(_) | Effect::Track(_) | Effect::Backup(_) => {
                 unreachable!("it has no answer yet")
             }
-            Effect::Save { .. } => _ = self.savers.ask(context),
+            Effect::Save { .. } => _ = self.parked.savers.ask(context),
             Effect::ResetSlowLog => self.delays.slow_log.truncate(0),
             Effect::ForgetSpikes(events) => self.delays.spikes.forget(&events),
             Effect::LoginFailed(user) => self.note_failed_login(own, &user, context),
@@ -209,10 +209,7 @@ impl Clients {
             Effect::Unblock { id, error } => {
                 let named = |(_, client): &(ClientId, &Client)| client.connection.id == id;
                 let client = context.sessions.iter().find(named).map(|(client, _)| client);
-                let ended = client.is_some_and(|client| {
-                    self.blocked.end(client, error, now.mono)
-                        || self.waits.end(client, error, context)
-                });
+                let ended = client.is_some_and(|it| self.parked.unblock(it, error, context));
                 Reply::new(bytes, proto).count(ended.into());
             }
             Effect::SetConfig(changes) => {

@@ -155,19 +155,19 @@ impl Clients {
                 }
                 Finding::Users(list) => self.users.take(reply.partition, &list, context),
                 Finding::Replicas { ticket, reached } => {
-                    self.waits.take(ticket, reply.partition, reached, context);
+                    self.parked.waits.take(ticket, reply.partition, reached, context);
                 }
                 Finding::Kept { term, index, kept } => {
-                    self.waits.settle(reply.partition, (term, index), kept, context);
+                    self.parked.waits.settle(reply.partition, (term, index), kept, context);
                 }
                 Finding::Elements { series, place, number } => {
                     let answer = Place { series, place };
-                    self.blocked.take(reply.partition, answer, number, context.now.mono);
+                    self.parked.blocked.take(reply.partition, answer, number, context.now.mono);
                 }
                 Finding::Received { series, sent, received, answered } => {
                     let (id, numbers) = (reply.partition, [sent, received, answered]);
                     let bug = context.config.bug;
-                    self.blocked.questions.compared(id, series, numbers, bug);
+                    self.parked.blocked.questions.compared(id, series, numbers, bug);
                 }
                 Finding::Changes(changed) => {
                     let users = &self.users.accounts;

@@ -9,6 +9,7 @@ use crate::engine::clients::Asked;
 use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::resp::Proto;
+use crate::session::Parked;
 
 /// The backups of the node, and the clients that wait for one.
 #[derive(Debug, Default)]
@@ -42,7 +43,7 @@ impl Savers {
         &Asked { ticket, proto, .. }: &Asked<'_>,
         context: &mut Context<'_>,
     ) {
-        context.sessions.client_mut(ticket.client).expect("it has just asked").held = true;
+        context.sessions.park(ticket, Parked::Save);
         self.waiting.push(Saver { ticket, proto, attempt: None });
     }
 
@@ -66,7 +67,7 @@ impl Savers {
     pub(in crate::engine) fn note(&mut self, saves: &Saves, context: &mut Context<'_>) {
         let has_ended = |saver: &mut Saver| saver.attempt.is_some_and(|it| it <= saves.ended);
         for Saver { ticket, proto, .. } in self.waiting.extract_if(.., has_ended) {
-            context.sessions.client_mut(ticket.client).expect("it would have left").held = false;
+            context.sessions.resume(ticket, Parked::Save);
             context.reply(ticket, proto, |reply| match &saves.error {
                 Some(cause) => {
                     reply.error_bytes(&[b"ERR the backup has failed: ", cause.as_bytes()]);

@@ -1,23 +1,19 @@
-//! Scripts on their way from a client to their partition.
-//!
-//! A script that is not known to write is tried as a read, and its client sends nothing more
-//! meanwhile. So a script that only reads costs no entry, and an endless loop can be killed. At its
-//! first write the trial ends, and the engine sends the script as a write, now and from then on.
+//! Scripts on their way from a client to their partition: their texts and their envelopes. A script
+//! that is not known to write is first tried as a read: see `parked::trial`.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use xxhash_rust::xxh3::xxh3_64;
-
 use crate::budget::Holder;
-use crate::command::{self, Collected, CommandId, Envelope, MOST_TEXT, Retry, Sha, Spec};
+use crate::command::{self, Collected, CommandId, Envelope, MOST_TEXT, Sha, Spec};
 use crate::config::{Flaw, Size};
 use crate::context::{Context, writes};
+use crate::engine::clients::parked::Parts;
 use crate::engine::clients::router::partition_of;
-use crate::engine::clients::{Asked, Clients, StoredCommand, across};
+use crate::engine::clients::users::Users;
+use crate::engine::clients::{Asked, Clients, across};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, PartitionId};
-use crate::message::{Agreed, Ticket};
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
@@ -29,7 +25,7 @@ const LOAD: CommandId = CommandId::named("script|load");
 const FLUSH: CommandId = CommandId::named("script|flush");
 
 /// Scripts that an engine remembers. Beyond, it forgets all.
-const MOST_REMEMBERED: Size = Size::new(10_000, 2);
+pub(super) const MOST_REMEMBERED: Size = Size::new(10_000, 2);
 /// The least time until a text of EVAL is sent to all partitions again: if it seems to be missing,
 /// and otherwise. A partition may have missed it, or may be about to drop it.
 const MISSING_AFTER: Span = Span::millis(1_000);
@@ -38,40 +34,19 @@ const REFRESH_AFTER: Span = Span::millis(60_000);
 /// What one engine knows of scripts.
 #[derive(Debug, Default)]
 pub(super) struct Scripts {
-    trials: BTreeMap<ClientId, Trial>,
-    /// Hashes of the first arguments of commands whose scripts have written.
-    writers: BTreeSet<u64>,
     /// When each text of EVAL was last sent to all partitions.
     spread: BTreeMap<Sha, Instant>,
 }
 
-/// A command whose script runs as a read.
-#[derive(Debug)]
-struct Trial {
-    command: StoredCommand,
-    route: Route,
-}
-
 /// Where and how a script is sent.
 #[derive(Clone, Copy, Debug)]
-struct Route {
-    partition: PartitionId,
+pub(super) struct Route {
+    pub(super) partition: PartitionId,
     /// See [`Envelope::may_move`].
-    may_move: bool,
-    as_read: bool,
+    pub(super) may_move: bool,
+    pub(super) as_read: bool,
     /// The SHA-1 of the text of EVAL.
-    sha: Option<Sha>,
-}
-
-impl Scripts {
-    /// The bytes of the commands that it keeps for a second attempt.
-    pub(super) fn memory(&self) -> usize {
-        self.trials.values().map(|trial| trial.command.memory()).sum()
-    }
-
-    pub(super) fn client_gone(&mut self, client: ClientId) {
-        self.trials.remove(&client);
-    }
+    pub(super) sha: Option<Sha>,
 }
 
 impl Clients {
@@ -89,17 +64,16 @@ impl Clients {
                 self.spread_text(spec, args, partitions, context);
                 let mut alone = Collected::of(keyspace, args);
                 self.add_envelopes(&mut alone, asked.ticket.client, None, context);
-                return self.submitter.submit(asked, alone, context);
+                return self.parked.submitter.submit(asked, alone, context);
             }
             Err(text) => {
                 return context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
             }
         };
         let sha = self.spread_text(spec, args, partitions, context);
-        let is_writer = writes(spec) && self.scripts.writers.contains(&xxh3_64(args.at(1)));
-        let (partition, may_move) = (home.unwrap_or(partitioning.first()), home.is_none());
-        let route = Route { partition, may_move, as_read: may_move || !is_writer, sha };
-        self.send_script(asked, route, partitions, context);
+        let Self { parked, router, users, resharding, .. } = self;
+        let parts = Parts { router, users, resharding };
+        parked.trials.begin(asked, home, sha, parts, partitions, context);
     }
 
     /// Carries out a subcommand of SCRIPT or FUNCTION.
@@ -115,72 +89,10 @@ impl Clients {
                 .reply(ticket, proto, |reply| command::read_without_scripts(spec, args, reply));
         }
         if spec.id == FLUSH {
-            self.scripts.writers.clear();
+            self.parked.trials.forget_writers();
             self.scripts.spread.clear();
         }
         self.router.route(asked, partitions, context);
-    }
-
-    /// Takes the answer to a script that ran as a read. Returns false if it is to another command.
-    pub(super) fn end_trial(
-        &mut self,
-        ticket: Ticket,
-        answer: &[u8],
-        partitions: &mut Partitions,
-        context: &mut Context<'_>,
-    ) -> bool {
-        let Some(Trial { command, route }) = self.scripts.trials.remove(&ticket.client) else {
-            return false;
-        };
-        let mut buffer = ArgsBuffer::default();
-        let asked = command.asked(&mut buffer);
-        let route = match Retry::of(answer) {
-            None => {
-                context.reply_bytes(ticket, answer);
-                return true;
-            }
-            Some(Retry::At(partition)) => Route { partition, may_move: false, ..route },
-            Some(Retry::AsWrite) => {
-                if self.scripts.writers.len() == MOST_REMEMBERED.within(&context.config.limits) {
-                    self.scripts.writers.clear();
-                }
-                self.scripts.writers.insert(xxh3_64(asked.args.at(1)));
-                Route { may_move: false, as_read: false, ..route }
-            }
-        };
-        self.send_script(&asked, route, partitions, context);
-        true
-    }
-
-    fn send_script(
-        &mut self,
-        asked: &Asked<'_>,
-        route: Route,
-        partitions: &mut Partitions,
-        context: &mut Context<'_>,
-    ) {
-        let Asked { spec, ticket, .. } = *asked;
-        // Only a leader lets a read span turns. A client cannot tell where keys are that it has not
-        // named, so it is not sent away.
-        let moves = asked.agreed.moves && spec.keys_in(&asked.args).next().is_some();
-        let agreed = Agreed { stale: false, moves, ..asked.agreed };
-        let is_trial = route.as_read && writes(spec);
-        let envelope = self.envelope(ticket.client, route, is_trial, context);
-        let read_only = is_trial.then(|| [spec.name, "_ro"].concat());
-        let mut words: Vec<&[u8]> = asked.args.iter().chain([&envelope[..]]).collect();
-        words[0] = read_only.as_deref().unwrap_or(spec.name).as_bytes();
-        if route.as_read {
-            let command = StoredCommand::new(&Asked { agreed, ..*asked });
-            context.sessions.room.take(command.encoded().len());
-            self.scripts.trials.insert(ticket.client, Trial { command, route });
-            context.sessions.catch(ticket);
-        }
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-        let args = buffer.compose(&mut bytes, &words);
-        let spec =
-            if is_trial { command::resolve(&args).expect("it is in the table") } else { spec };
-        let asked = Asked { spec, args, agreed, ..*asked };
-        self.router.ask(route.partition, &asked, 0, &args, partitions, context);
     }
 
     /// Gives the scripts of a transaction their envelopes. It has no `home` if it spans partitions.
@@ -200,39 +112,8 @@ impl Clients {
         commands.add_envelopes(|spec, args| {
             let sha = has_text(spec).then(|| Sha::of(args.at(1)));
             let route = Route { partition, may_move: false, as_read: false, sha };
-            self.envelope(client, route, false, context)
+            envelope(&self.users, client, route, false, context)
         });
-    }
-
-    fn envelope(
-        &self,
-        client: ClientId,
-        Route { partition, may_move, sha, .. }: Route,
-        is_trial: bool,
-        context: &Context<'_>,
-    ) -> Vec<u8> {
-        let Context { ring, config, .. } = *context;
-        let connection = &context.sessions.client(client).expect("its command is open").connection;
-        let account = connection.account.as_ref().unwrap_or(self.users.accounts.default_account());
-        let is_free = account.user.may_do_all()
-            || Flaw::ScriptIgnoresKeyPatterns.active(context.flaw)
-                && account.user.root().commands().rules().eq(["+@all"]);
-        let rules = if is_free { Vec::new() } else { account.user.rights() };
-
-        let envelope = Envelope {
-            is_trial,
-            may_move,
-            is_full: is_full(partition, context),
-            level: ring.level().max(Level::SCRIPTS),
-            steps: config.limits.script_steps,
-            partitioning: *context.partitioning,
-            partition,
-            eventual: ring.eventual_keyspaces(),
-            sha: sha.as_ref().map_or(&[], |sha| &sha.0),
-            user: if is_free { &[] } else { &account.name },
-            rules: &rules,
-        };
-        envelope.encode()
     }
 
     /// Sends the text of a queued command to all partitions, so that a later EVALSHA of the same
@@ -309,6 +190,37 @@ impl Clients {
             self.router.route(&unanswered(args), partitions, context);
         }
     }
+}
+
+/// The last argument of a script: all that its run depends on besides its keys.
+pub(super) fn envelope(
+    users: &Users,
+    client: ClientId,
+    Route { partition, may_move, sha, .. }: Route,
+    is_trial: bool,
+    context: &Context<'_>,
+) -> Vec<u8> {
+    let Context { ring, config, .. } = *context;
+    let connection = &context.sessions.client(client).expect("its command is open").connection;
+    let account = connection.account.as_ref().unwrap_or(users.accounts.default_account());
+    let is_free = account.user.may_do_all()
+        || Flaw::ScriptIgnoresKeyPatterns.active(context.flaw)
+            && account.user.root().commands().rules().eq(["+@all"]);
+    let rules = if is_free { Vec::new() } else { account.user.rights() };
+    let envelope = Envelope {
+        is_trial,
+        may_move,
+        is_full: is_full(partition, context),
+        level: ring.level().max(Level::SCRIPTS),
+        steps: config.limits.script_steps,
+        partitioning: *context.partitioning,
+        partition,
+        eventual: ring.eventual_keyspaces(),
+        sha: sha.as_ref().map_or(&[], |sha| &sha.0),
+        user: if is_free { &[] } else { &account.name },
+        rules: &rules,
+    };
+    envelope.encode()
 }
 
 /// Whether a node of a partition has no room for more.

@@ -17,7 +17,7 @@ use crate::message::{Agreed, Ticket};
 use crate::outputs::Work;
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Level, Ring};
-use crate::session::{LOST, PARTIAL};
+use crate::session::{LOST, PARTIAL, Parked};
 
 /// The open commands of one engine's clients.
 #[derive(Debug, Default)]
@@ -88,21 +88,21 @@ impl Spans {
         }
     }
 
-    /// Takes a caught answer. Returns false if it is to another command.
+    /// Takes the replies to a stage.
     pub(super) fn take(
         &mut self,
-        (ticket, answer): (Ticket, &[u8]),
+        ticket: Ticket,
+        answer: &[u8],
         router: &Router,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
-    ) -> bool {
-        let Some(job) = self.open.get_mut(&ticket.client) else { return false };
+    ) {
+        let job = self.open.get_mut(&ticket.client).expect("it was parked here");
         let reply = job.take(answer, context).or_else(|| job.advance(router, partitions, context));
         if let Some(reply) = reply {
             context.reply_bytes(job.ticket, &reply);
             self.open.remove(&ticket.client);
         }
-        true
     }
 
     pub(super) fn client_gone(&mut self, client: ClientId) {
@@ -152,7 +152,7 @@ impl Job {
         let (proto, limits) = (Proto::Resp2, &context.config.limits);
         // A stage takes no more room in the queues than a pipeline of its client could.
         let count = self.unsent.len().min(limits.client_reads.clamp(1, u16::MAX.into()));
-        context.sessions.catch(ticket);
+        context.sessions.park(ticket, Parked::Stage);
         let gather = context.sessions.split(ticket, Merge::Concat, proto, count, Vec::new());
         gather.expect("its client is connected").keep_apart(limits.result_bytes);
         let mut buffer = ArgsBuffer::default();
@@ -175,7 +175,7 @@ impl Job {
         // Each element of a dump has at least a byte.
         let reply = (self.bytes <= steps).then(|| command.read(steps)).flatten();
         if reply.is_none() {
-            context.sessions.catch(ticket);
+            context.sessions.park(ticket, Parked::Stage);
             context.counts.long += 1;
             context.out.work.push(Work::new(move || {
                 let bytes = command.read(usize::MAX).expect("it has no limit of steps");

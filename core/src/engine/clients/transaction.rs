@@ -11,12 +11,7 @@
 //! **Invariant: such a command begins only while no earlier one is parked.** It does not pass the
 //! checks again: some of them wait for all open commands, and so would wait for its own EXEC.
 
-use alloc::vec;
-use alloc::vec::Vec;
-
-use crate::command::connection::{
-    CLIENT_REPLY, Connection, MOST_BYTES, Other, TOO_LONG, Transaction,
-};
+use crate::command::connection::{CLIENT_REPLY, Connection, MOST_BYTES, TOO_LONG, Transaction};
 use crate::command::spec::flag::NO_MULTI;
 use crate::command::{
     Merge, SWAPDB, Scope, Spec, answers_most, answers_too_long, may_cross, may_join,
@@ -25,16 +20,17 @@ use crate::config::Flaw;
 use crate::context::Context;
 use crate::engine::clients::blocking::put_nothing;
 use crate::engine::clients::eventual::{FLUSHALL, level_of};
+use crate::engine::clients::parked::exec::join_others;
 use crate::engine::clients::router::{CROSS_SLOT, homes_of, partition_of};
 use crate::engine::clients::spanning;
-use crate::engine::clients::{Asked, Clients, WATCH, across, kind_of};
+use crate::engine::clients::{Asked, Clients, across};
 use crate::engine::partitions::Partitions;
 use crate::eventual::uses_keys;
-use crate::ids::{ClientId, Key, Keyspace, PartitionId};
+use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
-use crate::resp::{Args, ArgsBuffer, Proto, Reply, Value, decode};
+use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::ring::Ring;
-use crate::session::{Client, Kind, PARTIAL, Sender};
+use crate::session::{Client, Parked};
 
 const ARITY: &str = "ERR wrong number of arguments for 'exec' command";
 const ABORTED_BY_ARITY: &str =
@@ -103,11 +99,11 @@ impl Clients {
             }
             _ if bytes + args.bytes_len() > MOST_BYTES => TOO_LONG,
             Ok(Some(home)) if known.is_none_or(|known| known == home) => {
-                context.sessions.catch(ticket);
+                context.sessions.park(ticket, Parked::Watch);
                 return self.router.ask(home, asked, 0, args, partitions, context);
             }
             _ if is_offered => {
-                context.sessions.catch(ticket);
+                context.sessions.park(ticket, Parked::Watch);
                 return self.router.ask_split(asked, Merge::Concat, partitions, context);
             }
             Ok(_) => CROSS_SLOT,
@@ -156,13 +152,16 @@ impl Clients {
         }
         let (commands, is_across) =
             (core::mem::take(&mut transaction.collected), transaction.is_across);
-        if !transaction.others.is_empty() {
+        let has_others = !transaction.others.is_empty();
+        if has_others {
             transaction.open = false;
             connection(ticket, context).transaction = Some(transaction);
-            context.sessions.catch(ticket);
         }
         if is_across {
-            return self.submitter.submit(asked, commands, context);
+            return self.parked.submitter.submit(asked, commands, context);
+        }
+        if has_others {
+            context.sessions.park(ticket, Parked::Exec);
         }
         let (write, mut buffer) = (commands.finish(), ArgsBuffer::default());
         let args = buffer.decode(&write).expect("it was encoded here");
@@ -191,55 +190,13 @@ impl Clients {
         allows
     }
 
-    /// Takes the answers that the engine has asked for: to WATCH, EXEC, and commands that waited.
-    pub(in crate::engine) fn take_caught(
-        &mut self,
-        partitions: &mut Partitions,
-        context: &mut Context<'_>,
-    ) {
-        if !context.sessions.has_caught() {
-            return;
-        }
-        for (ticket, answer) in context.sessions.take_caught() {
-            if let Some(sender) = Sender::of(ticket) {
-                match sender {
-                    Sender::Pop => self.take_popped(ticket.sequence, &answer, context),
-                    Sender::Census => self.census.take_answer(ticket, &answer),
-                    Sender::Unanswered => {}
-                    Sender::ReshardPause => self.resharding.take_count(ticket, &answer),
-                    Sender::Copier(source) => self.resharding.take_import(source, ticket, &answer),
-                }
-                continue;
-            }
-            if self.spans.take((ticket, &answer), &self.router, partitions, context)
-                || self.end_trial(ticket, &answer, partitions, context)
-                || self.submitter.take(ticket, &answer, context)
-            {
-                continue;
-            }
-            let own = &mut connection(ticket, context).transaction;
-            // Only EXEC leaves other commands to run.
-            match own.take_if(|transaction| !transaction.others.is_empty()) {
-                Some(transaction) => join_others(ticket, transaction.others, &answer, context),
-                None => take_watched(ticket, &answer, context),
-            }
-        }
-    }
-
-    /// Goes on with the transactions whose clients are not parked any more.
-    #[inline]
-    pub(in crate::engine) fn continue_transactions(
-        &mut self,
-        partitions: &mut Partitions,
-        context: &mut Context<'_>,
-    ) {
-        while let Some(client) = context.sessions.resumed() {
-            self.run_rest(client, partitions, context);
-        }
-    }
-
     /// Begins the commands that an EXEC has left, in their order, up to one that parks.
-    fn run_rest(&mut self, id: ClientId, partitions: &mut Partitions, context: &mut Context<'_>) {
+    pub(super) fn run_rest(
+        &mut self,
+        id: ClientId,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
         let (most, long) = (answers_most(context.config.limits.result_bytes), context.counts.long);
         while let Some((other, ticket)) = context.sessions.next_in_exec(id, context.flaw) {
             let running = context.counts.long.saturating_sub(long) as usize;
@@ -263,42 +220,9 @@ impl Clients {
     }
 }
 
-/// Gives the commands of a transaction that use no keys their places in the reply to EXEC. `answer`
-/// has the replies to the rest.
-fn join_others(ticket: Ticket, others: Vec<Other>, answer: &[u8], context: &mut Context<'_>) {
-    let Ok(Some((Value::Array(mut answers), _))) = decode(answer) else {
-        // Nothing was done.
-        return context.reply_bytes(ticket, answer);
-    };
-    // The array, cut where the answers of the other commands belong.
-    let mut pieces = vec![(ticket, Vec::new())];
-    let mut tickets = Vec::new();
-    let mut place = 0;
-    Reply::new(&mut pieces[0].1, Proto::Resp2).array(others.len() + answers.len());
-    for other in &others {
-        let piece = &mut pieces.last_mut().expect("there is a first one").1;
-        while place < other.place {
-            piece.extend_from_slice(answers.next_encoded().unwrap_or_default());
-            place += 1;
-        }
-        place += 1;
-        let (kind, id) = (kind_of(other.spec), Some(other.spec.id));
-        tickets.push(context.sessions.begin_behind(ticket, kind, id));
-        let next = context.sessions.begin_behind(ticket, Kind::Other, None);
-        pieces.push((next, Vec::new()));
-    }
-    pieces.last_mut().expect("there is a first one").1.extend_from_slice(answers.encoded());
-    for (ticket, bytes) in &pieces {
-        context.reply_bytes(*ticket, bytes);
-    }
-    let most = answers_most(context.config.limits.result_bytes);
-    client(ticket, context).joined.begin(most);
-    context.sessions.leave_rest(ticket.client, others.into_iter().zip(tickets).collect());
-}
-
 /// Finds the new partition of a client's transaction. Versions of keys mean nothing there.
 pub(super) fn switch(client: &mut Client, ring: &Ring) {
-    if client.awaits(WATCH) {
+    if client.parked() == Some(Parked::Watch) {
         client.connection.transaction.get_or_insert_default().outdated = true;
     }
     let is_offered = across::is_offered(Some(client), ring);
@@ -316,31 +240,11 @@ pub(super) fn switch(client: &mut Client, ring: &Ring) {
     transaction.collected = commands;
 }
 
-/// The answer to WATCH: the keys with their versions, or an error.
-fn take_watched(ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
-    let partitioning = context.partitioning;
-    let connection = connection(ticket, context);
-    let Connection { keyspace, proto, .. } = *connection;
-    let Ok(Some((Value::Array(mut words), _))) = decode(answer) else {
-        // No key is watched, even if some partitions have replied.
-        let cause = answer.get(1..).and_then(|error| error.strip_prefix(PARTIAL));
-        let error = cause.map(|cause| [b"-", cause].concat());
-        return context.reply_bytes(ticket, error.as_deref().unwrap_or(answer));
-    };
-    let transaction = connection.transaction.get_or_insert_default();
-    while let (Some(Value::Bulk(state)), Some(Value::Bulk(name))) = (words.next(), words.next()) {
-        let home = partitioning.home_of(Key { keyspace, name });
-        transaction.is_across |= *transaction.partition.get_or_insert(home) != home;
-        transaction.collected.watch(state, name);
-    }
-    context.reply(ticket, proto, |reply| reply.simple("OK"));
-}
-
-fn connection<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Connection {
+pub(super) fn connection<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Connection {
     &mut client(ticket, context).connection
 }
 
-fn client<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Client {
+pub(super) fn client<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Client {
     context.sessions.client_mut(ticket.client).expect("its command is open")
 }
 

@@ -14,6 +14,7 @@ use crate::ids::{ClientId, Index, NodeId, PartitionId, Term};
 use crate::message::{self, Eventual, Message, Query, Question, Ticket};
 use crate::peers::Peers;
 use crate::resp::Proto;
+use crate::session::Parked;
 use crate::time::{Instant, Span};
 
 /// How long a leader may wait for more replicas before it answers.
@@ -169,11 +170,12 @@ impl Waits {
             let ring = context.ring;
             let is_eventual = ring.eventual_keyspaces().has(state.connection.keyspace);
             let factor = if is_eventual { ring.factor() } else { ring.consensus_factor() };
-            wait.end(i64::from(factor.saturating_sub(1) as u32), context);
+            wait.reply(i64::from(factor.saturating_sub(1) as u32), context);
         } else if wanted <= 0 || has_lost_writer {
-            wait.end(0, context);
+            wait.reply(0, context);
         } else {
-            wait.block(true, context);
+            // Later commands of the client may rely on its writes.
+            context.sessions.park(ticket, Parked::Replicas);
             self.counting.push(wait);
             self.due = Some(now);
         }
@@ -190,7 +192,7 @@ impl Waits {
         let Some(at) = self.counting.iter().position(is_own) else { return false };
         let wait = self.counting.remove(at);
         if error {
-            wait.block(false, context);
+            context.sessions.resume(wait.ticket, Parked::Replicas);
             context.reply(wait.ticket, wait.proto, put_unblocked);
         } else {
             wait.end_with_count(context);
@@ -371,16 +373,15 @@ impl Wait {
         self.end(self.reached(), context);
     }
 
-    /// Later commands of the client wait for WAIT, because they may rely on its writes.
-    fn block(&self, blocks: bool, context: &mut Context<'_>) {
-        let client = context.sessions.client_mut(self.ticket.client);
-        if let Some(client) = client.filter(|_| !self.is_for_all()) {
-            (client.held, client.connection.blocked) = (blocks, blocks);
+    /// Answers a wait that has begun.
+    fn end(&self, reached: i64, context: &mut Context<'_>) {
+        if !self.is_for_all() {
+            context.sessions.resume(self.ticket, Parked::Replicas);
         }
+        self.reply(reached, context);
     }
 
-    fn end(&self, reached: i64, context: &mut Context<'_>) {
-        self.block(false, context);
+    fn reply(&self, reached: i64, context: &mut Context<'_>) {
         context.reply(self.ticket, self.proto, |reply| {
             if self.aof {
                 reply.array(2);

@@ -24,6 +24,7 @@ use crate::ids::{ClientId, KEYSPACES, NodeId, PartitionId};
 use crate::message::{BackupAnswer, Ticket};
 use crate::resp::{Args, Proto, Reply};
 use crate::ring::{Level, Ring};
+use crate::session::Parked;
 use crate::time::{Instant, Span};
 
 use run::{Extent, Run};
@@ -121,7 +122,7 @@ impl Backups {
             return context.reply(ticket, proto, |reply| reply.error(NONE));
         };
         reader.command = Some((command, ticket, proto));
-        context.sessions.client_mut(ticket.client).expect("it has just asked").held = true;
+        context.sessions.park(ticket, Parked::Backup);
         self.due = Some(now);
     }
 
@@ -282,8 +283,7 @@ fn answer(
     write: impl FnOnce(&mut Reply<'_>),
 ) {
     let (_, ticket, proto) = command.take().expect("a command waits");
-    context.sessions.client_mut(ticket.client).expect("readers leave with their clients").held =
-        false;
+    context.sessions.resume(ticket, Parked::Backup);
     context.reply(ticket, proto, write);
 }
 

@@ -135,7 +135,7 @@ impl Clients {
             return false;
         }
         let open: usize = context.sessions.iter().map(|(_, client)| client.unanswered()).sum();
-        pause.reported = open <= self.blocked.len() + self.waits.len() && !self.blocked.is_taking();
+        pause.reported = open <= self.parked.blocked_commands() && !self.parked.blocked.is_taking();
         pause.reported
     }
 
@@ -145,8 +145,8 @@ impl Clients {
             client.written.switch(context.ring);
             transaction::switch(client, context.ring);
         }
-        self.waits.switch(context);
-        self.switch_blocked(context);
+        self.parked.waits.switch(context);
+        self.parked.blocked.switch(context);
         self.resharding.rerouting.begin(context.sessions);
     }
 }

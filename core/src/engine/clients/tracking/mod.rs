@@ -33,7 +33,7 @@ use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, EngineId, Epoch, Key, Keyspace, PartitionId, Term};
 use crate::message::{ChangedKeys, Memo, Ticket};
 use crate::resp::{Args, Proto};
-use crate::session::NAME_BYTES;
+use crate::session::{NAME_BYTES, Parked};
 use crate::time::Instant;
 
 use feed::{Feed, News, PATIENCE};
@@ -109,7 +109,7 @@ impl Tracking {
         if options.mode == TrackingMode::Broadcast {
             self.follow_all(context);
         }
-        context.sessions.client_mut(ticket.client).expect("it has just asked").held = true;
+        context.sessions.park(ticket, Parked::Tracking);
         let until = context.now.mono.plus(context.config.timing.patience);
         self.joining.push(Joining { ticket, options, has_target, until });
         self.admit(context);
@@ -231,8 +231,7 @@ impl Tracking {
             if !context.sessions.is_open(ticket) {
                 continue;
             }
-            let client = context.sessions.client_mut(ticket.client).expect("it is open");
-            client.held = false;
+            context.sessions.resume(ticket, Parked::Tracking);
             if !has_feeds(&options) {
                 context.reply(ticket, Proto::Resp2, |reply| reply.error(NO_LEADER));
             } else if has_target == Some(true) {
@@ -240,6 +239,7 @@ impl Tracking {
                     self.feeds.values_mut().for_each(|feed| feed.ask_now(context.now.mono));
                 }
                 self.trackers.add(ticket.client, &options);
+                let client = context.sessions.client_mut(ticket.client).expect("it is open");
                 client.connection.tracking = Some(options);
                 context.reply(ticket, Proto::Resp2, |reply| reply.simple("OK"));
             } else {

@@ -1,0 +1,85 @@
+//! The replies to WATCH and EXEC that the engine takes. Their state is the transaction of their
+//! connection.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::command::answers_most;
+use crate::command::connection::{Connection, Other};
+use crate::context::Context;
+use crate::engine::clients::kind_of;
+use crate::engine::clients::transaction::{client, connection};
+use crate::ids::Key;
+use crate::message::Ticket;
+use crate::resp::{Proto, Reply, Value, decode};
+use crate::session::{Kind, PARTIAL};
+
+/// The answer to WATCH: the keys with their versions, or an error.
+pub(super) fn take_watched(ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
+    let partitioning = context.partitioning;
+    let connection = connection(ticket, context);
+    let Connection { keyspace, proto, .. } = *connection;
+    let Ok(Some((Value::Array(mut words), _))) = decode(answer) else {
+        // No key is watched, even if some partitions have replied.
+        let cause = answer.get(1..).and_then(|error| error.strip_prefix(PARTIAL));
+        let error = cause.map(|cause| [b"-", cause].concat());
+        return context.reply_bytes(ticket, error.as_deref().unwrap_or(answer));
+    };
+    let transaction = connection.transaction.get_or_insert_default();
+    while let (Some(Value::Bulk(state)), Some(Value::Bulk(name))) = (words.next(), words.next()) {
+        let home = partitioning.home_of(Key { keyspace, name });
+        transaction.is_across |= *transaction.partition.get_or_insert(home) != home;
+        transaction.collected.watch(state, name);
+    }
+    context.reply(ticket, proto, |reply| reply.simple("OK"));
+}
+
+/// The answer to the commands with keys. Those without keys are due now, if EXEC has left any.
+pub(in crate::engine::clients) fn take_applied(
+    ticket: Ticket,
+    answer: &[u8],
+    context: &mut Context<'_>,
+) {
+    match connection(ticket, context).transaction.take_if(|it| !it.others.is_empty()) {
+        Some(transaction) => join_others(ticket, transaction.others, answer, context),
+        None => context.reply_bytes(ticket, answer),
+    }
+}
+
+/// Gives the commands of a transaction that use no keys their places in the reply to EXEC. `answer`
+/// has the replies to the rest.
+pub(in crate::engine::clients) fn join_others(
+    ticket: Ticket,
+    others: Vec<Other>,
+    answer: &[u8],
+    context: &mut Context<'_>,
+) {
+    let Ok(Some((Value::Array(mut answers), _))) = decode(answer) else {
+        // Nothing was done.
+        return context.reply_bytes(ticket, answer);
+    };
+    // The array, cut where the answers of the other commands belong.
+    let mut pieces = vec![(ticket, Vec::new())];
+    let mut tickets = Vec::new();
+    let mut place = 0;
+    Reply::new(&mut pieces[0].1, Proto::Resp2).array(others.len() + answers.len());
+    for other in &others {
+        let piece = &mut pieces.last_mut().expect("there is a first one").1;
+        while place < other.place {
+            piece.extend_from_slice(answers.next_encoded().unwrap_or_default());
+            place += 1;
+        }
+        place += 1;
+        let (kind, id) = (kind_of(other.spec), Some(other.spec.id));
+        tickets.push(context.sessions.begin_behind(ticket, kind, id));
+        let next = context.sessions.begin_behind(ticket, Kind::Other, None);
+        pieces.push((next, Vec::new()));
+    }
+    pieces.last_mut().expect("there is a first one").1.extend_from_slice(answers.encoded());
+    for (ticket, bytes) in &pieces {
+        context.reply_bytes(*ticket, bytes);
+    }
+    let most = answers_most(context.config.limits.result_bytes);
+    client(ticket, context).joined.begin(most);
+    context.sessions.leave_rest(ticket.client, others.into_iter().zip(tickets).collect());
+}

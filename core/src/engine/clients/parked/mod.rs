@@ -1,0 +1,125 @@
+//! The owners of parked commands, one for each reason in [`Parked`].
+//!
+//! An owner parks a command with [`Sessions::park`](crate::session::Sessions::park), keeps its
+//! state, and resumes it. Whatever happens to a parked command from outside is one `match` here.
+//! Backups and tracking are larger parts of their own, which park commands in the same way.
+
+pub(super) mod exec;
+mod trial;
+
+use crate::context::Context;
+use crate::engine::clients::across::Submitter;
+use crate::engine::clients::blocking::Blocked;
+use crate::engine::clients::census::Census;
+use crate::engine::clients::login::Logins;
+use crate::engine::clients::reshard::Resharding;
+use crate::engine::clients::router::Router;
+use crate::engine::clients::saves::Savers;
+use crate::engine::clients::spanning::Spans;
+use crate::engine::clients::users::Users;
+use crate::engine::clients::wait::Waits;
+use crate::engine::partitions::Partitions;
+use crate::ids::ClientId;
+use crate::message::Ticket;
+use crate::session::Parked;
+
+use trial::Trials;
+
+/// The parked commands of one engine.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct ParkedCommands {
+    pub(in crate::engine) blocked: Blocked,
+    pub(in crate::engine) waits: Waits,
+    pub(in crate::engine) logins: Logins,
+    pub(in crate::engine) savers: Savers,
+    pub(in crate::engine) census: Census,
+    pub(in crate::engine) submitter: Submitter,
+    pub(super) trials: Trials,
+    pub(super) spans: Spans,
+}
+
+/// The other parts of the engine that an owner may need.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Parts<'a> {
+    pub(super) router: &'a Router,
+    pub(super) users: &'a Users,
+    pub(super) resharding: &'a Resharding,
+}
+
+impl ParkedCommands {
+    /// Resumes a command whose reply was caught, and gives that to its owner.
+    pub(super) fn take_reply(
+        &mut self,
+        ticket: Ticket,
+        reply: &[u8],
+        parts: Parts<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let reason = context.sessions.parked(ticket.client).expect("only then is a reply caught");
+        context.sessions.resume(ticket, reason);
+        match reason {
+            Parked::Watch => exec::take_watched(ticket, reply, context),
+            Parked::Exec => exec::take_applied(ticket, reply, context),
+            Parked::Trial => self.trials.take(ticket, reply, parts, partitions, context),
+            Parked::Across => self.submitter.take(ticket, reply, context),
+            Parked::Stage => self.spans.take(ticket, reply, parts.router, partitions, context),
+            Parked::Element
+            | Parked::Replicas
+            | Parked::Login
+            | Parked::Save
+            | Parked::Backup
+            | Parked::Tracking
+            | Parked::Census => unreachable!("{reason:?} catches no reply"),
+        }
+    }
+
+    /// Ends the wait of a blocked client, with an error or as its timeout would. Returns whether it
+    /// was blocked.
+    pub(in crate::engine) fn unblock(
+        &mut self,
+        client: ClientId,
+        error: bool,
+        context: &mut Context<'_>,
+    ) -> bool {
+        match context.sessions.parked(client) {
+            Some(Parked::Element) => self.blocked.end(client, error, context.now.mono),
+            Some(Parked::Replicas) => self.waits.end(client, error, context),
+            _ => false,
+        }
+    }
+
+    /// A client has disconnected, and its session is about to end.
+    pub(super) fn client_gone(
+        &mut self,
+        client: ClientId,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        // Its writes of level `all` wait for replicas too, although they are not parked.
+        self.waits.client_gone(client);
+        let Some(reason) = context.sessions.parked(client) else { return };
+        match reason {
+            Parked::Element => self.blocked.client_gone(client, partitions, context),
+            Parked::Login => self.logins.client_gone(client),
+            Parked::Save => self.savers.client_gone(client),
+            Parked::Census => self.census.client_gone(client),
+            Parked::Trial => self.trials.client_gone(client),
+            Parked::Across => self.submitter.client_gone(client),
+            Parked::Stage => self.spans.client_gone(client),
+            // Their state ends with the session, or their owner looks after all its clients.
+            Parked::Watch | Parked::Exec | Parked::Replicas | Parked::Backup | Parked::Tracking => {
+            }
+        }
+    }
+
+    /// The number of commands that wait for an element or for replicas.
+    pub(super) fn blocked_commands(&self) -> usize {
+        self.blocked.len() + self.waits.len()
+    }
+
+    /// The bytes that owners keep, except those that count for their clients.
+    pub(super) fn memory(&self) -> usize {
+        self.trials.memory() + self.submitter.memory() + self.spans.memory() + self.census.memory()
+    }
+}

@@ -1,0 +1,110 @@
+//! Goes on with parked commands. Their owners know only a few parts of the engine, so they leave it
+//! to this file to run a command.
+
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::command::Scope;
+use crate::context::Context;
+use crate::engine::clients::login::{Looked, Next};
+use crate::engine::clients::parked::Parts;
+use crate::engine::clients::{Asked, Clients};
+use crate::engine::partitions::Partitions;
+use crate::outputs::SecretOutcome;
+use crate::resp::ArgsBuffer;
+use crate::session::Sender;
+
+impl Clients {
+    /// Takes the replies that are not for clients, and goes on with all that has waited for them.
+    #[inline]
+    pub(in crate::engine) fn resume(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if context.sessions.has_caught() {
+            self.take_caught(partitions, context);
+        }
+        for info in self.parked.census.end_round(context).into_iter().flatten() {
+            let mut buffer = ArgsBuffer::default();
+            self.on_connection(&info.asked(&mut buffer), &Looked::NotYet, partitions, context);
+        }
+        while let Some(client) = context.sessions.resumed() {
+            self.run_rest(client, partitions, context);
+        }
+    }
+
+    /// Gives each reply to its sender, or to the owner of its parked command.
+    #[cold]
+    fn take_caught(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let Self { parked, router, users, resharding, .. } = self;
+        for (ticket, reply) in context.sessions.take_caught() {
+            match Sender::of(ticket) {
+                None => {
+                    let parts = Parts { router, users, resharding };
+                    parked.take_reply(ticket, &reply, parts, partitions, context);
+                }
+                Some(Sender::Pop) => parked.blocked.take_popped(ticket.sequence, &reply, context),
+                Some(Sender::Census) => parked.census.take_answer(ticket, &reply),
+                Some(Sender::Unanswered) => {}
+                Some(Sender::ReshardPause) => resharding.take_count(ticket, &reply),
+                Some(Sender::Copier(source)) => resharding.take_import(source, ticket, &reply),
+            }
+        }
+    }
+
+    /// Does what is due for the commands that wait for an element.
+    pub(in crate::engine) fn serve_blocked(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Self { parked, router, users, resharding, .. } = self;
+        if core::mem::take(&mut router.changed) {
+            parked.blocked.leaders_changed(router);
+        }
+        parked.blocked.go_on(Parts { router, users, resharding }, partitions, context);
+    }
+
+    /// Goes on with a command whose passwords are hashed.
+    pub(in crate::engine) fn secrets_done(
+        &mut self,
+        number: u64,
+        outcomes: Option<&[SecretOutcome]>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let next = self.parked.logins.secrets_done(number, outcomes, &mut self.users, context);
+        let Some((command, next)) = next else { return };
+        let mut buffer = ArgsBuffer::default();
+        let asked = &command.asked(&mut buffer);
+        match next {
+            Next::Run(looked) => self.on_connection(asked, &looked, partitions, context),
+            Next::SetUser(words) => {
+                let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+                let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+                let args = buffer.compose(&mut bytes, &words);
+                self.router.ask_one(&Asked { args, ..*asked }, partitions, context);
+            }
+        }
+    }
+
+    /// Takes news of the users, and goes on with the logins that waited for them.
+    pub(in crate::engine) fn hear_of_users(
+        &mut self,
+        partitions: &Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Some(asked_at) = self.users.hear(partitions, context) else { return };
+        cold_path();
+        let mut buffer = ArgsBuffer::default();
+        for (command, looked) in self.parked.logins.refreshed(asked_at, &mut self.users, context) {
+            let asked = &command.asked(&mut buffer);
+            if asked.spec.scope == Scope::WriteUsers {
+                self.parked.logins.on_set_user(asked, &looked, &mut self.users, context);
+            } else {
+                self.on_connection(asked, &looked, partitions, context);
+            }
+        }
+    }
+}
