@@ -22,7 +22,7 @@ impl Engine {
             self.ring.tick(partitions, context);
             neighbours::spread_ring(context);
             self.ring.reports.extend(users::news(partitions, context));
-            self.ring.reports.extend(clients.raising.tick(context));
+            self.ring.reports.extend(clients.checks.raising.tick(context));
             clients.resharding.repeat_reports();
             clients.tick(context);
             clients.transactions.tick(partitions, context);
@@ -66,7 +66,7 @@ impl Engine {
                 return;
             }
             if let Some(level) = partition.replica.as_ref().and_then(Replica::wanted_level) {
-                clients.raising.want(level);
+                clients.checks.raising.want(level);
             }
             if partition.id == PartitionId::RING
                 && let Some(replica) = &partition.replica

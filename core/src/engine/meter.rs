@@ -192,7 +192,7 @@ impl Engine {
             allowed && !relief.is_cut_short() && replica.evict(demand, context)
         });
         if evicts && !context.ring.is_fixed() {
-            clients.raising.want(Level::EVICTION);
+            clients.checks.raising.want(Level::EVICTION);
         }
         partitions.fit_on_disk(&room, context);
         meter.is_urgent = evicts || room.excess() > 0 || was_tight;

@@ -105,7 +105,7 @@ impl Turn<'_> {
     /// Asks once to raise the level of the cluster. This has no effect while a member is silent or
     /// too old. It goes no further than [`Level::RELEASE_0_3`]: only `RING UPGRADE` does.
     pub fn raise(&mut self, level: Level) {
-        self.engine.clients.raising.want(level);
+        self.engine.clients.checks.raising.want(level);
     }
 
     /// The number of bytes that wait to be sent to a node, until the next call. The engine sends
@@ -472,7 +472,7 @@ impl Turn<'_> {
         let Engine { shared, partitions, clients, failed: false, .. } = &mut *self.engine else {
             return Admission::Taken;
         };
-        let admission = clients.admit(client, args, partitions, &mut shared.context(self.out));
+        let admission = clients.request(client, args, partitions, &mut shared.context(self.out));
         if admission == Admission::Busy {
             shared.sessions.note_refused(client, shared.now.mono);
         }

@@ -4,6 +4,7 @@ use crate::command::connection::Connection;
 use crate::command::{self, CommandId, Scope, Spec, Unmergeable};
 use crate::context::Context;
 use crate::engine::clients::Asked;
+use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::eventual::uses_keys;
 use crate::ids::Keyspace;
 use crate::resp::Args;
@@ -44,19 +45,28 @@ pub(super) fn level_of_flush(asked: &Asked<'_>, context: &Context<'_>) -> Ack {
     own.or(levels.max_by_key(|level| *level as u8)).unwrap_or(Ack::Local)
 }
 
+/// An eventual keyspace refuses the commands that it cannot merge.
+#[inline(always)]
+pub(super) fn check(command: &Offered<'_>, context: &Context<'_>) -> Verdict {
+    if context.ring.eventual_keyspaces().is_empty() {
+        return Ok(());
+    }
+    let client = context.sessions.client(command.client).expect("it has just asked");
+    match refusal(command.spec, command.args, &client.connection, context.ring) {
+        Some(refusal) => Err(Stop::Refuse(Bar::Unmergeable(refusal))),
+        None => Ok(()),
+    }
+}
+
 /// The refusal of a command that touches an eventual keyspace, and cannot be merged.
 #[inline]
-pub(super) fn refusal(
+fn refusal(
     spec: &'static Spec,
     args: &Args<'_>,
     connection: &Connection,
     ring: &Ring,
 ) -> Option<Unmergeable> {
-    let eventual = ring.eventual_keyspaces();
-    if eventual.is_empty() {
-        return None;
-    }
-    let keyspace = keyspace_of(connection);
+    let (eventual, keyspace) = (ring.eventual_keyspaces(), keyspace_of(connection));
     let copies_into = || {
         command::crosses_keyspaces(spec)
             && command::keyspaces_of(spec, args, keyspace).any(|other| eventual.has(other))

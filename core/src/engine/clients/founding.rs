@@ -3,8 +3,8 @@
 
 use crate::command::{Scope, Spec};
 use crate::context::Context;
+use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::engine::clients::router::homes_of;
-use crate::engine::clients::users::Bar;
 use crate::ids::{ClientId, Epoch};
 use crate::resp::Args;
 use crate::time::{Instant, Span};
@@ -19,26 +19,19 @@ pub(super) struct Founding {
 }
 
 impl Founding {
-    /// Whether a command has to wait. Bars it if the ring has not come in time.
-    #[inline]
-    pub(super) fn holds(
-        &mut self,
-        client: ClientId,
-        (spec, args): (&Spec, &Args<'_>),
-        bar: &mut Option<Bar>,
-        context: &Context<'_>,
-    ) -> bool {
+    /// Such a command waits, and is refused if the ring has not come in time.
+    #[inline(always)]
+    pub(super) fn check(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
+        let Offered { client, spec, args, .. } = *command;
         if context.ring.epoch() > Epoch(0)
-            || bar.is_some()
             || !(needs_list(spec, args, context) || needs_level(client, spec, args, context))
         {
-            return false;
+            return Ok(());
         }
         let now = context.now.mono;
         self.until.take_if(|until| until.plus(REFUSES_FOR) <= now);
         let waits = now < *self.until.get_or_insert(now.plus(context.config.timing.patience));
-        *bar = (!waits).then_some(Bar::Unfounded);
-        waits
+        Err(if waits { Stop::Wait } else { Stop::Refuse(Bar::Unfounded) })
     }
 }
 

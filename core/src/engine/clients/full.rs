@@ -10,7 +10,7 @@ use crate::command::connection::Connection;
 use crate::command::spec::flag::DENYOOM;
 use crate::command::{self, Scope, Spec};
 use crate::context::{Context, writes};
-use crate::engine::clients::users::Bar;
+use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
@@ -34,15 +34,6 @@ impl FullNode {
     }
 }
 
-/// What happens to a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
-    Runs,
-    /// There may be room soon.
-    Waits,
-    Refused(FullNode),
-}
-
 /// Judges the commands of one engine's clients that may not fit.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct RoomCheck {
@@ -51,27 +42,22 @@ pub(in crate::engine) struct RoomCheck {
 }
 
 impl RoomCheck {
-    /// Whether a command has to wait for room. Sets `bar` if it is refused.
+    /// A write that may not fit waits if there may be room soon, and is refused otherwise.
     #[inline(always)]
-    pub(super) fn holds(
+    pub(super) fn check(
         &mut self,
-        client: ClientId,
-        (spec, args): (&Spec, &Args<'_>),
-        bar: &mut Option<Bar>,
+        &Offered { client, spec, args, .. }: &Offered<'_>,
         partitions: &Partitions,
         context: &Context<'_>,
-    ) -> bool {
-        if (context.peers.rooms.surely_fits(args.extent()) && !spec.amplifies) || bar.is_some() {
-            return false;
+    ) -> Verdict {
+        if context.peers.rooms.surely_fits(args.extent()) && !spec.amplifies {
+            return Ok(());
         }
-        let verdict = self.judge(client, (spec, args), partitions, context);
-        // A script may only read or delete. So its envelope refuses the calls that need room.
-        if let Verdict::Refused(node) = verdict
-            && !spec.runs_script()
-        {
-            *bar = Some(Bar::Full(node));
+        match self.judge(client, (spec, args), partitions, context) {
+            // A script may only read or delete. So its envelope refuses the calls that need room.
+            Err(Stop::Refuse(_)) if spec.runs_script() => Ok(()),
+            verdict => verdict,
         }
-        verdict == Verdict::Waits
     }
 
     #[cold]
@@ -83,13 +69,13 @@ impl RoomCheck {
         context: &Context<'_>,
     ) -> Verdict {
         let Some(state) = context.sessions.client(client).filter(|_| writes(spec)) else {
-            return Verdict::Runs;
+            return Ok(());
         };
         let (now, timing) = (context.now.mono, &context.config.timing);
         let holders = holders(spec, args, &state.connection, partitions, context);
         if holders.is_empty() {
             self.deleters.insert(client, now.plus(Span(3 * timing.heartbeat_every.0)));
-            return Verdict::Runs;
+            return Ok(());
         }
         let has_deleted = self.deleters.get(&client).is_some_and(|until| now < *until);
         let transaction = state.connection.transaction.as_ref().filter(|it| it.open);
@@ -97,18 +83,18 @@ impl RoomCheck {
         let rooms = &context.peers.rooms;
         // Reports show no result before it is applied, so those of a pipeline could add up.
         let open = state.pending() as u64 * largest_result(spec, args, context);
-        let mut verdict = Verdict::Runs;
+        let mut verdict = Ok(());
         for node in holders {
             let too_large = rooms.of(node).and_then(|room| room.lacks_for(bytes)).map(Lack::Full);
             match rooms.lack(node, now, timing.patience).or(too_large) {
                 Some(Lack::Full(resource)) if !has_deleted => {
-                    return Verdict::Refused(FullNode(node, resource));
+                    return Err(Stop::Refuse(Bar::Full(FullNode(node, resource))));
                 }
-                Some(Lack::Full(_) | Lack::ForNow(_)) => verdict = Verdict::Waits,
+                Some(Lack::Full(_) | Lack::ForNow(_)) => verdict = Err(Stop::Wait),
                 None if open > 0
                     && rooms.of(node).is_some_and(|it| it.lacks_for(open).is_some()) =>
                 {
-                    verdict = Verdict::Waits;
+                    verdict = Err(Stop::Wait);
                 }
                 None => {}
             }

@@ -12,7 +12,6 @@ use crate::command::{self, Scope, can_run_later};
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::context::read_queue::{PAUSE_LASTS, shed_outdated, start_reads};
-use crate::engine::Admission;
 use crate::engine::clients::suspects::Suspects;
 use crate::engine::clients::{Clients, kind_of};
 use crate::engine::partitions::Partitions;
@@ -61,25 +60,21 @@ pub(in crate::engine) struct Memory {
 }
 
 impl Clients {
-    /// Takes a command of a client, unless it has to wait for memory or for a queue.
+    /// Whether a command has to wait for memory.
     #[inline(always)]
-    pub(in crate::engine) fn admit(
+    pub(super) fn lacks_memory(
         &mut self,
         client: ClientId,
         args: &Args<'_>,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
-    ) -> Admission {
-        if context.sessions.room.is_tight() && self.lacks_memory(client, args, partitions, context)
-        {
-            return Admission::Busy;
-        }
-        self.request(client, args, partitions, context)
+    ) -> bool {
+        context.sessions.room.is_tight() && self.waits_for_room(client, args, partitions, context)
     }
 
-    /// Whether a command has to wait, now that the room seems tight.
+    /// The same, now that the room seems tight.
     #[cold]
-    fn lacks_memory(
+    fn waits_for_room(
         &mut self,
         client: ClientId,
         args: &Args<'_>,

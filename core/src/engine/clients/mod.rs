@@ -2,6 +2,7 @@
 
 mod ack;
 mod across;
+mod admit;
 mod asked;
 mod backup;
 mod blocking;
@@ -51,33 +52,31 @@ use alloc::vec::Vec;
 
 use crate::command::connection::{Connection, Measured, Refusals, Settings};
 use crate::command::spec::flag;
-use crate::command::{self, Collected, CommandId, Scope, Spec, Unresolved};
+use crate::command::{Collected, CommandId, Scope, Spec};
 use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
+use crate::engine::clients::admit::{Bar, Checks, Judges, Offered, Stop};
 use crate::engine::clients::backup::Backups;
 use crate::engine::clients::delays::Delays;
-use crate::engine::clients::full::RoomCheck;
 use crate::engine::clients::idle::Idle;
 use crate::engine::clients::login::Looked;
 use crate::engine::clients::monitors::Monitors;
 use crate::engine::clients::parked::ParkedCommands;
-use crate::engine::clients::raising::Raising;
-use crate::engine::clients::removal::Removals;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::router::Router;
 use crate::engine::clients::scripts::Scripts;
 use crate::engine::clients::sentinel::Sentinel;
 use crate::engine::clients::shared_settings::names_shared_setting;
 use crate::engine::clients::tracking::Tracking;
-use crate::engine::clients::users::{Bar, Users};
+use crate::engine::clients::users::Users;
 use crate::engine::clients::users_copy::UsersCopy;
 use crate::engine::partitions::Partitions;
-use crate::ids::{ClientId, PartitionId};
+use crate::ids::ClientId;
 use crate::message::Agreed;
 use crate::resp::{Args, Reply};
 use crate::ring::Ack;
-use crate::session::{Client, Kind};
+use crate::session::Kind;
 use crate::time::{Instant, Span};
 
 pub(super) use asked::Asked;
@@ -86,19 +85,6 @@ use asked::StoredCommand;
 pub(super) const WATCH: CommandId = CommandId::named("watch");
 const RESET: CommandId = CommandId::named("reset");
 
-/// The result of the checks before a command runs.
-struct Checked {
-    spec: &'static Spec,
-    /// The partition of its only key.
-    home: Option<PartitionId>,
-    /// Its level, if its keyspace is eventual.
-    eventual: Option<Ack>,
-    /// Whether it waits for EXEC.
-    queues: bool,
-    /// Why its client may not run it.
-    bar: Option<Bar>,
-}
-
 /// The clients of one engine, besides their connections in [`crate::session::Sessions`].
 #[derive(Debug)]
 pub(super) struct Clients {
@@ -106,16 +92,12 @@ pub(super) struct Clients {
     pub(super) parked: ParkedCommands,
     pub(super) backups: Backups,
     pub(super) transactions: super::transactions::Transactions,
-    pub(super) raising: Raising,
-    removals: Removals,
-    founding: founding::Founding,
+    pub(super) checks: Checks,
     flushes: flushes::Flushes,
-    room_check: RoomCheck,
     pub(super) memory: memory::Memory,
     pub(super) departed: departed::Departed,
     scripts: Scripts,
     pub(super) idle: Idle,
-    order: order::Order,
     pub(super) router: Router,
     pub(super) resharding: Resharding,
     pub(super) refusals: Refusals,
@@ -150,16 +132,12 @@ impl Clients {
             parked: ParkedCommands::default(),
             backups: Backups::default(),
             transactions: <_>::default(),
-            raising: Raising::default(),
-            removals: Removals::default(),
-            founding: <_>::default(),
+            checks: Checks::new(&settings),
             flushes: flushes::Flushes::default(),
-            room_check: RoomCheck::default(),
             memory: memory::Memory::default(),
             departed: departed::Departed::default(),
             scripts: Scripts::default(),
             idle: Idle::new(&settings, now),
-            order: order::Order::new(&settings),
             router: Router::default(),
             resharding: Resharding::default(),
             refusals: Refusals::default(),
@@ -202,7 +180,7 @@ impl Clients {
         context.sessions.close(client);
         self.review_observer(client, context);
         self.backups.client_gone(client, partitions, context);
-        self.room_check.client_gone(client);
+        self.checks.client_gone(client);
         self.resharding.rerouting.client_gone(client);
         context.out.replies.drop_buffer(client.0);
     }
@@ -214,7 +192,7 @@ impl Clients {
         self.count_observers();
     }
 
-    /// Takes a command of a client, or refuses to for now.
+    /// Takes a command of a client in three steps: resolve, admit, run.
     pub(super) fn request(
         &mut self,
         client: ClientId,
@@ -222,88 +200,52 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Admission {
-        let (limits, now, pause) = (&context.config.limits, context.now, context.sessions.pause);
-        let Some(state) = context.sessions.client_mut(client) else { return Admission::Taken };
-        if state.closing || args.is_empty() {
-            return Admission::Taken;
-        }
-        if state.is_held() || !state.has_room(&context.out.replies, limits) {
+        if self.lacks_memory(client, args, partitions, context) {
             return Admission::Busy;
         }
-        let spec = match command::resolve(args) {
-            Ok(spec) => spec,
+        let state = context.sessions.client(client).filter(|it| !it.closing && !args.is_empty());
+        let Some(state) = state else { return Admission::Taken };
+        if state.is_held() || !state.has_room(&context.out.replies, &context.config.limits) {
+            return Admission::Busy;
+        }
+        let command = match Offered::resolve(client, args, &state.connection, context) {
+            Ok(command) => command,
             Err(unresolved) => {
-                refuse_unresolved(client, args, &unresolved, context);
+                admit::refuse_unresolved(client, args, &unresolved, context);
                 return Admission::Taken;
             }
         };
-        let eventual = eventual::level_of(spec, &state.connection, context.ring);
-        let ready =
-            self.users.admits((spec, args), eventual.is_some(), context.ring, context.config);
-        if !ready && self.users.may_come(now.mono) {
-            return Admission::Busy;
-        }
-        let watched = state.connection.transaction.as_ref().and_then(|own| own.partition);
-        let (keyspace, queues) = (state.connection.keyspace, state.connection.queues(spec));
-        let mut bar = self.users.bar(state, (spec, args), ready, context.config);
-        if bar.is_none() && !context.ring.eventual_keyspaces().is_empty() {
-            bar = eventual::refusal(spec, args, &state.connection, context.ring)
-                .map(Bar::Unmergeable);
-        }
-        if !state.connection.authenticated && bar.is_none() {
-            self.users.keep_in(state, context.config);
-        }
-        let reads = || scripts::only_reads(spec, args, partitions, context.partitioning);
-        let is_paused = bar.is_none() && pause.holds(spec, reads, &mut state.connection, now.mono);
-        if is_paused || self.founding.holds(client, (spec, args), &mut bar, context) {
-            return Admission::Busy;
-        }
-        if raising::may_stop(spec, args, context.ring.level())
-            && bar.is_none()
-            && let Some(admission) = self.raising.stop(client, spec, args, context)
-        {
-            return admission;
-        }
-        let cramped = self.room_check.holds(client, (spec, args), &mut bar, partitions, context);
-        let paused = (self.resharding.holds(client, (spec, args), context) && eventual.is_none())
-            || (spec.scope == Scope::WriteRing && self.removals.holds(spec, args, context));
-        let partitioning = router::partitioning_for(eventual, context);
-        let home = router::home_of_only_key(spec, args, keyspace, partitioning);
-        let place = (keyspace, partitioning, home.or(watched));
-        let runs = bar.is_none() && !queues;
-        let paused = paused || runs && self.raising.holds(client, (spec, args), eventual, context);
-        let paused = paused || runs && self.order.holds(client, spec, home, context);
-        if runs && (paused || cramped || router::is_busy(spec, args, place, partitions, context)) {
-            return Admission::Busy;
-        }
-        let checked = Checked { spec, home, eventual, queues, bar };
+        let Self { checks, users, resharding, tracking, .. } = self;
+        let judges = Judges { users, resharding, tracking };
+        let bar = match checks.admit(&command, judges, partitions, context) {
+            Ok(()) => None,
+            Err(Stop::Refuse(bar)) => Some(bar),
+            Err(Stop::Wait) => return Admission::Busy,
+            Err(Stop::Answered) => return Admission::Taken,
+        };
         if self.is_observed {
-            return self.run_observed(client, args, checked, partitions, context);
+            self.run_observed(command, bar, partitions, context);
+        } else {
+            self.run(&command, bar, partitions, context);
         }
-        self.count(&checked, context);
-        self.run(client, args, checked, partitions, context);
         Admission::Taken
     }
 
+    /// Gives a command its place among the replies, and runs it unless it is barred.
     #[inline(always)]
-    fn count(&mut self, Checked { spec, bar, .. }: &Checked, context: &mut Context<'_>) {
+    fn run(
+        &mut self,
+        command: &Offered<'_>,
+        bar: Option<Bar>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Offered { client, spec, args, home, eventual, queues, .. } = *command;
         context.counts.commands += 1;
         match bar {
             Some(_) => context.sessions.tally.reject(spec.id),
             None => self.calls[spec.id.at()] += 1,
         }
-    }
-
-    /// Runs a command that fits into all queues.
-    #[inline(always)]
-    fn run(
-        &mut self,
-        client: ClientId,
-        args: &Args<'_>,
-        Checked { spec, home, eventual, queues, bar }: Checked,
-        partitions: &mut Partitions,
-        context: &mut Context<'_>,
-    ) {
         let state = context.sessions.client_mut(client).expect("it was just looked at");
         let barred = state.connection.bars_subscriber(spec);
         let answers = if barred || bar.is_some() {
@@ -335,7 +277,7 @@ impl Clients {
         let ticket = context.sessions.begin(client, !answers, kind, command);
         let asked = Asked { spec, args: *args, ticket, keyspace, proto, agreed, home };
         if let Some(bar) = bar {
-            return self.refuse(&asked, bar, context);
+            return admit::refuse(&asked, bar, &mut self.refusals, context);
         }
         if barred {
             return context.reply(ticket, proto, |reply| put_barred(spec, reply));
@@ -421,40 +363,6 @@ impl Clients {
             _ => self.router.route(asked, partitions, context),
         }
     }
-
-    /// Refuses a command that its client may not run.
-    fn refuse(&mut self, asked: &Asked<'_>, bar: Bar, context: &mut Context<'_>) {
-        let Asked { spec, args, ticket, proto, .. } = *asked;
-        // Libraries send this command unasked, and expect an error from servers that lack it.
-        if matches!(bar, Bar::Denied(_)) && spec.name == "client|maint_notifications" {
-            let text: [&[u8]; 3] =
-                [b"ERR unknown subcommand '", args.at(1), b"'. Try CLIENT HELP."];
-            let client = context.sessions.client_mut(ticket.client);
-            client.expect("it has just asked").connection.fail_transaction();
-            return context.reply(ticket, proto, |reply| reply.error_bytes(&text));
-        }
-        let connection = context.sessions.client(ticket.client).map(|client| &client.connection);
-        let mut user = Vec::new();
-        if let (Bar::Denied(denied), Some(connection)) = (bar, connection) {
-            user.extend_from_slice(connection.user());
-            self.refusals.note_command(spec, &args, denied, connection, context.now);
-        }
-        let client = context.sessions.client_mut(ticket.client);
-        let aborts = client.is_some_and(|Client { connection, .. }| {
-            connection.fail_transaction();
-            let own = connection.transaction.take_if(|own| own.open && spec.scope == Scope::Exec);
-            own.is_some()
-        });
-        context.reply(ticket, proto, |reply| {
-            if !aborts {
-                return bar.put(spec, &user, reply);
-            }
-            let mut text = Vec::new();
-            bar.put(spec, &user, &mut Reply::new(&mut text, proto));
-            let text = text.trim_ascii_end();
-            reply.error_bytes(&[b"EXECABORT Transaction discarded because of: ", &text[1..]]);
-        });
-    }
 }
 
 /// The kind of a command.
@@ -502,24 +410,6 @@ fn put_barred(spec: &Spec, reply: &mut Reply<'_>) {
          allowed in this context",
         spec.name
     ));
-}
-
-/// Answers a command that does not exist, or has too few or too many arguments.
-fn refuse_unresolved(
-    client: ClientId,
-    args: &Args<'_>,
-    unresolved: &Unresolved,
-    context: &mut Context<'_>,
-) {
-    let state = context.sessions.client_mut(client).expect("it was just looked at");
-    let answers = state.connection.begin_unknown(context.now);
-    state.connection.fail_transaction();
-    let proto = state.connection.proto;
-    let ticket = context.sessions.begin(client, !answers, Kind::Other, None);
-    if let Unresolved::Arity(spec) = unresolved {
-        context.sessions.tally.reject(spec.id);
-    }
-    context.reply(ticket, proto, |reply| unresolved.put(args, reply));
 }
 
 /// Closes a client once all its commands are answered. A complaint becomes its last answer.

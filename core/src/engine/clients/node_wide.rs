@@ -216,7 +216,7 @@ impl Clients {
                 self.settings.apply(&changes);
                 context.out.settings.extend(changes.named());
                 self.idle = Idle::new(&self.settings, now.mono);
-                self.order = super::order::Order::new(&self.settings);
+                self.checks.configure(&self.settings);
                 self.delays.configure(&self.settings, context);
             }
             Effect::ResetCounters => self.reset_counters(context),

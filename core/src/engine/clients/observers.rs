@@ -4,41 +4,31 @@
 //! other commands pay one comparison.
 
 use crate::context::Context;
-use crate::engine::Admission;
-use crate::engine::clients::{Checked, Clients};
+use crate::engine::clients::Clients;
+use crate::engine::clients::admit::{Bar, Offered};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, EngineId};
 use crate::message::Memo;
-use crate::resp::Args;
 
 impl Clients {
-    /// Runs a command that fits into all queues, unless tracking is not ready for its keys.
+    /// Runs a command that monitors and tracking have to see.
     #[cold]
     #[inline(never)]
     pub(super) fn run_observed(
         &mut self,
-        client: ClientId,
-        args: &Args<'_>,
-        checked: Checked,
+        command: Offered<'_>,
+        bar: Option<Bar>,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
-    ) -> Admission {
-        let command = (checked.spec, args);
-        let runs = checked.bar.is_none() && !checked.queues;
-        let uses = if runs {
-            self.tracking.prepare(client, command, context)
-        } else {
-            Some(<_>::default())
-        };
-        let Some(uses) = uses else { return Admission::Busy };
-        if checked.bar.is_none() {
-            self.monitors.show(client, command, context);
+    ) {
+        let Offered { client, spec, args, queues, .. } = command;
+        let runs = bar.is_none() && !queues;
+        let uses = if runs { self.tracking.uses(&command, context) } else { <_>::default() };
+        if bar.is_none() {
+            self.monitors.show(client, (spec, args), context);
         }
-        let spec = checked.spec;
-        self.count(&checked, context);
-        self.run(client, args, checked, partitions, context);
+        self.run(&command, bar, partitions, context);
         self.tracking.note_command(client, spec, uses, context);
-        Admission::Taken
     }
 
     /// Counts and shows the calls of the scripts that have ended in this turn.

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use crate::command::connection::Settings;
 use crate::command::{Scope, Spec};
 use crate::context::{Context, writes};
+use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::ids::{ClientId, PartitionId};
 
 /// Decides which commands wait for the earlier ones of their connection.
@@ -24,16 +25,12 @@ impl Order {
         Self { is_on: settings.clients().ordered_pipelines, runs: Vec::new() }
     }
 
-    /// Whether a command has to wait. `home` is the partition of its only key.
+    /// A command waits unless it keeps the order of its connection by itself.
     #[inline(always)]
-    pub(super) fn holds(
-        &mut self,
-        client: ClientId,
-        spec: &Spec,
-        home: Option<PartitionId>,
-        context: &Context<'_>,
-    ) -> bool {
-        self.is_on && spec.scope != Scope::Connection && !self.joins(client, spec, home, context)
+    pub(super) fn check(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
+        let Offered { client, spec, home, .. } = *command;
+        let is_ordered = self.is_on && spec.scope != Scope::Connection;
+        wait_if(is_ordered && !self.joins(client, spec, home, context))
     }
 
     /// Whether a command continues the run of its client, or can begin a new one.

@@ -10,12 +10,12 @@ use alloc::string::String;
 
 use crate::command::{self, Scope, Spec};
 use crate::context::Context;
-use crate::engine::Admission;
+use crate::engine::clients::admit::{Offered, Stop, Verdict, wait_if};
 use crate::engine::clients::rise::{Rise, UPGRADE};
 use crate::extra::ExtraEvent;
 use crate::ids::{ClientId, NodeId};
 use crate::resp::Args;
-use crate::ring::{Ack, Change, Level};
+use crate::ring::{Change, Level};
 use crate::session::Kind;
 use crate::time::Instant;
 
@@ -35,15 +35,29 @@ pub(in crate::engine) struct Raising {
 }
 
 impl Raising {
-    /// Holds a command back or refuses it. `None`: it needs no higher level after all.
+    /// A command that needs a higher level waits for it, or is refused if it cannot come.
+    #[inline(always)]
+    pub(super) fn check_level(
+        &mut self,
+        command: &Offered<'_>,
+        context: &mut Context<'_>,
+    ) -> Verdict {
+        let Offered { client, spec, args, .. } = *command;
+        if may_stop(spec, args, context.ring.level()) {
+            self.stop(client, spec, args, context)
+        } else {
+            Ok(())
+        }
+    }
+
     #[cold]
-    pub(super) fn stop(
+    fn stop(
         &mut self,
         client: ClientId,
         spec: &Spec,
         args: &Args<'_>,
         context: &mut Context<'_>,
-    ) -> Option<Admission> {
+    ) -> Verdict {
         let level = match spec.name {
             _ if spec.id == UPGRADE => Level::SPOKEN,
             "acl|setuser" => command::access::level_of_rules(args),
@@ -52,16 +66,17 @@ impl Raising {
             _ => Level::FIRST,
         };
         if level <= context.ring.level() {
-            return None;
+            return Ok(());
         }
         let waited = self.since.map(|since| context.now.mono.since(since));
         let stuck = waited >= Some(context.config.timing.patience);
         // The founding brings its level in a moment.
         let obstacle = obstacle(level, context).filter(|_| context.ring.epoch().0 > 0);
-        let connection = &mut context.sessions.client_mut(client)?.connection;
+        let connection =
+            &mut context.sessions.client_mut(client).expect("it has just asked").connection;
         if spec.id == UPGRADE && connection.transaction.is_some() {
             // A transaction refuses it, so it must have no effect.
-            return None;
+            return Ok(());
         }
         let refusal = match (Rise::for_command(level, spec, connection, context.flaw), obstacle) {
             (None, _) => NOT_UPGRADED.into(),
@@ -69,7 +84,7 @@ impl Raising {
             _ if stuck => RING_STUCK.into(),
             (Some(rise), None) => {
                 self.note(rise);
-                return Some(Admission::Busy);
+                return Err(Stop::Wait);
             }
         };
         let (answers, proto) = (connection.begin_unknown(context.now), connection.proto);
@@ -77,7 +92,7 @@ impl Raising {
         let ticket = context.sessions.begin(client, !answers, Kind::Other, None);
         context.sessions.tally.reject(spec.id);
         context.reply(ticket, proto, |reply| reply.error(&refusal));
-        Some(Admission::Taken)
+        Err(Stop::Answered)
     }
 
     /// Asks for a level at the next heartbeat, without a command.
@@ -102,18 +117,13 @@ impl Raising {
         is_possible
     }
 
-    /// Whether a write waits until the log can carry its bound. If the level cannot rise, the write
-    /// runs without a bound, as in older releases.
+    /// A write waits until the log can carry its bound. If the level cannot rise, the write runs
+    /// without a bound, as in older releases.
     #[inline(always)]
-    pub(super) fn holds(
-        &mut self,
-        client: ClientId,
-        (spec, args): (&Spec, &Args<'_>),
-        eventual: Option<Ack>,
-        context: &Context<'_>,
-    ) -> bool {
+    pub(super) fn check_bound(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
+        let Offered { client, spec, args, eventual, .. } = *command;
         if !command::may_multiply(spec) || eventual.is_some() {
-            return false;
+            return Ok(());
         }
         let multiplies = if spec.scope == Scope::Exec {
             let client = context.sessions.client(client);
@@ -128,7 +138,7 @@ impl Raising {
         if holds {
             self.want(Level::BOUNDED);
         }
-        holds
+        wait_if(holds)
     }
 
     /// At each heartbeat: the change to ask for, while commands wait.
@@ -148,7 +158,7 @@ impl Raising {
 
 /// Whether a command may need a higher level than the cluster has. [`Raising::stop`] decides.
 #[inline]
-pub(super) fn may_stop(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
+fn may_stop(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
     command::exceeds_level(spec, args, level)
         || spec.has_new_options(args, level)
         || spec.scope == Scope::WriteUsers

@@ -3,8 +3,9 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::command::{CommandId, Spec, named_node};
+use crate::command::{CommandId, named_node};
 use crate::context::Context;
+use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::ids::NodeId;
 use crate::resp::Args;
 use crate::time::{Instant, Span};
@@ -23,21 +24,18 @@ pub(super) struct Removals {
 }
 
 impl Removals {
-    /// Whether a command has to wait.
+    /// RING REMOVE waits while its node may have just stopped.
+    #[inline(always)]
+    pub(super) fn check(&mut self, command: &Offered<'_>, context: &mut Context<'_>) -> Verdict {
+        wait_if(command.spec.id == REMOVE && self.holds(command.args, context))
+    }
+
     #[cold]
-    pub(super) fn holds(
-        &mut self,
-        spec: &Spec,
-        args: &Args<'_>,
-        context: &mut Context<'_>,
-    ) -> bool {
+    fn holds(&mut self, args: &Args<'_>, context: &mut Context<'_>) -> bool {
         let may_have_stopped =
             |node: &NodeId| *node != context.config.node && context.seems_alive(*node);
-        let is_removal = spec.id == REMOVE && !context.ring.is_fixed();
-        let Some(node) = is_removal.then(|| named_node(args)).flatten().filter(may_have_stopped)
-        else {
-            return false;
-        };
+        let node = named_node(args).filter(|_| !context.ring.is_fixed()).filter(may_have_stopped);
+        let Some(node) = node else { return false };
         context.need(node);
         let now = context.now.mono;
         let wait = Span(TIMEOUTS * context.config.timing.election_timeout.0);

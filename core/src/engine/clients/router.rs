@@ -10,6 +10,7 @@ use crate::command::{self, Merge, Scope, Spec, Unresolved};
 use crate::context::{
     Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor, writes,
 };
+use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::clients::eventual::{FLUSHALL, level_of_flush};
 use crate::engine::clients::notices::Notices;
 use crate::engine::clients::{Asked, channels};
@@ -417,20 +418,20 @@ pub(super) fn partition_of(
     }
 }
 
-/// Whether a queue that the command would join is full. `home` is the partition of its only key, or
-/// else that of the client's transaction.
+/// A command waits while a queue that it would join is full.
 #[inline(always)]
-pub(super) fn is_busy(
-    spec: &Spec,
-    args: &Args<'_>,
-    (keyspace, partitioning, home): (Keyspace, &Partitioning, Option<PartitionId>),
+pub(super) fn check_queues(
+    &Offered { spec, args, keyspace, eventual, home, watched, .. }: &Offered<'_>,
     partitions: &Partitions,
     context: &Context<'_>,
-) -> bool {
-    match home {
+) -> Verdict {
+    wait_if(match home.or(watched) {
         Some(home) if spec.is_plain => is_full(home, (spec, args), partitions, context),
-        _ => is_any_full(spec, args, (keyspace, partitioning, home), partitions, context),
-    }
+        home => {
+            let place = (keyspace, partitioning_for(eventual, context), home);
+            is_any_full(spec, args, place, partitions, context)
+        }
+    })
 }
 
 /// Whether the queues of a partition have no room for a command.

@@ -12,13 +12,12 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::bytes::{Malformed, Reader};
-use crate::command::access::{self, Denied, User};
-use crate::command::connection::put_denied;
-use crate::command::{self, Scope, Spec, Unmergeable, kept_users};
+use crate::command::access::{self, User};
+use crate::command::{self, Scope, Spec, kept_users};
 use crate::config::{EngineConfig, planted};
 use crate::context::Context;
+use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
 use crate::engine::clients::backup::needs_no_leader;
-use crate::engine::clients::full::FullNode;
 use crate::engine::clients::router::Router;
 use crate::engine::clients::users_copy::{Stored, UsersCopy};
 use crate::engine::clients::{StoredCommand, channels};
@@ -26,7 +25,7 @@ use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::neighbours;
 use crate::event::Event;
 use crate::eventual::is_founded;
-use crate::ids::{Index, Keyspace, NodeId, PartitionId, Term};
+use crate::ids::{ClientId, Index, Keyspace, NodeId, PartitionId, Term};
 use crate::message::{self, Finding, Message, Query, Question, UserList};
 use crate::replica::{Replica, put_users};
 use crate::resp::{Args, ArgsBuffer, Reply};
@@ -45,39 +44,6 @@ const LOST_AFTER: Span = Span::millis(250);
 
 /// Names and rules of users, as the first partition keeps them.
 pub(super) type Kept = Vec<(Vec<u8>, Vec<u8>)>;
-
-/// Why a command is not run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Bar {
-    /// Its client has to log in first.
-    NoLogin,
-    /// The users are not known yet.
-    Loading,
-    /// It needs the founded ring.
-    Unfounded,
-    /// Its user lacks the right.
-    Denied(Denied),
-    /// An eventual keyspace refuses it.
-    Unmergeable(Unmergeable),
-    /// It would grow the keys of a node that is full.
-    Full(FullNode),
-}
-
-impl Bar {
-    /// Replies with the error.
-    pub(super) fn put(self, spec: &Spec, user: &[u8], reply: &mut Reply<'_>) {
-        match self {
-            Self::NoLogin => reply.error("NOAUTH Authentication required."),
-            Self::Loading => {
-                reply.error("LOADING the users of the cluster are not known yet: try again later");
-            }
-            Self::Unfounded => reply.error("TRYAGAIN the cluster is still being founded"),
-            Self::Denied(denied) => put_denied(spec, denied, user, reply),
-            Self::Unmergeable(refusal) => refusal.put(reply),
-            Self::Full(node) => node.put(reply),
-        }
-    }
-}
 
 /// An engine's copy of the users, and its state.
 #[derive(Debug)]
@@ -203,7 +169,7 @@ impl Users {
 
     /// Whether the engine knows the users well enough for a command.
     #[inline(always)]
-    pub(super) fn admits(
+    fn admits(
         &self,
         (spec, args): (&Spec, &Args<'_>),
         is_eventual: bool,
@@ -230,9 +196,23 @@ impl Users {
         !self.ready() && now >= self.given_up_at()
     }
 
+    /// A command waits until the users are known. Its client needs a login, and the right to it.
+    #[inline(always)]
+    pub(super) fn check(&self, command: &Offered<'_>, context: &mut Context<'_>) -> Verdict {
+        let (&Offered { spec, args, eventual, .. }, config) = (command, context.config);
+        let ready = self.admits((spec, args), eventual.is_some(), context.ring, config);
+        wait_if(!ready && self.may_come(context.now.mono))?;
+        let client = context.sessions.client_mut(command.client).expect("it has just asked");
+        if let Some(bar) = self.bar(client, (spec, args), ready, config) {
+            return Err(Stop::Refuse(bar));
+        }
+        Ok(())
+    }
+
     /// Admits a client that needs no login. It stays admitted even if clients need one later.
-    pub(super) fn keep_in(&self, client: &mut Client, config: &EngineConfig) {
-        let open = self.known && self.accounts.open(config.server.password.as_deref());
+    pub(super) fn keep_in(&self, client: ClientId, context: &mut Context<'_>) {
+        let open = self.known && self.accounts.open(context.config.server.password.as_deref());
+        let client = context.sessions.client_mut(client).expect("it has just asked");
         client.connection.authenticated |= open;
     }
 
@@ -243,7 +223,7 @@ impl Users {
 
     /// The reason why a client may not run a command, if there is one. `ready` is [`Self::admits`].
     #[inline(always)]
-    pub(super) fn bar(
+    fn bar(
         &self,
         client: &Client,
         (spec, args): (&Spec, &Args<'_>),

@@ -10,6 +10,7 @@
 use crate::command::{Scope, Spec};
 use crate::config::{Flaw, planted};
 use crate::context::Context;
+use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::clients::shared_settings::names_shared_setting;
 use crate::engine::clients::{Clients, transaction};
 use crate::engine::partitions::Partitions;
@@ -61,9 +62,19 @@ impl Resharding {
         self.pause.as_ref().is_some_and(|pause| now < pause.until)
     }
 
-    /// Whether this command has to wait.
+    /// A command waits while the partitions are replaced, unless its keys are eventual.
+    #[inline(always)]
+    pub(in crate::engine::clients) fn check(
+        &mut self,
+        command: &Offered<'_>,
+        context: &Context<'_>,
+    ) -> Verdict {
+        let Offered { client, spec, args, eventual, .. } = *command;
+        wait_if(self.holds(client, (spec, args), context) && eventual.is_none())
+    }
+
     #[inline]
-    pub(in crate::engine) fn holds(
+    fn holds(
         &mut self,
         client: ClientId,
         (spec, args): (&Spec, &Args<'_>),

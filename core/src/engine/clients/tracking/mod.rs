@@ -29,6 +29,7 @@ use crate::command::spec::{access, category, flag};
 use crate::command::{Scope, Spec};
 use crate::config::{Size, planted};
 use crate::context::Context;
+use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, EngineId, Epoch, Key, Keyspace, PartitionId, Term};
 use crate::message::{ChangedKeys, Memo, Ticket};
@@ -124,37 +125,41 @@ impl Tracking {
         }
     }
 
-    /// Looks at the keys of a command. `None`: the command waits for a new feed.
-    pub(super) fn prepare(
-        &mut self,
-        client: ClientId,
-        command: (&'static Spec, &Args<'_>),
-        context: &Context<'_>,
-    ) -> Option<Uses> {
-        let (mut uses, mut waits, now) = (Uses::default(), false, context.now.mono);
-        let connection = &context.sessions.client(client)?.connection;
-        let covers = |name: &[u8]| connection.tracking.as_ref().is_some_and(|it| it.covers(name));
-        each_key(command, connection, |key, is_written| {
-            let is_eventual = context.ring.eventual_keyspaces().has(key.keyspace);
-            let home = (!is_eventual).then(|| context.partitioning.home_of(key));
-            if is_written {
-                let is_cached =
-                    |id: &_| self.feeds.get(id).is_some_and(|it| it.has_readers(key.name));
-                uses.writes.extend(home.filter(is_cached).map(|id| (id, key.name.to_vec())));
-            } else if covers(key.name) {
-                let home = home.filter(|id| {
-                    let feed = self.feeds.entry(*id).or_insert_with(|| Feed::new(now));
-                    feed.used_at = now;
-                    waits |= feed.is_starting(now);
-                    feed.has_place()
-                });
-                uses.reads.push((home, key.name.to_vec()));
-            }
-        });
-        (!waits).then_some(uses)
+    /// A tracked read waits until the new feeds of its keys have their places.
+    #[inline(always)]
+    pub(super) fn check(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
+        wait_if(command.tracks && self.awaits_feeds(*command, context))
     }
 
-    /// A command has its place in the order of answers. Its keys come from [`Self::prepare`].
+    #[cold]
+    fn awaits_feeds(&mut self, command: Offered<'_>, context: &Context<'_>) -> bool {
+        let (mut waits, now) = (false, context.now.mono);
+        each_use(&command, context, |_, home, is_written| {
+            if let Some(id) = home.filter(|_| !is_written) {
+                let feed = self.feeds.entry(id).or_insert_with(|| Feed::new(now));
+                feed.used_at = now;
+                waits |= feed.is_starting(now);
+            }
+        });
+        waits
+    }
+
+    /// Looks at the keys of a command that is about to run.
+    pub(super) fn uses(&self, command: &Offered<'_>, context: &Context<'_>) -> Uses {
+        let mut uses = Uses::default();
+        each_use(command, context, |name, home, is_written| {
+            let feed = home.and_then(|id| self.feeds.get(&id));
+            if !is_written {
+                uses.reads
+                    .push((home.filter(|_| feed.is_some_and(Feed::has_place)), name.to_vec()));
+            } else if feed.is_some_and(|it| it.has_readers(name)) {
+                uses.writes.extend(home.map(|id| (id, name.to_vec())));
+            }
+        });
+        uses
+    }
+
+    /// A command has its place in the order of answers. Its keys come from [`Self::uses`].
     pub(super) fn note_command(
         &mut self,
         client: ClientId,
@@ -411,6 +416,22 @@ impl Tracking {
         }
         self.trackers.close_listeners(context);
     }
+}
+
+/// Visits the keys that a client may cache, and with `true` those that its command may change. Each
+/// comes with its partition, unless that is eventual.
+fn each_use(
+    &Offered { client, spec, args, .. }: &Offered<'_>,
+    context: &Context<'_>,
+    mut visit: impl FnMut(&[u8], Option<PartitionId>, bool),
+) {
+    let connection = &context.sessions.client(client).expect("it has just asked").connection;
+    each_key((spec, args), connection, |key, is_written| {
+        if is_written || connection.tracking.as_ref().is_some_and(|it| it.covers(key.name)) {
+            let is_eventual = context.ring.eventual_keyspaces().has(key.keyspace);
+            visit(key.name, (!is_eventual).then(|| context.partitioning.home_of(key)), is_written);
+        }
+    });
 }
 
 /// Visits the keys that a read or a script returns, and with `true` those that a write may change.

@@ -1,0 +1,184 @@
+//! The checks that a command passes before it runs. [`Checks::admit`] lists them all.
+//!
+//! A command that has to wait is not admitted: the driver keeps its bytes, and offers it again
+//! later. So it holds nothing here, and passes all checks anew.
+
+mod refusal;
+
+use crate::command::connection::{Connection, Settings};
+use crate::command::{self, Spec, Unresolved};
+use crate::context::Context;
+use crate::engine::clients::founding::Founding;
+use crate::engine::clients::full::RoomCheck;
+use crate::engine::clients::order::Order;
+use crate::engine::clients::raising::Raising;
+use crate::engine::clients::removal::Removals;
+use crate::engine::clients::reshard::Resharding;
+use crate::engine::clients::tracking::Tracking;
+use crate::engine::clients::users::Users;
+use crate::engine::clients::{eventual, router, scripts};
+use crate::engine::partitions::Partitions;
+use crate::ids::{ClientId, Keyspace, PartitionId};
+use crate::resp::Args;
+use crate::ring::Ack;
+
+pub(super) use refusal::{Bar, refuse, refuse_unresolved};
+
+/// What every check returns. `Ok`: it has nothing against the command.
+pub(super) type Verdict = Result<(), Stop>;
+
+/// Why a command does not run now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    /// The driver offers it again later.
+    Wait,
+    /// It gets an error.
+    Refuse(Bar),
+    /// The check has given it an error.
+    Answered,
+}
+
+/// The verdict of a check that never refuses.
+#[inline(always)]
+pub(super) fn wait_if(has_to: bool) -> Verdict {
+    if has_to { Err(Stop::Wait) } else { Ok(()) }
+}
+
+/// A command that a client offers, with all that follows from its row and its connection.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Offered<'a> {
+    pub(super) client: ClientId,
+    pub(super) spec: &'static Spec,
+    pub(super) args: &'a Args<'a>,
+    pub(super) keyspace: Keyspace,
+    /// Its level, if its keyspace is eventual.
+    pub(super) eventual: Option<Ack>,
+    /// The partition of its only key.
+    pub(super) home: Option<PartitionId>,
+    /// The partition of the transaction of its client.
+    pub(super) watched: Option<PartitionId>,
+    /// Whether it waits for EXEC.
+    pub(super) queues: bool,
+    /// Whether its client tracks keys.
+    pub(super) tracks: bool,
+}
+
+impl<'a> Offered<'a> {
+    /// Finds the row of a command, and where it would run.
+    #[inline(always)]
+    pub(super) fn resolve(
+        client: ClientId,
+        args: &'a Args<'a>,
+        connection: &Connection,
+        context: &Context<'_>,
+    ) -> Result<Self, Unresolved> {
+        let (spec, keyspace) = (command::resolve(args)?, connection.keyspace);
+        let eventual = eventual::level_of(spec, connection, context.ring);
+        let partitioning = router::partitioning_for(eventual, context);
+        Ok(Self {
+            client,
+            spec,
+            args,
+            keyspace,
+            eventual,
+            home: router::home_of_only_key(spec, args, keyspace, partitioning),
+            watched: connection.transaction.as_ref().and_then(|own| own.partition),
+            queues: connection.queues(spec),
+            tracks: connection.tracking.is_some(),
+        })
+    }
+}
+
+/// The checks that have a state, and no other job.
+#[derive(Debug)]
+pub(in crate::engine) struct Checks {
+    founding: Founding,
+    pub(in crate::engine) raising: Raising,
+    room: RoomCheck,
+    removals: Removals,
+    order: Order,
+}
+
+/// The other parts of the engine that have a say.
+#[derive(Debug)]
+pub(super) struct Judges<'a> {
+    pub(super) users: &'a Users,
+    pub(super) resharding: &'a mut Resharding,
+    pub(super) tracking: &'a mut Tracking,
+}
+
+impl Checks {
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self {
+            founding: Founding::default(),
+            raising: Raising::default(),
+            room: RoomCheck::default(),
+            removals: Removals::default(),
+            order: Order::new(settings),
+        }
+    }
+
+    /// Whether a command runs, waits or is refused.
+    #[inline(always)]
+    pub(super) fn admit(
+        &mut self,
+        command: &Offered<'_>,
+        Judges { users, resharding, tracking }: Judges<'_>,
+        partitions: &Partitions,
+        context: &mut Context<'_>,
+    ) -> Verdict {
+        let mut early = || {
+            users.check(command, context)?;
+            eventual::check(command, context)?;
+            users.keep_in(command.client, context);
+            check_pause(command, partitions, context)?;
+            self.founding.check(command, context)?;
+            self.raising.check_level(command, context)
+        };
+        let room = match early() {
+            Ok(()) => self.room.check(command, partitions, context),
+            refused @ Err(Stop::Refuse(_)) => refused,
+            stopped => return stopped,
+        };
+        let paused =
+            resharding.check(command, context).and_then(|()| self.removals.check(command, context));
+        if matches!(room, Err(Stop::Refuse(_))) {
+            return room;
+        }
+        if command.queues {
+            return Ok(());
+        }
+        paused?;
+        self.raising.check_bound(command, context)?;
+        self.order.check(command, context)?;
+        room?;
+        router::check_queues(command, partitions, context)?;
+        tracking.check(command, context)
+    }
+
+    /// The settings have changed.
+    pub(super) fn configure(&mut self, settings: &Settings) {
+        self.order = Order::new(settings);
+    }
+
+    pub(super) fn client_gone(&mut self, client: ClientId) {
+        self.room.client_gone(client);
+    }
+}
+
+/// CLIENT PAUSE holds back all commands, or only writes.
+#[inline(always)]
+fn check_pause(
+    &Offered { client, spec, args, .. }: &Offered<'_>,
+    partitions: &Partitions,
+    context: &mut Context<'_>,
+) -> Verdict {
+    let (pause, now, partitioning) =
+        (context.sessions.pause, context.now.mono, context.partitioning);
+    if !pause.lasts(now) {
+        return Ok(());
+    }
+    let client = context.sessions.client_mut(client).expect("it has just asked");
+    let only_reads = || scripts::only_reads(spec, args, partitions, partitioning);
+    wait_if(pause.holds(spec, only_reads, &mut client.connection, now))
+}
