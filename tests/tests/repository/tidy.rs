@@ -251,6 +251,9 @@ const CORES: &[&str] = &["core/src", "core/lua/src"];
 /// The crates that must be deterministic.
 const PURE: &[&str] = &["core/src", "core/lua/src", "core/recording/src", "sim/src"];
 
+/// The checks of commands, and the owners of parked ones.
+const CLIENT_PARTS: &[&str] = &["core/src/engine/clients/admit", "core/src/engine/clients/parked"];
+
 const BANS: &[Ban] = &[
     (CORES, "std::", "the core has no std", &[]),
     (CORES, "extern crate std", "the core has no std", &[]),
@@ -266,6 +269,7 @@ const BANS: &[Ban] = &[
     (PURE, "TcpStream", "nothing here opens a socket", &[]),
     (PURE, "UdpSocket", "nothing here opens a socket", &[]),
     (&["sim/src/world/faults"], "impl World", "a fault generator is a function", SIM_EFFECTS),
+    (CLIENT_PARTS, "impl Clients", "a part owns its fields, and borrows what else it needs", &[]),
     (CORES, "println!", "the core does no I/O", &[]),
     (CORES, "eprintln!", "the core does no I/O", &[]),
     (&["core", "node", "sim"], "dbg!", "left over", &[]),

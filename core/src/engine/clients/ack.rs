@@ -8,8 +8,9 @@ use alloc::collections::BTreeSet;
 
 use crate::command::{self, Scope};
 use crate::context::{Context, always_answers_ok};
-use crate::engine::clients::wait::silent_voter;
-use crate::engine::clients::{Asked, Clients, across};
+use crate::engine::clients::parked::across;
+use crate::engine::clients::parked::wait::silent_voter;
+use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::ids::PartitionId;
 use crate::ring::Ack;

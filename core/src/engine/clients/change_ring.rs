@@ -4,7 +4,7 @@ use alloc::string::String;
 
 use crate::command::{self, named_node};
 use crate::context::Context;
-use crate::engine::clients::removal::REMOVE;
+use crate::engine::clients::admit::removal::REMOVE;
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::ids::{NodeId, PartitionId};

@@ -6,7 +6,7 @@ use crate::command::ChannelKind;
 use crate::command::connection::{Buffered, ClientCounts, Facts, Measured, ReplicaFacts};
 use crate::context::Context;
 use crate::engine::clients::Clients;
-use crate::engine::clients::census::is_here;
+use crate::engine::clients::parked::census::is_here;
 use crate::engine::partitions::Partitions;
 use crate::eventual::is_first;
 use crate::ids::{Keyspace, NodeId, PartitionId};

@@ -8,7 +8,7 @@ use crate::command::{Merge, Spec};
 use crate::context::Context;
 use crate::engine::clients::delays::{KEEPER, needs_keeper};
 use crate::engine::clients::idle::Idle;
-use crate::engine::clients::login::Looked;
+use crate::engine::clients::parked::login::Looked;
 use crate::engine::clients::{Asked, Clients, sentinel};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;

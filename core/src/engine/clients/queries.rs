@@ -5,7 +5,7 @@ use core::hint::cold_path;
 
 use crate::config::planted;
 use crate::context::{Context, Origin};
-use crate::engine::clients::questions::Place;
+use crate::engine::clients::parked::questions::Place;
 use crate::engine::clients::{Clients, backup};
 use crate::engine::partitions::Partitions;
 use crate::ids::{Index, NodeId, Term};

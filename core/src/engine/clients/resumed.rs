@@ -6,8 +6,8 @@ use core::hint::cold_path;
 
 use crate::command::Scope;
 use crate::context::Context;
-use crate::engine::clients::login::{Looked, Next};
 use crate::engine::clients::parked::Parts;
+use crate::engine::clients::parked::login::{Looked, Next};
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::outputs::SecretOutcome;

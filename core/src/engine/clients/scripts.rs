@@ -9,9 +9,10 @@ use crate::command::{self, Collected, CommandId, Envelope, MOST_TEXT, Sha, Spec}
 use crate::config::{Flaw, Size};
 use crate::context::{Context, writes};
 use crate::engine::clients::parked::Parts;
+use crate::engine::clients::parked::across;
 use crate::engine::clients::router::partition_of;
 use crate::engine::clients::users::Users;
-use crate::engine::clients::{Asked, Clients, across};
+use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, PartitionId};
 use crate::placement::Partitioning;

@@ -18,12 +18,13 @@ use crate::command::{
 };
 use crate::config::Flaw;
 use crate::context::Context;
-use crate::engine::clients::blocking::put_nothing;
 use crate::engine::clients::eventual::{FLUSHALL, level_of};
+use crate::engine::clients::parked::across;
+use crate::engine::clients::parked::blocking::put_nothing;
 use crate::engine::clients::parked::exec::join_others;
+use crate::engine::clients::parked::spanning;
 use crate::engine::clients::router::{CROSS_SLOT, homes_of, partition_of};
-use crate::engine::clients::spanning;
-use crate::engine::clients::{Asked, Clients, across};
+use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::eventual::uses_keys;
 use crate::ids::{ClientId, Keyspace, PartitionId};

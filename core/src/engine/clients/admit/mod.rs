@@ -3,16 +3,16 @@
 //! A command that has to wait is not admitted: the driver keeps its bytes, and offers it again
 //! later. So it holds nothing here, and passes all checks anew.
 
+mod founding;
+mod full;
+mod order;
+pub(super) mod raising;
 mod refusal;
+pub(super) mod removal;
 
 use crate::command::connection::{Connection, Settings};
 use crate::command::{self, Spec, Unresolved};
 use crate::context::Context;
-use crate::engine::clients::founding::Founding;
-use crate::engine::clients::full::RoomCheck;
-use crate::engine::clients::order::Order;
-use crate::engine::clients::raising::Raising;
-use crate::engine::clients::removal::Removals;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::tracking::Tracking;
 use crate::engine::clients::users::Users;
@@ -22,7 +22,12 @@ use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::resp::Args;
 use crate::ring::Ack;
 
+use founding::Founding;
+use full::RoomCheck;
+use order::Order;
+use raising::Raising;
 pub(super) use refusal::{Bar, refuse, refuse_unresolved};
+use removal::Removals;
 
 /// What every check returns. `Ok`: it has nothing against the command.
 pub(super) type Verdict = Result<(), Stop>;

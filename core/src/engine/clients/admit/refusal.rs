@@ -7,7 +7,7 @@ use crate::command::connection::{Refusals, put_denied};
 use crate::command::{Scope, Spec, Unmergeable, Unresolved};
 use crate::context::Context;
 use crate::engine::clients::Asked;
-use crate::engine::clients::full::FullNode;
+use crate::engine::clients::admit::full::FullNode;
 use crate::ids::ClientId;
 use crate::resp::{Args, Reply};
 use crate::session::{Client, Kind};

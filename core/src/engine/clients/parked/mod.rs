@@ -4,26 +4,34 @@
 //! state, and resumes it. Whatever happens to a parked command from outside is one `match` here.
 //! Backups and tracking are larger parts of their own, which park commands in the same way.
 
+pub(super) mod across;
+pub(super) mod blocking;
+pub(super) mod census;
 pub(super) mod exec;
+pub(super) mod login;
+pub(super) mod questions;
+mod saves;
+pub(super) mod spanning;
 mod trial;
+pub(super) mod wait;
 
 use crate::context::Context;
-use crate::engine::clients::across::Submitter;
-use crate::engine::clients::blocking::Blocked;
-use crate::engine::clients::census::Census;
-use crate::engine::clients::login::Logins;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::router::Router;
-use crate::engine::clients::saves::Savers;
-use crate::engine::clients::spanning::Spans;
 use crate::engine::clients::users::Users;
-use crate::engine::clients::wait::Waits;
 use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::session::Parked;
 
+use across::Submitter;
+use blocking::Blocked;
+use census::Census;
+use login::Logins;
+use saves::Savers;
+use spanning::Spans;
 use trial::Trials;
+use wait::Waits;
 
 /// The parked commands of one engine.
 #[derive(Debug, Default)]

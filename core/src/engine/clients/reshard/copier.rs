@@ -11,7 +11,7 @@ use crate::command::{Import, Imported};
 use crate::config::{Bug, Flaw, Size, planted};
 use crate::context::Context;
 use crate::engine::clients::Asked;
-use crate::engine::clients::raising::Raising;
+use crate::engine::clients::admit::raising::Raising;
 use crate::engine::clients::reshard::exporter::{Exporter, OwnedKey};
 use crate::engine::clients::reshard::shift::Shift;
 use crate::engine::clients::router::Router;

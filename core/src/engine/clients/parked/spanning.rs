@@ -21,7 +21,7 @@ use crate::session::{LOST, PARTIAL, Parked};
 
 /// The open commands of one engine's clients.
 #[derive(Debug, Default)]
-pub(super) struct Spans {
+pub(in crate::engine::clients) struct Spans {
     open: BTreeMap<ClientId, Job>,
 }
 
@@ -43,13 +43,13 @@ struct Job {
 }
 
 /// Whether a command may use keys of several eventual partitions. All replicas must know DUMP.
-pub(super) fn is_offered(spec: &Spec, ring: &Ring) -> bool {
+pub(in crate::engine::clients) fn is_offered(spec: &Spec, ring: &Ring) -> bool {
     command::may_span(spec) && ring.level() >= Level::FURTHER_COMMANDS
 }
 
 /// Whether a command has to run in stages.
 #[inline]
-pub(super) fn spans(asked: &Asked<'_>, context: &Context<'_>) -> bool {
+pub(in crate::engine::clients) fn spans(asked: &Asked<'_>, context: &Context<'_>) -> bool {
     let Asked { spec, ref args, keyspace, agreed, .. } = *asked;
     agreed.eventual.is_some()
         && is_offered(spec, context.ring)
@@ -62,7 +62,7 @@ impl Spans {
         self.open.values().map(|job| 2 * job.bytes).sum()
     }
 
-    pub(super) fn begin(
+    pub(in crate::engine::clients) fn begin(
         &mut self,
         asked: &Asked<'_>,
         router: &Router,

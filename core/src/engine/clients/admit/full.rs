@@ -19,7 +19,7 @@ use crate::time::{Instant, Span};
 
 /// A node that has run out of something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct FullNode(NodeId, Resource);
+pub(in crate::engine::clients) struct FullNode(NodeId, Resource);
 
 impl FullNode {
     /// Replies with the error.

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::command::{self, Collected, CommandId, Scope};
 use crate::context::Context;
 use crate::engine::clients::Asked;
-use crate::engine::clients::blocking::{is_temporary, put_nothing};
+use crate::engine::clients::parked::blocking::{is_temporary, put_nothing};
 use crate::engine::clients::parked::exec::take_applied;
 use crate::engine::clients::router::{Router, homes_of};
 use crate::engine::partitions::Partitions;
@@ -51,14 +51,14 @@ struct Submission {
 }
 
 /// Whether a client may use keys of several partitions at once.
-pub(super) fn is_offered(client: Option<&Client>, ring: &Ring) -> bool {
+pub(in crate::engine::clients) fn is_offered(client: Option<&Client>, ring: &Ring) -> bool {
     let is_plain = client.is_some_and(|client| !client.connection.in_cluster_mode);
     is_plain && ring.level() >= Level::RELEASE_0_3 && !ring.is_fixed()
 }
 
 /// Whether a command outside of MULTI needs the coordinator.
 #[inline]
-pub(super) fn crosses(asked: &Asked<'_>, context: &Context<'_>) -> bool {
+pub(in crate::engine::clients) fn crosses(asked: &Asked<'_>, context: &Context<'_>) -> bool {
     let Asked { spec, ref args, keyspace, ticket, agreed, .. } = *asked;
     let is_atomic = match spec.scope {
         Scope::Read | Scope::Write => true,
@@ -75,7 +75,10 @@ pub(super) fn crosses(asked: &Asked<'_>, context: &Context<'_>) -> bool {
 }
 
 /// The partitions that some commands may use. A script may use any.
-pub(super) fn participants(commands: &Collected, context: &Context<'_>) -> BTreeSet<PartitionId> {
+pub(in crate::engine::clients) fn participants(
+    commands: &Collected,
+    context: &Context<'_>,
+) -> BTreeSet<PartitionId> {
     let mut all = BTreeSet::new();
     commands.each(|spec, keyspace, args| {
         if spec.runs_script() {
@@ -114,7 +117,7 @@ impl Submitter {
     }
 
     /// Takes the commands of EXEC, or the one command that a client has `asked`.
-    pub(super) fn submit(
+    pub(in crate::engine::clients) fn submit(
         &mut self,
         asked: &Asked<'_>,
         commands: Collected,

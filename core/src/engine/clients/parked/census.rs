@@ -42,7 +42,7 @@ pub(in crate::engine) struct Census {
 
 /// Whether a command shows the number of keys, and other nodes hold some of them.
 #[inline]
-pub(super) fn is_needed(asked: &Asked<'_>, context: &Context<'_>) -> bool {
+pub(in crate::engine::clients) fn is_needed(asked: &Asked<'_>, context: &Context<'_>) -> bool {
     asked.spec.id == INFO
         && shows_keyspace(&asked.args)
         && context
@@ -55,7 +55,7 @@ pub(super) fn is_needed(asked: &Asked<'_>, context: &Context<'_>) -> bool {
 impl Census {
     /// Parks an INFO until the end of a round. Begins one if none is under way.
     #[cold]
-    pub(super) fn begin(
+    pub(in crate::engine::clients) fn begin(
         &mut self,
         asked: &Asked<'_>,
         router: &Router,
@@ -76,7 +76,10 @@ impl Census {
 
     /// Ends the round if all parts have answered, or its time is over. Returns its commands.
     #[inline]
-    pub(super) fn end_round(&mut self, context: &mut Context<'_>) -> Option<Vec<StoredCommand>> {
+    pub(in crate::engine::clients) fn end_round(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Option<Vec<StoredCommand>> {
         let now = context.now.mono;
         self.until.take_if(|until| self.open.is_empty() || *until <= now)?;
         for command in self.waiting.values() {
@@ -92,7 +95,7 @@ impl Census {
     }
 
     /// Takes the answer to a question.
-    pub(super) fn take_answer(&mut self, ticket: Ticket, answer: &[u8]) {
+    pub(in crate::engine::clients) fn take_answer(&mut self, ticket: Ticket, answer: &[u8]) {
         let part = (PartitionId((ticket.sequence >> 8) as u32), Keyspace(ticket.sequence as u8));
         self.open.remove(&part);
         let keys = answer.strip_prefix(b":").and_then(|rest| parse_integer(rest.trim_ascii_end()));
@@ -110,7 +113,7 @@ impl Census {
     }
 
     /// Adds the keys elsewhere to those here.
-    pub(super) fn add_to(&self, facts: &mut Facts<'_>, context: &Context<'_>) {
+    pub(in crate::engine::clients) fn add_to(&self, facts: &mut Facts<'_>, context: &Context<'_>) {
         for part @ (_, keyspace) in elsewhere(context) {
             facts.keyspaces[usize::from(keyspace.0)].keys += self.keys.get(&part).unwrap_or(&0);
         }
@@ -118,7 +121,7 @@ impl Census {
 }
 
 /// Whether the replica of this node stands for a partition, so that no other node is asked.
-pub(super) fn is_here(id: PartitionId, context: &Context<'_>) -> bool {
+pub(in crate::engine::clients) fn is_here(id: PartitionId, context: &Context<'_>) -> bool {
     context.ring.row(id).voters().contains(&context.config.node)
 }
 

@@ -15,7 +15,7 @@ use crate::session::Parked;
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Savers {
     /// The last report of the driver. `None`: the node has no folder for backups.
-    pub(super) saves: Option<Saves>,
+    pub(in crate::engine::clients) saves: Option<Saves>,
     waiting: Vec<Saver>,
 }
 
@@ -30,7 +30,7 @@ struct Saver {
 
 impl Savers {
     /// Asks the driver for a backup. Returns the number of the first one that begins from now on.
-    pub(super) fn ask(&mut self, context: &mut Context<'_>) -> u64 {
+    pub(in crate::engine::clients) fn ask(&mut self, context: &mut Context<'_>) -> u64 {
         let saves = self.saves.as_mut().expect("the command has looked for a folder");
         context.out.save = true;
         saves.is_wanted = true;
@@ -38,7 +38,7 @@ impl Savers {
     }
 
     /// SAVE. Later commands of the client wait for the answer.
-    pub(super) fn wait(
+    pub(in crate::engine::clients) fn wait(
         &mut self,
         &Asked { ticket, proto, .. }: &Asked<'_>,
         context: &mut Context<'_>,

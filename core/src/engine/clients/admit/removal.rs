@@ -11,7 +11,7 @@ use crate::resp::Args;
 use crate::time::{Instant, Span};
 
 /// The command.
-pub(super) const REMOVE: CommandId = CommandId::named("ring|remove");
+pub(in crate::engine::clients) const REMOVE: CommandId = CommandId::named("ring|remove");
 /// How many election timeouts a command waits. One is enough in a small cluster. In a large one,
 /// this engine first has to contact the node.
 const TIMEOUTS: u64 = 4;

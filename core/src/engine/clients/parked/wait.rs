@@ -8,7 +8,7 @@ use core::hint::cold_path;
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::engine::clients::Asked;
-use crate::engine::clients::blocking::put_unblocked;
+use crate::engine::clients::parked::blocking::put_unblocked;
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Index, NodeId, PartitionId, Term};
 use crate::message::{self, Eventual, Message, Query, Question, Ticket};
@@ -75,7 +75,7 @@ impl Waits {
     }
 
     /// The writes may be in any of the new partitions now.
-    pub(super) fn switch(&mut self, context: &Context<'_>) {
+    pub(in crate::engine::clients) fn switch(&mut self, context: &Context<'_>) {
         let part = |partition| Written { partition, reached: 0, ask_at: context.now.mono };
         for wait in self.counting.iter_mut().chain(&mut self.unanswered) {
             let before = wait.written.len();
@@ -114,7 +114,7 @@ impl Waits {
     }
 
     /// Answers a ticket once all voters of some partitions have the write behind it.
-    pub(super) fn await_all(
+    pub(in crate::engine::clients) fn await_all(
         &mut self,
         ticket: Ticket,
         written: &BTreeSet<PartitionId>,
@@ -152,7 +152,11 @@ impl Waits {
 
     /// WAIT numreplicas timeout; WAITAOF numlocal numreplicas timeout. Only leaders know how many
     /// replicas there are now.
-    pub(super) fn begin(&mut self, asked: &Asked<'_>, context: &mut Context<'_>) {
+    pub(in crate::engine::clients) fn begin(
+        &mut self,
+        asked: &Asked<'_>,
+        context: &mut Context<'_>,
+    ) {
         let Asked { spec, ticket, proto, .. } = *asked;
         let (wanted, timeout) = match parse(asked) {
             Ok(parsed) => parsed,
@@ -201,7 +205,7 @@ impl Waits {
     }
 
     /// Takes the answer of a leader.
-    pub(super) fn take(
+    pub(in crate::engine::clients) fn take(
         &mut self,
         ticket: Ticket,
         partition: PartitionId,
@@ -221,7 +225,7 @@ impl Waits {
     }
 
     /// Takes the fate of writes of level `local`, as in [`message::Finding::Kept`].
-    pub(super) fn settle(
+    pub(in crate::engine::clients) fn settle(
         &mut self,
         id: PartitionId,
         asked: (Term, Index),
@@ -292,7 +296,10 @@ impl Waits {
 }
 
 /// A voter of a partition that this node does not hear.
-pub(super) fn silent_voter(id: PartitionId, context: &Context<'_>) -> Option<NodeId> {
+pub(in crate::engine::clients) fn silent_voter(
+    id: PartitionId,
+    context: &Context<'_>,
+) -> Option<NodeId> {
     let is_heard = |node| {
         node == context.config.node || context.peers.seems(node, context.now.mono, Peers::connected)
     };

@@ -24,9 +24,9 @@ const COMPARE_EVERY: Span = Span::millis(1_000);
 
 /// The place of a question or an answer: the number of the series, and the place in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
-    pub(super) series: u64,
-    pub(super) place: u64,
+pub(in crate::engine::clients) struct Place {
+    pub(in crate::engine::clients) series: u64,
+    pub(in crate::engine::clients) place: u64,
 }
 
 /// The questions to all leaders.
@@ -151,7 +151,7 @@ impl Questions {
     }
 
     /// Takes the numbers of a leader: of the first `sent` questions, it has received `received`.
-    pub(super) fn compared(
+    pub(in crate::engine::clients) fn compared(
         &mut self,
         partition: PartitionId,
         number: u64,

@@ -52,7 +52,7 @@ enum Stage {
 
 /// The result of checking a login so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Looked {
+pub(in crate::engine::clients) enum Looked {
     /// No result yet.
     NotYet,
     /// The password has none of these hashes, which were all before the leader was asked.
@@ -65,7 +65,7 @@ pub(super) enum Looked {
 
 /// The next step of a held command.
 #[derive(Debug)]
-pub(super) enum Next {
+pub(in crate::engine::clients) enum Next {
     /// It runs again, with this result.
     Run(Looked),
     /// ACL SETUSER is written with these words: hashes stand in place of passwords.
@@ -121,7 +121,7 @@ impl Logins {
     }
 
     /// Takes the outcomes of the work with this number; `None` if too much work was waiting.
-    pub(super) fn secrets_done(
+    pub(in crate::engine::clients) fn secrets_done(
         &mut self,
         number: u64,
         outcomes: Option<&[SecretOutcome]>,
@@ -162,7 +162,7 @@ impl Logins {
     }
 
     /// Checks a login. Returns the result if it is known at once.
-    pub(super) fn check(
+    pub(in crate::engine::clients) fn check(
         &mut self,
         asked: &Asked<'_>,
         login: Login,
@@ -218,7 +218,7 @@ impl Logins {
 
     /// The question that was sent at `asked_at` is answered, or cannot be: takes out the logins
     /// that waited for it.
-    pub(super) fn refreshed(
+    pub(in crate::engine::clients) fn refreshed(
         &mut self,
         asked_at: Instant,
         users: &mut Users,
@@ -243,7 +243,7 @@ impl Logins {
     ///
     /// It compares them with the hashes of the user, which must be fresh. Otherwise a password
     /// could get a second hash, and outlive its removal.
-    pub(super) fn on_set_user(
+    pub(in crate::engine::clients) fn on_set_user(
         &mut self,
         asked: &Asked<'_>,
         looked: &Looked,

@@ -25,9 +25,10 @@ use crate::command::{self, Scope, put_back, timeout};
 use crate::config::{Flaw, planted};
 use crate::context::{Context, writes};
 use crate::engine::clients::parked::Parts;
-use crate::engine::clients::questions::{Place, Questions};
+use crate::engine::clients::parked::across;
+use crate::engine::clients::parked::questions::{Place, Questions};
 use crate::engine::clients::router::{Router, homes_of};
-use crate::engine::clients::{Asked, StoredCommand, across};
+use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;
 use crate::ids::{ClientId, PartitionId};
@@ -64,7 +65,7 @@ impl Blocked {
     }
 
     /// Whether a command is on its way to take an element, or to put it back.
-    pub(super) fn is_taking(&self) -> bool {
+    pub(in crate::engine::clients) fn is_taking(&self) -> bool {
         self.waits.values().any(|wait| matches!(wait.state, State::Running | State::Looking { .. }))
     }
 
@@ -86,7 +87,7 @@ impl Blocked {
     }
 
     /// A leader has seen an element for a command.
-    pub(super) fn take(
+    pub(in crate::engine::clients) fn take(
         &mut self,
         partition: PartitionId,
         answer: Place,
@@ -151,7 +152,12 @@ impl Blocked {
     }
 
     /// Begins to wait for an element.
-    pub(super) fn begin(&mut self, asked: &Asked<'_>, router: &Router, context: &mut Context<'_>) {
+    pub(in crate::engine::clients) fn begin(
+        &mut self,
+        asked: &Asked<'_>,
+        router: &Router,
+        context: &mut Context<'_>,
+    ) {
         let Asked { spec, ref args, ticket, proto, keyspace, .. } = *asked;
         if writes(spec)
             && let Err(refusal) = command::check(spec, args)
@@ -217,7 +223,7 @@ impl Blocked {
     }
 
     /// Lets all commands wait at the new partitions.
-    pub(super) fn switch(&mut self, context: &Context<'_>) {
+    pub(in crate::engine::clients) fn switch(&mut self, context: &Context<'_>) {
         self.questions.clear();
         let asked = self.waits.iter().filter(|(_, wait)| wait.state == State::Asked);
         for number in asked.map(|(number, _)| *number).collect::<Vec<_>>() {
@@ -226,12 +232,12 @@ impl Blocked {
     }
 
     /// New leaders know none of the questions.
-    pub(super) fn leaders_changed(&mut self, router: &Router) {
+    pub(in crate::engine::clients) fn leaders_changed(&mut self, router: &Router) {
         self.questions.leaders_changed(|partition| router.leader(partition));
     }
 
     /// Handles the waiting commands whose timers are due.
-    pub(super) fn go_on(
+    pub(in crate::engine::clients) fn go_on(
         &mut self,
         parts @ Parts { router, .. }: Parts<'_>,
         partitions: &mut Partitions,
@@ -380,7 +386,12 @@ impl Blocked {
     }
 
     /// Takes the answer to a command that was sent on behalf of a client.
-    pub(super) fn take_popped(&mut self, number: u64, answer: &[u8], context: &mut Context<'_>) {
+    pub(in crate::engine::clients) fn take_popped(
+        &mut self,
+        number: u64,
+        answer: &[u8],
+        context: &mut Context<'_>,
+    ) {
         let Some(wait) = self.waits.get(&number) else { return };
         let (now, ticket) = (context.now.mono, wait.command.ticket);
         let gone = !context.sessions.is_open(ticket);
@@ -438,12 +449,12 @@ impl Blocked {
 
 /// Whether a command waits if its keys have nothing for it.
 #[inline]
-pub(super) fn blocks(Asked { spec, args, .. }: &Asked<'_>) -> bool {
+pub(in crate::engine::clients) fn blocks(Asked { spec, args, .. }: &Asked<'_>) -> bool {
     spec.scope == Scope::Write && spec.waits_for_element() || spec.wait_for_entries(args).is_some()
 }
 
 /// The answer after a timeout.
-pub(super) fn put_nothing(reply: &mut Reply<'_>) {
+pub(in crate::engine::clients) fn put_nothing(reply: &mut Reply<'_>) {
     reply.null_array();
 }
 
