@@ -7,6 +7,7 @@ use driftless_core::command::spec::{KeySpec, access, category};
 use driftless_core::resp::ArgsBuffer;
 
 use super::database::{Bytes, is_match, sorts_by_pattern};
+use crate::generate::spec_of;
 
 /// What a user lacks. If selectors lack different things, the error names the last of this list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,11 +97,11 @@ impl Rules {
     fn denial(&self, spec: &Spec, words: &[Bytes]) -> Option<Denial> {
         let with_first =
             words.get(1).map(|it| format!("{}|{}", spec.name, it.escape_ascii()).to_lowercase());
-        if !self
-            .commands
-            .iter()
-            .rfind(|(name, _)| covers(name, spec) || Some(name) == with_first.as_ref())
-            .is_some_and(|it| it.1)
+        let reads_all = self.readable.iter().any(|pattern| pattern == "*");
+        // A backup has all keys, and the users.
+        let lists_users = || spec_of(&["acl", "list"]).is_some_and(|it| self.has_command(it, None));
+        if !self.has_command(spec, with_first.as_ref())
+            || spec.name == "backup|begin" && !(reads_all && lists_users())
         {
             return Some(Denial::Command);
         }
@@ -123,8 +124,15 @@ impl Rules {
         if !spec.keys_in(&args).all(|(at, key)| self.has_key(&words[at], needs(spec, key, words))) {
             return Some(Denial::Key);
         }
-        let reads_all = self.readable.iter().any(|pattern| pattern == "*");
         (!reads_all && sorts_by_pattern(spec.name, &words[1..])).then_some(Denial::AllKeys)
+    }
+
+    /// `with_first` is the name of the command with its first argument.
+    fn has_command(&self, spec: &Spec, with_first: Option<&String>) -> bool {
+        let mut rules = self.commands.iter();
+        rules
+            .rfind(|(name, _)| covers(name, spec) || Some(name) == with_first)
+            .is_some_and(|it| it.1)
     }
 
     /// One pattern must give all the access that a key needs.
