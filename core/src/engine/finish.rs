@@ -90,7 +90,6 @@ impl Engine {
         }
         partitions.advance_shadows(context);
         clients.take_answers(partitions, context);
-        clients.parked.savers.end_turn(context);
         clients.hear_of_users(partitions, context);
         clients.parked.waits.notice_answers(context);
         clients.router.send_notices(context);
@@ -133,7 +132,7 @@ impl Engine {
         sooner(clients.parked.waits.wake(), "wait");
         sooner(shared.sessions.unconfirmed.wake(), "local write");
         sooner(clients.backups.wake(), "backup");
-        sooner(clients.parked.submitter.wake(&shared.sessions), "submission");
+        sooner(clients.parked.submitter.wake(), "submission");
         sooner(clients.transactions.due, "coordinator");
         sooner(partitions.shadows.wake(), "hold");
         sooner(self.planner.due.then_some(now), "planner");
@@ -142,7 +141,7 @@ impl Engine {
         sooner(partitions.stranded.due(), "stranded");
         sooner(clients.parked.blocked.wake(), "element");
         sooner(clients.parked.census.wake(), "census");
-        sooner(shared.sessions.resumed().map(|_| now), "transaction");
+        sooner(shared.sessions.has_work().then_some(now), "parked");
         sooner(clients.tracking.wake(now), "tracking");
         sooner(shared.sessions.urgent.then_some(now), "transaction");
         // The next turn takes the commands that were held back.

@@ -65,6 +65,8 @@ pub(crate) struct Sessions {
     caught: Vec<(Ticket, Vec<u8>)>,
     /// Clients whose EXEC has commands left, and none that is parked.
     resumed: BTreeSet<ClientId>,
+    /// Clients whose parked command has all earlier replies out, until its owner knows.
+    notices: BTreeSet<ClientId>,
     /// Clients whose next answer is long, and waits for the next turn.
     long: Vec<ClientId>,
     /// Clients whose next answer is an error that libraries retry.
@@ -224,6 +226,7 @@ impl Sessions {
             self.count -= 1;
             self.tally.forget(client);
             self.resumed.remove(&client);
+            self.notices.remove(&client);
         }
     }
 
@@ -419,7 +422,7 @@ impl Sessions {
         } else {
             client.put(at, buffers, &mut self.lost, (&mut self.tally, &mut self.room), write);
         }
-        if client.closing || client.stashed > 0 {
+        if client.closing || client.stashed > 0 || client.parking.is_behind {
             self.after_answer(ticket.client, closes);
         }
     }
@@ -461,6 +464,7 @@ impl Sessions {
 
     /// Closes a client that has all its answers, or notes that its next one needs a turn.
     fn after_answer(&mut self, id: ClientId, closes: &mut Vec<ClientId>) {
+        self.review_behind(id);
         let Some(client) = self.client(id) else { return };
         match client.slots.front() {
             None if client.closing => closes.push(id),
@@ -495,14 +499,6 @@ impl Sessions {
         let client = self.client(ticket.client);
         client.is_some_and(|client| {
             client.generation == ticket.generation && client.first == ticket.sequence
-        })
-    }
-
-    /// Whether all earlier commands of the client have run. Their replies may still wait.
-    pub(crate) fn is_next(&self, ticket: Ticket) -> bool {
-        self.client(ticket.client).is_some_and(|client| {
-            let earlier = client.slots.range(..(ticket.sequence - client.first) as usize);
-            earlier.rev().all(|slot| !slot.is_open() || slot.command.is_none())
         })
     }
 

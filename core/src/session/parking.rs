@@ -50,6 +50,12 @@ impl Parked {
         matches!(self, Self::Watch | Self::Exec | Self::Trial | Self::Across | Self::Stage)
     }
 
+    /// Whether the command begins only once all earlier replies of its client are out. Its owner
+    /// gets a notice then.
+    fn follows_replies(self) -> bool {
+        matches!(self, Self::Element | Self::Replicas | Self::Save | Self::Backup | Self::Across)
+    }
+
     /// Whether the client counts as blocked, as in Redis. That may last any time.
     fn blocks(self) -> bool {
         matches!(self, Self::Element | Self::Replicas)
@@ -60,6 +66,8 @@ impl Parked {
 #[derive(Debug, Default)]
 pub(super) struct Parking {
     command: Option<(Ticket, Parked)>,
+    /// Whether that command still waits for earlier replies.
+    pub(super) is_behind: bool,
     /// The commands of its EXEC that have not begun, each with its place among the replies.
     rest: VecDeque<(Other, Ticket)>,
     rest_bytes: usize,
@@ -95,7 +103,9 @@ impl Sessions {
         let before = client.parking.command.replace((ticket, reason));
         assert_eq!(before, None, "{reason:?} has begun behind a parked command");
         client.connection.blocked = reason.blocks();
+        client.parking.is_behind = reason.follows_replies();
         self.resumed.remove(&ticket.client);
+        self.review_behind(ticket.client);
     }
 
     /// Ends that. The owner then answers the command, sends it on, or parks it again.
@@ -107,10 +117,36 @@ impl Sessions {
             Some((Ticket { part: 0, ..ticket }, reason)),
             "only its owner resumes a command"
         );
-        client.connection.blocked = false;
+        (client.connection.blocked, client.parking.is_behind) = (false, false);
         if !client.parking.rest.is_empty() {
             self.resumed.insert(ticket.client);
         }
+        self.notices.remove(&ticket.client);
+    }
+
+    /// Gives the notice if a parked command has waited for earlier replies, and all are out.
+    pub(super) fn review_behind(&mut self, id: ClientId) {
+        let Some(client) = self.client_mut(id).filter(|it| it.parking.is_behind) else { return };
+        let (ticket, _) = client.parking.command.expect("only a parked command is behind");
+        // A write of level `all` has a slot before its own, which waits for it.
+        let own = &client.slots[(ticket.sequence - client.first) as usize];
+        if client.slots[0].request == own.request {
+            client.parking.is_behind = false;
+            self.notices.insert(id);
+        }
+    }
+
+    /// Takes a notice: all replies before this parked command are out.
+    #[inline]
+    pub(crate) fn take_notice(&mut self) -> Option<(Ticket, Parked)> {
+        let id = self.notices.pop_first()?;
+        self.client(id).expect("a notice ends with its client").parking.command
+    }
+
+    /// Whether the engine has to take a notice, or to go on with an EXEC.
+    #[inline]
+    pub(crate) fn has_work(&self) -> bool {
+        !self.notices.is_empty() || !self.resumed.is_empty()
     }
 
     /// The reason of the parked command of a client.
@@ -122,8 +158,8 @@ impl Sessions {
     pub(crate) fn leave_rest(&mut self, id: ClientId, rest: VecDeque<(Other, Ticket)>) {
         let client = self.client_mut(id).expect("its EXEC is open");
         assert!(!client.is_held(), "an EXEC has ended behind a parked command");
-        let rest_bytes = rest.iter().map(|(other, _)| other.args.len()).sum();
-        client.parking = Parking { command: None, rest, rest_bytes };
+        client.parking.rest_bytes = rest.iter().map(|(other, _)| other.args.len()).sum();
+        client.parking.rest = rest;
         self.resumed.insert(id);
     }
 

@@ -43,7 +43,7 @@ use crate::command::{Collected, CommandId, Scope, Spec};
 use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
-use crate::engine::clients::admit::{Bar, Checks, Judges, Offered, Stop};
+use crate::engine::clients::admit::{Checks, Judges, Offered, Stop};
 use crate::engine::clients::backup::Backups;
 use crate::engine::clients::delays::Delays;
 use crate::engine::clients::idle::Idle;
@@ -61,7 +61,7 @@ use crate::engine::clients::users_copy::UsersCopy;
 use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;
 use crate::message::Agreed;
-use crate::resp::{Args, Reply};
+use crate::resp::Args;
 use crate::ring::Ack;
 use crate::session::Kind;
 use crate::time::{Instant, Span};
@@ -204,43 +204,29 @@ impl Clients {
         };
         let Self { checks, users, resharding, tracking, .. } = self;
         let judges = Judges { users, resharding, tracking };
-        let bar = match checks.admit(&command, judges, partitions, context) {
-            Ok(()) => None,
-            Err(Stop::Refuse(bar)) => Some(bar),
+        match checks.admit(&command, judges, partitions, context) {
             Err(Stop::Wait) => return Admission::Busy,
-            Err(Stop::Answered) => return Admission::Taken,
-        };
-        if self.is_observed {
-            self.run_observed(command, bar, partitions, context);
-        } else {
-            self.run(&command, bar, partitions, context);
+            Err(Stop::Refuse(bar)) => admit::refuse(command, bar, &mut self.refusals, context),
+            Ok(()) if self.is_observed => self.run_observed(command, partitions, context),
+            Ok(()) => self.run(&command, partitions, context),
         }
         Admission::Taken
     }
 
-    /// Gives a command its place among the replies, and runs it unless it is barred.
+    /// Gives an admitted command its place among the replies, and runs or queues it.
     #[inline(always)]
     fn run(
         &mut self,
         command: &Offered<'_>,
-        bar: Option<Bar>,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let Offered { client, spec, args, home, eventual, queues, .. } = *command;
+        let Offered { client, spec, args, keyspace, home, eventual, queues, .. } = *command;
         context.counts.commands += 1;
-        match bar {
-            Some(_) => context.sessions.tally.reject(spec.id),
-            None => self.calls[spec.id.at()] += 1,
-        }
-        let state = context.sessions.client_mut(client).expect("it was just looked at");
-        let barred = state.connection.bars_subscriber(spec);
-        let answers = if barred || bar.is_some() {
-            state.connection.begin_refused(spec, context.now)
-        } else {
-            state.connection.begin(spec, args, context.now)
-        };
-        let (proto, keyspace) = (state.connection.proto, state.connection.keyspace);
+        self.calls[spec.id.at()] += 1;
+        let state = context.sessions.client_mut(client).expect("it has just asked");
+        let answers = state.connection.begin(spec, args, context.now);
+        let (proto, ack, kind) = (state.connection.proto, state.connection.ack, command.kind());
         let mut agreed = agreed(&state.connection, spec, context.config.timing.max_staleness);
         if eventual.is_some() {
             // Any node serves such keys, so no client is sent to another one.
@@ -249,26 +235,15 @@ impl Clients {
         if agreed.moves {
             agreed.moves = cluster_mode::goes_by_slot(spec, args, keyspace, context.partitioning);
         }
-        let notifies = agreed.moves && state.connection.wants_notices();
-        let ack = state.connection.ack;
-        let waits = !spec.is_plain && spec.wait_for_entries(args).is_some();
-        let kind = if queues || waits { Kind::Other } else { kind_of(spec) };
-        if notifies {
+        if agreed.moves && state.connection.wants_notices() {
             let key = || cluster_mode::routing_key(spec, args);
             let id = home.or_else(|| key().map(|key| context.partitioning.partition_of(key)));
             // A replica may answer a stale read, so this may well be the right node.
             let id = id.filter(|_| !agreed.stale);
             agreed.moves = id.is_some_and(|id| self.router.notify_or_redirect(client, id, context));
         }
-        let command = bar.is_none().then_some(spec.id);
-        let ticket = context.sessions.begin(client, !answers, kind, command);
+        let ticket = context.sessions.begin(client, !answers, kind, Some(spec.id));
         let asked = Asked { spec, args: *args, ticket, keyspace, proto, agreed, home };
-        if let Some(bar) = bar {
-            return admit::refuse(&asked, bar, &mut self.refusals, context);
-        }
-        if barred {
-            return context.reply(ticket, proto, |reply| put_barred(spec, reply));
-        }
         if queues {
             self.flushes.note_queued(client, spec);
             return self.queue(&asked, partitions, context);
@@ -338,11 +313,8 @@ impl Clients {
                 }
             }
             _ if across::crosses(asked, context) => {
-                self.parked.submitter.submit(
-                    asked,
-                    Collected::of(asked.keyspace, &asked.args),
-                    context,
-                );
+                let alone = Collected::of(asked.keyspace, &asked.args);
+                self.parked.submitter.submit(asked, alone, context);
             }
             _ if spanning::spans(asked, context) => {
                 self.parked.spans.begin(asked, &self.router, partitions, context);
@@ -388,15 +360,6 @@ fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
             && connection.transaction.is_none()
             && spec.id != WATCH,
     }
-}
-
-/// The error for a subscriber that may not use a command.
-fn put_barred(spec: &Spec, reply: &mut Reply<'_>) {
-    reply.error_format(format_args!(
-        "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are \
-         allowed in this context",
-        spec.name
-    ));
 }
 
 /// Closes a client once all its commands are answered. A complaint becomes its last answer.

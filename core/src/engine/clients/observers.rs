@@ -5,7 +5,7 @@
 
 use crate::context::Context;
 use crate::engine::clients::Clients;
-use crate::engine::clients::admit::{Bar, Offered};
+use crate::engine::clients::admit::Offered;
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, EngineId};
 use crate::message::Memo;
@@ -17,17 +17,13 @@ impl Clients {
     pub(super) fn run_observed(
         &mut self,
         command: Offered<'_>,
-        bar: Option<Bar>,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
         let Offered { client, spec, args, queues, .. } = command;
-        let runs = bar.is_none() && !queues;
-        let uses = if runs { self.tracking.uses(&command, context) } else { <_>::default() };
-        if bar.is_none() {
-            self.monitors.show(client, (spec, args), context);
-        }
-        self.run(&command, bar, partitions, context);
+        let uses = if queues { <_>::default() } else { self.tracking.uses(&command, context) };
+        self.monitors.show(client, (spec, args), context);
+        self.run(&command, partitions, context);
         self.tracking.note_command(client, spec, uses, context);
     }
 

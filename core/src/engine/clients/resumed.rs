@@ -32,6 +32,9 @@ impl Clients {
         while let Some(client) = context.sessions.resumed() {
             self.run_rest(client, partitions, context);
         }
+        while let Some((ticket, reason)) = context.sessions.take_notice() {
+            self.parked.take_notice(ticket.client, reason, &mut self.backups, context);
+        }
     }
 
     /// Gives each reply to its sender, or to the owner of its parked command.

@@ -25,7 +25,7 @@ use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::neighbours;
 use crate::event::Event;
 use crate::eventual::is_founded;
-use crate::ids::{ClientId, Index, Keyspace, NodeId, PartitionId, Term};
+use crate::ids::{Index, Keyspace, NodeId, PartitionId, Term};
 use crate::message::{self, Finding, Message, Query, Question, UserList};
 use crate::replica::{Replica, put_users};
 use crate::resp::{Args, ArgsBuffer, Reply};
@@ -206,14 +206,12 @@ impl Users {
         if let Some(bar) = self.bar(client, (spec, args), ready, config) {
             return Err(Stop::Refuse(bar));
         }
+        if !client.connection.authenticated {
+            // A client that needs no login stays admitted even if clients need one later.
+            client.connection.authenticated =
+                self.known && self.accounts.open(config.server.password.as_deref());
+        }
         Ok(())
-    }
-
-    /// Admits a client that needs no login. It stays admitted even if clients need one later.
-    pub(super) fn keep_in(&self, client: ClientId, context: &mut Context<'_>) {
-        let open = self.known && self.accounts.open(context.config.server.password.as_deref());
-        let client = context.sessions.client_mut(client).expect("it has just asked");
-        client.connection.authenticated |= open;
     }
 
     /// Whether a client has logged in, or needs no login.

@@ -16,11 +16,12 @@ use crate::context::Context;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::tracking::Tracking;
 use crate::engine::clients::users::Users;
-use crate::engine::clients::{eventual, router, scripts};
+use crate::engine::clients::{eventual, kind_of, router, scripts};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::resp::Args;
 use crate::ring::Ack;
+use crate::session::Kind;
 
 use founding::Founding;
 use full::RoomCheck;
@@ -39,8 +40,6 @@ pub(super) enum Stop {
     Wait,
     /// It gets an error.
     Refuse(Bar),
-    /// The check has given it an error.
-    Answered,
 }
 
 /// The verdict of a check that never refuses.
@@ -66,6 +65,8 @@ pub(super) struct Offered<'a> {
     pub(super) queues: bool,
     /// Whether its client tracks keys.
     pub(super) tracks: bool,
+    /// Whether its client has subscribed in RESP2, and may not use it.
+    disturbs_messages: bool,
 }
 
 impl<'a> Offered<'a> {
@@ -90,7 +91,15 @@ impl<'a> Offered<'a> {
             watched: connection.transaction.as_ref().and_then(|own| own.partition),
             queues: connection.queues(spec),
             tracks: connection.tracking.is_some(),
+            disturbs_messages: connection.bars_subscriber(spec),
         })
+    }
+
+    /// Its kind, for statistics and limits.
+    #[inline(always)]
+    pub(super) fn kind(&self) -> Kind {
+        let waits = !self.spec.is_plain && self.spec.wait_for_entries(self.args).is_some();
+        if self.queues || waits { Kind::Other } else { kind_of(self.spec) }
     }
 }
 
@@ -123,7 +132,7 @@ impl Checks {
         }
     }
 
-    /// Whether a command runs, waits or is refused.
+    /// Whether a command runs, waits or is refused. The first check that stops it decides.
     #[inline(always)]
     pub(super) fn admit(
         &mut self,
@@ -132,31 +141,21 @@ impl Checks {
         partitions: &Partitions,
         context: &mut Context<'_>,
     ) -> Verdict {
-        let mut early = || {
-            users.check(command, context)?;
-            eventual::check(command, context)?;
-            users.keep_in(command.client, context);
-            check_pause(command, partitions, context)?;
-            self.founding.check(command, context)?;
-            self.raising.check_level(command, context)
-        };
-        let room = match early() {
-            Ok(()) => self.room.check(command, partitions, context),
-            refused @ Err(Stop::Refuse(_)) => refused,
-            stopped => return stopped,
-        };
-        let paused =
-            resharding.check(command, context).and_then(|()| self.removals.check(command, context));
-        if matches!(room, Err(Stop::Refuse(_))) {
-            return room;
-        }
+        users.check(command, context)?;
+        eventual::check(command, context)?;
+        check_subscriber(command)?;
+        check_pause(command, partitions, context)?;
+        self.founding.check(command, context)?;
+        self.raising.check_level(command, context)?;
+        self.room.check(command, partitions, context)?;
         if command.queues {
+            // Its EXEC passes the others.
             return Ok(());
         }
-        paused?;
+        resharding.check(command, context)?;
+        self.removals.check(command, context)?;
         self.raising.check_bound(command, context)?;
         self.order.check(command, context)?;
-        room?;
         router::check_queues(command, partitions, context)?;
         tracking.check(command, context)
     }
@@ -169,6 +168,12 @@ impl Checks {
     pub(super) fn client_gone(&mut self, client: ClientId) {
         self.room.client_gone(client);
     }
+}
+
+/// In RESP2, replies and messages look the same. So a subscriber may use only a few commands.
+#[inline(always)]
+fn check_subscriber(command: &Offered<'_>) -> Verdict {
+    if command.disturbs_messages { Err(Stop::Refuse(Bar::Subscribed)) } else { Ok(()) }
 }
 
 /// CLIENT PAUSE holds back all commands, or only writes.

@@ -5,23 +5,54 @@
 //! read. A member that is down counts with its last announcement: an older program could not
 //! connect.
 
-use alloc::format;
-use alloc::string::String;
-
 use crate::command::{self, Scope, Spec};
 use crate::context::Context;
-use crate::engine::clients::admit::{Offered, Stop, Verdict, wait_if};
+use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
 use crate::engine::clients::rise::{Rise, UPGRADE};
 use crate::extra::ExtraEvent;
 use crate::ids::{ClientId, NodeId};
-use crate::resp::Args;
+use crate::resp::{Args, Reply};
 use crate::ring::{Change, Level};
-use crate::session::Kind;
 use crate::time::Instant;
 
 const RING_STUCK: &str =
     "TRYAGAIN The ring cannot raise the level of the cluster; nothing was done";
 const NOT_UPGRADED: &str = "ERR this command needs `driftless ring upgrade` first";
+
+/// Why the cluster does not rise to the level of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::engine::clients) enum Obstacle {
+    /// An operator has to ask for it.
+    NotUpgraded,
+    /// The ring has not risen in time.
+    RingStuck,
+    /// The level of this member is unknown.
+    Silent { node: NodeId, needed: Level },
+    /// This member speaks a lower level.
+    TooOld { node: NodeId, spoken: Level, needed: Level },
+}
+
+impl Obstacle {
+    /// Replies with the error.
+    pub(super) fn put(self, reply: &mut Reply<'_>) {
+        match self {
+            Self::NotUpgraded => reply.error(NOT_UPGRADED),
+            Self::RingStuck => reply.error(RING_STUCK),
+            Self::Silent { node: NodeId(node), needed } => reply.error_format(format_args!(
+                "ERR node {node} is silent, and {} need all members: start it, or remove it",
+                needed.feature()
+            )),
+            Self::TooOld { node: NodeId(node), spoken: Level(spoken), needed } => {
+                reply.error_format(format_args!(
+                    "ERR node {node} speaks level {spoken} of the protocol, and {} need level {}: \
+                     upgrade it",
+                    needed.feature(),
+                    needed.0
+                ));
+            }
+        }
+    }
+}
 
 /// The commands of one engine that wait for a level.
 #[derive(Debug, Default)]
@@ -37,11 +68,7 @@ pub(in crate::engine) struct Raising {
 impl Raising {
     /// A command that needs a higher level waits for it, or is refused if it cannot come.
     #[inline(always)]
-    pub(super) fn check_level(
-        &mut self,
-        command: &Offered<'_>,
-        context: &mut Context<'_>,
-    ) -> Verdict {
+    pub(super) fn check_level(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
         let Offered { client, spec, args, .. } = *command;
         if may_stop(spec, args, context.ring.level()) {
             self.stop(client, spec, args, context)
@@ -56,7 +83,7 @@ impl Raising {
         client: ClientId,
         spec: &Spec,
         args: &Args<'_>,
-        context: &mut Context<'_>,
+        context: &Context<'_>,
     ) -> Verdict {
         let level = match spec.name {
             _ if spec.id == UPGRADE => Level::SPOKEN,
@@ -72,27 +99,21 @@ impl Raising {
         let stuck = waited >= Some(context.config.timing.patience);
         // The founding brings its level in a moment.
         let obstacle = obstacle(level, context).filter(|_| context.ring.epoch().0 > 0);
-        let connection =
-            &mut context.sessions.client_mut(client).expect("it has just asked").connection;
+        let connection = &context.sessions.client(client).expect("it has just asked").connection;
         if spec.id == UPGRADE && connection.transaction.is_some() {
             // A transaction refuses it, so it must have no effect.
             return Ok(());
         }
-        let refusal = match (Rise::for_command(level, spec, connection, context.flaw), obstacle) {
-            (None, _) => NOT_UPGRADED.into(),
+        let obstacle = match (Rise::for_command(level, spec, connection, context.flaw), obstacle) {
+            (None, _) => Obstacle::NotUpgraded,
             (_, Some(obstacle)) => obstacle,
-            _ if stuck => RING_STUCK.into(),
+            _ if stuck => Obstacle::RingStuck,
             (Some(rise), None) => {
                 self.note(rise);
                 return Err(Stop::Wait);
             }
         };
-        let (answers, proto) = (connection.begin_unknown(context.now), connection.proto);
-        connection.fail_transaction();
-        let ticket = context.sessions.begin(client, !answers, Kind::Other, None);
-        context.sessions.tally.reject(spec.id);
-        context.reply(ticket, proto, |reply| reply.error(&refusal));
-        Err(Stop::Answered)
+        Err(Stop::Refuse(Bar::Level(obstacle)))
     }
 
     /// Asks for a level at the next heartbeat, without a command.
@@ -165,20 +186,10 @@ fn may_stop(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
         || spec.id == UPGRADE
 }
 
-/// The error that names a member whose level is unknown, or too low.
-fn obstacle(level: Level, context: &Context<'_>) -> Option<String> {
-    context.ring.nodes().find_map(|node| {
-        let (NodeId(number), feature) = (node, level.feature());
-        match context.level_of(node) {
-            None => Some(format!(
-                "ERR node {number} is silent, and {feature} need all members: start it, or remove it"
-            )),
-            Some(Level(spoken)) if spoken < level.0 => Some(format!(
-                "ERR node {number} speaks level {spoken} of the protocol, and {feature} need level \
-                 {}: upgrade it",
-                level.0
-            )),
-            Some(_) => None,
-        }
+/// A member whose level is unknown, or too low.
+fn obstacle(needed: Level, context: &Context<'_>) -> Option<Obstacle> {
+    context.ring.nodes().find_map(|node| match context.level_of(node) {
+        None => Some(Obstacle::Silent { node, needed }),
+        Some(spoken) => (spoken < needed).then_some(Obstacle::TooOld { node, spoken, needed }),
     })
 }

@@ -6,11 +6,12 @@ use crate::command::access::Denied;
 use crate::command::connection::{Refusals, put_denied};
 use crate::command::{Scope, Spec, Unmergeable, Unresolved};
 use crate::context::Context;
-use crate::engine::clients::Asked;
+use crate::engine::clients::admit::Offered;
 use crate::engine::clients::admit::full::FullNode;
+use crate::engine::clients::admit::raising::Obstacle;
 use crate::ids::ClientId;
 use crate::resp::{Args, Reply};
-use crate::session::{Client, Kind};
+use crate::session::Kind;
 
 /// Why a command is not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +28,10 @@ pub(in crate::engine::clients) enum Bar {
     Unmergeable(Unmergeable),
     /// It would grow the keys of a node that is full.
     Full(FullNode),
+    /// It needs a level that the cluster does not reach.
+    Level(Obstacle),
+    /// Its client has subscribed in RESP2.
+    Subscribed,
 }
 
 impl Bar {
@@ -41,45 +46,51 @@ impl Bar {
             Self::Denied(denied) => put_denied(spec, denied, user, reply),
             Self::Unmergeable(refusal) => refusal.put(reply),
             Self::Full(node) => node.put(reply),
+            Self::Level(obstacle) => obstacle.put(reply),
+            Self::Subscribed => reply.error_format(format_args!(
+                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / \
+                 RESET are allowed in this context",
+                spec.name
+            )),
         }
     }
 }
 
-/// Refuses a command that its client may not run.
+/// Refuses a command. Its transaction fails with it.
+#[cold]
 pub(in crate::engine::clients) fn refuse(
-    asked: &Asked<'_>,
+    command: Offered<'_>,
     bar: Bar,
     refusals: &mut Refusals,
     context: &mut Context<'_>,
 ) {
-    let Asked { spec, args, ticket, proto, .. } = *asked;
+    let (Offered { client, spec, args, .. }, kind) = (command, command.kind());
+    let connection =
+        &mut context.sessions.client_mut(client).expect("it has just asked").connection;
     // Libraries send this command unasked, and expect an error from servers that lack it.
-    if matches!(bar, Bar::Denied(_)) && spec.name == "client|maint_notifications" {
-        let text: [&[u8]; 3] = [b"ERR unknown subcommand '", args.at(1), b"'. Try CLIENT HELP."];
-        let client = context.sessions.client_mut(ticket.client);
-        client.expect("it has just asked").connection.fail_transaction();
-        return context.reply(ticket, proto, |reply| reply.error_bytes(&text));
+    let seems_unknown = matches!(bar, Bar::Denied(_)) && spec.name == "client|maint_notifications";
+    let (answers, proto) = (connection.begin_refused(spec, context.now), connection.proto);
+    if let (Bar::Denied(denied), false) = (bar, seems_unknown) {
+        refusals.note_command(spec, args, denied, connection, context.now);
     }
-    let connection = context.sessions.client(ticket.client).map(|client| &client.connection);
-    let mut user = Vec::new();
-    if let (Bar::Denied(denied), Some(connection)) = (bar, connection) {
-        user.extend_from_slice(connection.user());
-        refusals.note_command(spec, &args, denied, connection, context.now);
-    }
-    let client = context.sessions.client_mut(ticket.client);
-    let aborts = client.is_some_and(|Client { connection, .. }| {
-        connection.fail_transaction();
-        let own = connection.transaction.take_if(|own| own.open && spec.scope == Scope::Exec);
-        own.is_some()
-    });
+    connection.fail_transaction();
+    let aborted = connection.transaction.take_if(|own| own.open && spec.scope == Scope::Exec);
+    connection.end_caching();
+    let user = connection.user().to_vec();
+    let ticket = context.sessions.begin(client, !answers, kind, None);
+    context.counts.commands += 1;
+    context.sessions.tally.reject(spec.id);
     context.reply(ticket, proto, |reply| {
-        if !aborts {
-            return bar.put(spec, &user, reply);
+        if seems_unknown {
+            reply.error_bytes(&[b"ERR unknown subcommand '", args.at(1), b"'. Try CLIENT HELP."]);
+        } else if aborted.is_some() {
+            let mut text = Vec::new();
+            bar.put(spec, &user, &mut Reply::new(&mut text, proto));
+            let text = text.trim_ascii_end();
+            reply.error_bytes(&[b"EXECABORT Transaction discarded because of: ", &text[1..]]);
+        } else {
+            bar.put(spec, &user, reply);
         }
-        let mut text = Vec::new();
-        bar.put(spec, &user, &mut Reply::new(&mut text, proto));
-        let text = text.trim_ascii_end();
-        reply.error_bytes(&[b"EXECABORT Transaction discarded because of: ", &text[1..]]);
     });
 }
 

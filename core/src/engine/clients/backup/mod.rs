@@ -31,8 +31,6 @@ use run::{Extent, Run};
 
 /// How long a client may wait between two pages, in multiples of the patience.
 const STALL: u64 = 12;
-/// Time between two checks whether the earlier commands of a client are answered.
-const CHECK_EVERY: Span = Span::millis(5);
 
 const RUNS: &str = "ERR this connection has a backup already: read it to its end";
 const NOT_EVENTUAL: &str = "ERR the cluster has no eventual keyspace";
@@ -123,7 +121,15 @@ impl Backups {
         };
         reader.command = Some((command, ticket, proto));
         context.sessions.park(ticket, Parked::Backup);
-        self.due = Some(now);
+    }
+
+    /// All earlier commands of a client are answered, so a new backup would have its writes.
+    pub(super) fn start(&mut self, client: ClientId, context: &mut Context<'_>) {
+        let reader = self.readers.get_mut(&client).expect("it was parked here");
+        if matches!(reader.state, State::Idle) {
+            reader.state = State::Running(Run::begin(reader.extent, context));
+        }
+        self.due = Some(context.now.mono);
     }
 
     pub(super) fn client_gone(
@@ -177,12 +183,6 @@ impl Backups {
 impl Reader {
     /// Returns when it needs the next turn.
     fn go_on(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
-        if let (State::Idle, Some((_, ticket, _))) = (&self.state, self.command) {
-            if !context.sessions.is_first(ticket) {
-                return Some(context.now.mono.plus(CHECK_EVERY));
-            }
-            self.state = State::Running(Run::begin(self.extent, context));
-        }
         let due = self.run(partitions, context).unwrap_or_else(|cause| {
             self.change_to(State::Failed(cause), partitions, context);
             None

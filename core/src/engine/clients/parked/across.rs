@@ -18,7 +18,7 @@ use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Level, Ring};
-use crate::session::{Client, Parked, Sessions};
+use crate::session::{Client, Parked};
 use crate::time::{Instant, Span};
 
 const EXEC: CommandId = CommandId::named("exec");
@@ -31,7 +31,7 @@ const LONGEST_PAUSE: Span = Span::millis(80);
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Submitter {
     open: BTreeMap<ClientId, Submission>,
-    /// Those that are not on their way, each with the earliest time to send it.
+    /// Those that wait only for their time to be sent.
     unsent: BTreeMap<ClientId, Instant>,
 }
 
@@ -48,6 +48,8 @@ struct Submission {
     /// When it was first sent, and the time before its next retry.
     since: Option<Instant>,
     pause: Span,
+    /// The earliest time to send it.
+    send_at: Instant,
 }
 
 /// Whether a client may use keys of several partitions at once.
@@ -136,9 +138,10 @@ impl Submitter {
         let (words, since, pause) = (commands.submit_under(first), None, FIRST_PAUSE);
         context.sessions.park(ticket, Parked::Across);
         context.sessions.room.take(words.len());
-        let new = Submission { ticket, proto, words, is_single, watched_under, since, pause };
+        let send_at = context.now.mono;
+        let new =
+            Submission { ticket, proto, words, is_single, watched_under, since, pause, send_at };
         self.open.insert(ticket.client, new);
-        self.unsent.insert(ticket.client, context.now.mono);
     }
 
     pub(super) fn client_gone(&mut self, client: ClientId) {
@@ -146,14 +149,15 @@ impl Submitter {
         self.unsent.remove(&client);
     }
 
+    /// All earlier replies of a client are out, so its transaction can leave.
+    pub(super) fn start(&mut self, client: ClientId) {
+        self.unsent.insert(client, self.open[&client].send_at);
+    }
+
     /// When a turn is needed even if nothing arrives.
     #[inline]
-    pub(in crate::engine) fn wake(&self, sessions: &Sessions) -> Option<Instant> {
-        if self.unsent.is_empty() {
-            return None;
-        }
-        let next = self.unsent.iter().filter(|(id, _)| sessions.is_next(self.open[id].ticket));
-        next.map(|(_, at)| *at).min()
+    pub(in crate::engine) fn wake(&self) -> Option<Instant> {
+        self.unsent.values().copied().min()
     }
 
     /// Sends the transactions that are due.
@@ -172,7 +176,7 @@ impl Submitter {
         self.unsent.retain(|client, at| {
             let submission = self.open.get_mut(client).expect("an unsent one is open");
             let Submission { ticket, proto, watched_under, .. } = *submission;
-            if now < *at || !context.sessions.is_next(ticket) {
+            if now < *at {
                 return true;
             }
             submission.since.get_or_insert(now);
@@ -190,15 +194,14 @@ impl Submitter {
     /// Takes the answer of the coordinator.
     pub(super) fn take(&mut self, ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
         let mut submission = self.open.remove(&ticket.client).expect("it was parked here");
-        let again = context.now.mono.plus(submission.pause);
         let waited = submission.since.map(|since| context.now.mono.since(since));
         if answer.strip_prefix(b"-").is_some_and(is_temporary)
             && waited < Some(context.config.timing.patience)
         {
             context.sessions.park(ticket, Parked::Across);
+            submission.send_at = context.now.mono.plus(submission.pause);
             submission.pause = Span(2 * submission.pause.0).min(LONGEST_PAUSE);
             self.open.insert(ticket.client, submission);
-            self.unsent.insert(ticket.client, again);
             return;
         }
         take_applied(

@@ -40,11 +40,11 @@ use wait::{Homes, State, Wait};
 
 /// Clients of one engine that may wait at a time.
 const MOST: usize = 65_536;
-/// Time between two checks whether the earlier commands of a client are answered.
-const CHECK_EVERY: Span = Span::millis(1);
 /// The least time that a leader on another node gets to offer an element that is there already.
 /// Redis rounds timeouts up by as much.
 const FIRST_LOOK: Span = Span::millis(100);
+/// The same for a leader on this node.
+const FIRST_LOOK_HERE: Span = Span::millis(1);
 /// Time between two tries while the leader is replaced.
 const RETRY_AFTER: Span = Span::millis(20);
 
@@ -136,7 +136,7 @@ impl Blocked {
             let later = command::later_try(&wait.command.args(&mut buffer), last_ids);
             wait.command.replace(later);
         }
-        self.set(number, State::Behind, Some(now));
+        self.set(number, State::Unasked, Some(now));
     }
 
     /// Forgets a command.
@@ -189,7 +189,6 @@ impl Blocked {
         self.last += 1;
         let number = self.last;
         let (since, until) = (None, span.map(|span| now.plus(span)));
-        let (state, timer) = (State::Behind, Some(now));
         let wait = Wait {
             command: StoredCommand::with_encoded(asked, command::first_try(spec, args)),
             homes,
@@ -200,12 +199,16 @@ impl Blocked {
             is_last_try: false,
             puts_back: false,
             runs_first,
-            state,
-            timer,
+            state: State::Behind,
+            timer: None,
         };
         self.waits.insert(number, wait);
         self.clients.insert(ticket.client, number);
-        self.timers.insert((now, number));
+    }
+
+    /// All earlier commands of a client are answered, so its pushes have arrived.
+    pub(super) fn start(&mut self, client: ClientId, now: Instant) {
+        self.set(self.clients[&client], State::Unasked, Some(now));
     }
 
     /// A client has disconnected. An element that was taken for it is put back later.
@@ -227,7 +230,7 @@ impl Blocked {
         self.questions.clear();
         let asked = self.waits.iter().filter(|(_, wait)| wait.state == State::Asked);
         for number in asked.map(|(number, _)| *number).collect::<Vec<_>>() {
-            self.set(number, State::Behind, Some(context.now.mono));
+            self.set(number, State::Unasked, Some(context.now.mono));
         }
     }
 
@@ -283,7 +286,7 @@ impl Blocked {
         if wait.since.is_none() && !wait.runs_first && !wait.unblocked {
             let mut leaders = wait.homes.awaited.iter().map(|id| router.leader(*id));
             let is_here = leaders.all(|leader| leader == Some(context.config.node));
-            let earliest = now.plus(if is_here { CHECK_EVERY } else { FIRST_LOOK });
+            let earliest = now.plus(if is_here { FIRST_LOOK_HERE } else { FIRST_LOOK });
             wait.until = wait.until.map(|until| until.max(earliest));
         }
         let over = wait.until.is_some_and(|until| until <= now);
@@ -291,19 +294,16 @@ impl Blocked {
             State::Ready if resharding.is_paused(now) => {
                 self.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
             }
-            State::Behind if !context.sessions.is_first(wait.command.ticket) => {
-                self.set(number, State::Behind, Some(now.plus(CHECK_EVERY)));
-            }
-            State::Behind
+            State::Unasked
                 if wait.runs_first && (wait.since.is_none() || !over || !wait.may_end) =>
             {
                 wait.since.get_or_insert(now);
                 self.set(number, State::Ready, Some(now));
             }
-            State::Behind | State::Asked if over && !wait.may_end => {
+            State::Unasked | State::Asked if over && !wait.may_end => {
                 self.look_once_more(number, parts, partitions, context);
             }
-            State::Behind | State::Asked => {
+            State::Unasked | State::Asked => {
                 if over {
                     let write = if wait.unblocked { put_unblocked } else { put_nothing };
                     self.withdraw(number, partitions, context);
@@ -323,7 +323,7 @@ impl Blocked {
                     self.answer(number, put_nothing, context);
                 }
             }
-            State::Running | State::Looking { .. } => {}
+            State::Behind | State::Running | State::Looking { .. } => {}
         }
     }
 
@@ -338,7 +338,7 @@ impl Blocked {
         let now = context.now.mono;
         self.withdraw(number, partitions, context);
         if resharding.is_paused(now) {
-            return self.set(number, State::Behind, Some(now.plus(RETRY_AFTER)));
+            return self.set(number, State::Unasked, Some(now.plus(RETRY_AFTER)));
         }
         let state = self.waits[&number].look(number, router, partitions, context);
         self.set(number, state, None);
@@ -431,7 +431,7 @@ impl Blocked {
             Some(Value::Null) if !gone => self.ask_next(number, None, now),
             Some(Value::Simple(ids)) if !gone => self.ask_next(number, Some(ids), now),
             Some(_) if is_refused && !gone => {
-                self.set(number, State::Behind, Some(now.plus(RETRY_AFTER)));
+                self.set(number, State::Unasked, Some(now.plus(RETRY_AFTER)));
             }
             Some(_) if !gone => {
                 self.answer(number, |reply| reply.raw(answer), context);

@@ -114,6 +114,11 @@ impl Logins {
         self.held.retain(|held| held.command.ticket.client != client);
     }
 
+    /// The bytes of the parked commands.
+    pub(super) fn memory(&self) -> usize {
+        self.held.iter().map(|held| held.command.memory()).sum()
+    }
+
     /// Whether a login waits until the leader was asked for the users.
     pub(in crate::engine) fn await_users(&self) -> bool {
         let refreshing = |held: &Held| matches!(held.stage, Stage::Refreshing { .. });

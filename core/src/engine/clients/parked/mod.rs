@@ -16,6 +16,7 @@ mod trial;
 pub(super) mod wait;
 
 use crate::context::Context;
+use crate::engine::clients::backup::Backups;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::router::Router;
 use crate::engine::clients::users::Users;
@@ -82,6 +83,31 @@ impl ParkedCommands {
         }
     }
 
+    /// All replies before the parked command of a client are out, so that command can begin.
+    pub(super) fn take_notice(
+        &mut self,
+        client: ClientId,
+        reason: Parked,
+        backups: &mut Backups,
+        context: &mut Context<'_>,
+    ) {
+        let now = context.now.mono;
+        match reason {
+            Parked::Element => self.blocked.start(client, now),
+            Parked::Replicas => self.waits.start(client, now),
+            Parked::Save => self.savers.start(client, context),
+            Parked::Backup => backups.start(client, context),
+            Parked::Across => self.submitter.start(client),
+            Parked::Login
+            | Parked::Tracking
+            | Parked::Census
+            | Parked::Watch
+            | Parked::Exec
+            | Parked::Trial
+            | Parked::Stage => unreachable!("{reason:?} has begun at once"),
+        }
+    }
+
     /// Ends the wait of a blocked client, with an error or as its timeout would. Returns whether it
     /// was blocked.
     pub(in crate::engine) fn unblock(
@@ -128,6 +154,7 @@ impl ParkedCommands {
 
     /// The bytes that owners keep, except those that count for their clients.
     pub(super) fn memory(&self) -> usize {
-        self.trials.memory() + self.submitter.memory() + self.spans.memory() + self.census.memory()
+        let Self { logins, census, submitter, trials, spans, .. } = self;
+        logins.memory() + census.memory() + submitter.memory() + trials.memory() + spans.memory()
     }
 }

@@ -1,7 +1,6 @@
 //! SAVE and BGSAVE: the driver writes the backups, and this engine passes the wishes on.
 
 use alloc::vec::Vec;
-use core::hint::cold_path;
 
 use crate::command::connection::Saves;
 use crate::context::Context;
@@ -51,16 +50,11 @@ impl Savers {
         self.waiting.retain(|saver| saver.ticket.client != client);
     }
 
-    /// Asks for a backup once it would have all earlier writes of its client.
-    #[inline]
-    pub(in crate::engine) fn end_turn(&mut self, context: &mut Context<'_>) {
-        for at in 0..self.waiting.len() {
-            cold_path();
-            let Saver { ticket, attempt, .. } = self.waiting[at];
-            if attempt.is_none() && context.sessions.is_first(ticket) {
-                self.waiting[at].attempt = Some(self.ask(context));
-            }
-        }
+    /// A backup would now have all earlier writes of a client.
+    pub(super) fn start(&mut self, client: ClientId, context: &mut Context<'_>) {
+        let attempt = self.ask(context);
+        let saver = self.waiting.iter_mut().find(|saver| saver.ticket.client == client);
+        saver.expect("it was parked here").attempt = Some(attempt);
     }
 
     /// Takes a report of the driver, and answers the clients whose backup has ended.

@@ -22,8 +22,6 @@ const HOLD: Span = Span::millis(200);
 const LEAST_HOLD: Span = Span::millis(1);
 /// After this time an answer is lost, and the engine asks again.
 const LOST_AFTER: Span = Span::millis(400);
-/// Time between two checks whether the earlier commands of a client are answered.
-const CHECK_EVERY: Span = Span::millis(5);
 
 const NOT_ON_ALL: &str = "PARTIAL The write is applied on a majority, but";
 
@@ -38,6 +36,8 @@ struct Wait {
     written: Vec<Written>,
     /// `None`: no timeout.
     until: Option<Instant>,
+    /// Whether earlier commands of its client may have no reply yet.
+    is_behind: bool,
 }
 
 /// A partition that the client has written.
@@ -128,6 +128,7 @@ impl Waits {
             wanted: Question::ALL_VOTERS,
             written: written.iter().map(part).collect(),
             until: None,
+            is_behind: false,
         });
     }
 
@@ -169,7 +170,7 @@ impl Waits {
         let written: Vec<Written> = state.written.iter().map(part).collect();
         let until = (timeout > 0).then(|| now.plus(Span::millis(timeout)));
         let aof = spec.name == "waitaof";
-        let wait = Wait { ticket, aof, proto, wanted, written, until };
+        let wait = Wait { ticket, aof, proto, wanted, written, until, is_behind: true };
         if wait.written.is_empty() {
             let ring = context.ring;
             let is_eventual = ring.eventual_keyspaces().has(state.connection.keyspace);
@@ -181,8 +182,15 @@ impl Waits {
             // Later commands of the client may rely on its writes.
             context.sessions.park(ticket, Parked::Replicas);
             self.counting.push(wait);
-            self.due = Some(now);
+            self.due = self.due.into_iter().chain(until).min();
         }
+    }
+
+    /// All earlier commands of a client are answered, so the leaders have its writes.
+    pub(super) fn start(&mut self, client: ClientId, now: Instant) {
+        let wait = self.counting.iter_mut().rfind(|wait| wait.is_parked_for(client));
+        wait.expect("it was parked here").is_behind = false;
+        self.due = Some(now);
     }
 
     /// Ends the WAIT of a client, with an error or as its timeout would. Returns whether it waited.
@@ -192,7 +200,7 @@ impl Waits {
         error: bool,
         context: &mut Context<'_>,
     ) -> bool {
-        let is_own = |wait: &Wait| wait.ticket.client == client && !wait.is_for_all();
+        let is_own = |wait: &Wait| wait.is_parked_for(client);
         let Some(at) = self.counting.iter().position(is_own) else { return false };
         let wait = self.counting.remove(at);
         if error {
@@ -325,6 +333,11 @@ impl Wait {
         self.wanted == Question::ALL_VOTERS
     }
 
+    /// Whether it is the WAIT of this client.
+    fn is_parked_for(&self, client: ClientId) -> bool {
+        self.ticket.client == client && !self.is_for_all()
+    }
+
     /// The number of other replicas with all writes of the client.
     fn reached(&self) -> i64 {
         self.written.iter().map(|written| written.reached).min().unwrap_or_default()
@@ -340,11 +353,11 @@ impl Wait {
     fn ask(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
         let (now, ticket, wanted) = (context.now.mono, self.ticket, self.wanted);
         // Earlier writes of the client may not have reached their leader yet, or may still be lost.
-        let sessions = &mut *context.sessions;
-        if !self.is_for_all()
-            && (!sessions.is_first(ticket) || sessions.unconfirmed.hurry(Some(ticket), now))
+        // Both `start` and `settle` make the wait due again.
+        if self.is_behind
+            || !self.is_for_all() && context.sessions.unconfirmed.hurry(Some(ticket), now)
         {
-            return Some(now.plus(CHECK_EVERY));
+            return None;
         }
         // A count below the wanted one comes at the end of the hold, before the timeout.
         let half = |until: Instant| Span(until.since(now).0 / 2).clamp(LEAST_HOLD, HOLD);

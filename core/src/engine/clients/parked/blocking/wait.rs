@@ -136,6 +136,8 @@ impl Wait {
 pub(super) enum State {
     /// The client has earlier commands without an answer.
     Behind,
+    /// The leader is asked when its timer is due.
+    Unasked,
     /// The leader was asked for an element.
     Asked,
     /// There is an element.
