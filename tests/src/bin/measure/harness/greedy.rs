@@ -163,7 +163,7 @@ impl Greedy {
         switch: &AtomicBool,
         misses_last: bool,
     ) -> Result<Duration, Failure> {
-        let mut longest = Duration::ZERO;
+        let (mut longest, mut harms) = (Duration::ZERO, Vec::new());
         for (number, wave) in (1..).zip(waves) {
             let is_missed = misses_last && number == waves.len();
             let absence = if is_missed { ", while node 3 is down for a time" } else { "" };
@@ -179,12 +179,24 @@ impl Greedy {
             (greedy.operations, greedy.longest) = <_>::default();
             let waits = outcome.tallies.iter().map(|tally| tally.longest);
             longest = waits.fold(longest, Duration::max);
-            outcome.report()?;
+            // After a long wait, the other waves and the restart can still be judged.
+            let is_finished = outcome.event.is_ok();
+            match outcome.report() {
+                Err(harm) if is_finished => {
+                    println!("    harm: {harm}");
+                    harms.push(number.to_string());
+                }
+                reported => reported?,
+            }
         }
         peaks(&run.nodes)?;
         run.play(Event::KillAll).report()?;
         println!("    {}, and no write is lost", peaks(&run.nodes)?);
-        Ok(longest)
+        if harms.is_empty() {
+            Ok(longest)
+        } else {
+            Err(format!("clients were harmed in wave {}", harms.join(" and ")).into())
+        }
     }
 
     fn let_work(&self, nodes: &mut Nodes, is_missed: bool) -> Result<(), Failure> {

@@ -7,7 +7,6 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use driftless_tests::http::Kept;
-use driftless_tests::info::connect;
 use redis::{Connection, RedisResult, cmd};
 
 use super::{Answer, Client, Workload};
@@ -56,7 +55,7 @@ impl Workload for Modest {
         client.repeat(|client| {
             pause(PAUSE);
             self.write_and_read(client)?;
-            patiently(client, "a new connection", |_| cmd("PING").exec(&mut connect(&url)?))?;
+            patiently(client, "a new connection", |_| ping(&url))?;
             let health = client.call("the health check", |_| {
                 Ok(Kept::connect(http)?.ask("GET", "/health/live", &[], b"")?.status)
             })?;
@@ -99,6 +98,12 @@ fn patiently<T>(
         connection.set_read_timeout(Some(LONGEST_WAIT))?;
         retry(LONGEST_WAIT, || request(connection))
     })
+}
+
+fn ping(url: &str) -> RedisResult<()> {
+    let mut connection = redis::Client::open(url)?.get_connection_with_timeout(LONGEST_WAIT)?;
+    connection.set_read_timeout(Some(LONGEST_WAIT))?;
+    cmd("PING").exec(&mut connection)
 }
 
 /// Returns false if the keys have filled a node.
