@@ -4,6 +4,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::budget::{Books, Holder};
 use crate::engine::{Engine, Recovery};
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::outputs::{Buffers, DiskBatch};
@@ -111,5 +112,30 @@ impl Placement {
     #[deprecated = "use `partitioning().slots_of`"]
     pub fn slots_of(&self, partition: PartitionId) -> (u16, u16) {
         self.partitioning().slots_of(partition)
+    }
+}
+
+/// No holder reserves its bytes: each counts them, and calls [`Books::set`].
+impl Books {
+    #[doc(hidden)]
+    #[deprecated = "use `room` and `set`"]
+    #[must_use]
+    pub fn reserve(&self, holder: Holder, bytes: usize) -> bool {
+        let has_room = self.room(holder) > 0;
+        self.set(holder, self.held(holder) + if has_room { bytes } else { 0 });
+        has_room
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "use `set`"]
+    pub fn add(&self, holder: Holder, bytes: usize) {
+        self.set(holder, self.held(holder) + bytes);
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "use `set`"]
+    pub fn release(&self, holder: Holder, bytes: usize) {
+        let rest = self.held(holder).checked_sub(bytes);
+        self.set(holder, rest.expect("a holder releases only what it has reserved"));
     }
 }

@@ -11,7 +11,7 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, patch_u32, put_u8, put_u32, put_u64};
-use crate::ids::NodeId;
+use crate::ids::{Life, NodeId};
 use crate::message::{Sequence, put_proto, put_sequence, take_proto, take_sequence};
 use crate::quorum::Config;
 use crate::resp::Proto;
@@ -68,6 +68,14 @@ pub(crate) struct Forwarded {
     pub(crate) node: NodeId,
     pub(crate) sequence: Sequence,
     pub(crate) proto: Proto,
+}
+
+impl Forwarded {
+    /// Whether this life of a node has sent it.
+    #[inline]
+    pub(crate) fn is_of(&self, node: NodeId, life: Life) -> bool {
+        self.node == node && self.sequence.life == life
+    }
 }
 
 /// Begins an entry in an empty buffer.
@@ -156,16 +164,33 @@ pub(crate) fn take_operation<'a>(
     if reader.is_empty() {
         return Ok(None);
     }
-    let forwarded = match reader.u8()? {
-        0 => None,
-        1 => Some(Forwarded {
+    let forwarded = take_forwarded(reader)?;
+    Ok(Some(Operation { forwarded, bytes: reader.bytes()? }))
+}
+
+/// The length that the first parts of a batch will have once their last operation is whole.
+pub(crate) fn announced_len(parts: &[u8]) -> usize {
+    let mut reader = Reader::new(parts);
+    while let Ok(length) = take_forwarded(&mut reader).and_then(|_| reader.u32()) {
+        let end = parts.len() - reader.len() + length as usize;
+        if reader.take(length as usize).is_err() {
+            return end;
+        }
+    }
+    parts.len()
+}
+
+#[inline(always)]
+fn take_forwarded(reader: &mut Reader<'_>) -> Result<Option<Forwarded>, Malformed> {
+    match reader.u8()? {
+        0 => Ok(None),
+        1 => Ok(Some(Forwarded {
             node: NodeId(reader.u32()?),
             sequence: take_sequence(reader)?,
             proto: take_proto(reader)?,
-        }),
-        _ => return Err(Malformed),
-    };
-    Ok(Some(Operation { forwarded, bytes: reader.bytes()? }))
+        })),
+        _ => Err(Malformed),
+    }
 }
 
 /// The configuration in an entry, if it has one.

@@ -10,6 +10,7 @@
 use core::fmt;
 
 use crate::bytes::Malformed;
+use crate::ids::BatchId;
 
 /// Leaders evict until this part of the limit is free. It takes the writes that arrive while an
 /// eviction is committed, the old values that a snapshot keeps, and the buffers of the process.
@@ -225,7 +226,12 @@ impl Occupancy {
 
     /// Bytes of memory at which even writes in flight and anti-entropy store no more.
     pub fn hard_limit(&self) -> u64 {
-        self.memory.saturating_add((self.memory / TOLERANCE_PART).max(LEAST_OVERSHOOT))
+        hard_limit(self.memory)
+    }
+
+    /// Whether even the writes that a full node runs must not grow its keys.
+    pub(crate) fn is_overfull(&self) -> bool {
+        self.used.memory >= self.hard_limit() || self.used.data >= hard_limit(self.data_limit())
     }
 
     pub(crate) fn lack(&self) -> Option<Lack> {
@@ -302,6 +308,19 @@ impl Occupancy {
             exceeds(self.used.data, self.data_limit()).then_some(Resource::Disk)
         }
     }
+}
+
+fn hard_limit(limit: u64) -> u64 {
+    limit.saturating_add((limit / TOLERANCE_PART).max(LEAST_OVERSHOOT))
+}
+
+/// What the drafts of one engine have used for a batch of transactions across partitions.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Drafted {
+    pub(crate) batch: BatchId,
+    /// Bytes of their results, and bytes that they have stored.
+    pub(crate) returned: usize,
+    pub(crate) stored: usize,
 }
 
 /// Reads a number of bytes with Redis's units: `1k` is 1000, `1kb` is 1024.

@@ -1,4 +1,4 @@
-//! What each holder has reserved of its share.
+//! What each holder uses of its share.
 
 use core::cell::Cell;
 
@@ -29,19 +29,19 @@ impl Held {
     }
 }
 
-/// The reservations within a budget. A holder either reserves and releases its bytes here, or
-/// counts them itself and reports the sum with [`Books::set`].
+/// The last count of each holder. Holders count their own bytes, and note them with [`Books::set`].
 #[derive(Debug, Default)]
 pub struct Books {
     budget: Budget,
     held: [Cell<usize>; HOLDERS],
     heap: Heap,
+    most: [Cell<usize>; HOLDERS],
 }
 
 impl Books {
-    /// Books without a reservation.
+    /// Books in which no holder has anything.
     pub fn new(budget: Budget) -> Self {
-        Self { budget, held: <_>::default(), heap: Heap::default() }
+        Self { budget, ..Self::default() }
     }
 
     /// What the process really held at the driver's last measurement.
@@ -59,15 +59,20 @@ impl Books {
         &self.budget
     }
 
-    /// The bytes that a holder has reserved.
+    /// The bytes that a holder has.
     #[inline]
     pub fn held(&self, holder: Holder) -> usize {
         self.held[holder as usize].get()
     }
 
-    /// The bytes that each holder has reserved.
+    /// The bytes that each holder has.
     pub fn all_held(&self) -> Held {
         Held(self.held.each_ref().map(Cell::get))
+    }
+
+    /// The highest count of a holder so far, even if it was lowered within the same turn.
+    pub fn most_held(&self, holder: Holder) -> usize {
+        self.most[holder as usize].get()
     }
 
     /// The rest of a holder's share.
@@ -76,47 +81,10 @@ impl Books {
         self.budget.share(holder).saturating_sub(self.held(holder))
     }
 
-    /// Reserves an item unless the share is used up. The last item may exceed the share, so one of
-    /// any size gets its turn.
-    #[must_use]
-    #[inline]
-    pub fn reserve(&self, holder: Holder, bytes: usize) -> bool {
-        let has_room = self.room(holder) > 0;
-        if has_room {
-            self.add(holder, bytes);
-        }
-        has_room
-    }
-
-    /// Counts bytes that the holder cannot refuse.
-    #[inline]
-    pub fn add(&self, holder: Holder, bytes: usize) {
-        self.set(holder, self.held(holder) + bytes);
-    }
-
-    /// Returns bytes to a holder's share.
-    #[inline]
-    pub fn release(&self, holder: Holder, bytes: usize) {
-        let rest = self.held(holder).checked_sub(bytes);
-        self.set(holder, rest.expect("a holder releases only what it has reserved"));
-    }
-
     /// Replaces the count of a holder.
     #[inline]
     pub fn set(&self, holder: Holder, bytes: usize) {
         self.held[holder as usize].set(bytes);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_last_item_exceeds_a_share() {
-        let books = Books::new(Budget::default().with_share(Holder::Log, 10));
-        assert_eq!([9, 50, 1].map(|bytes| books.reserve(Holder::Log, bytes)), [true, true, false]);
-        books.release(Holder::Log, 50);
-        assert_eq!((books.room(Holder::Log), books.held(Holder::Replies)), (1, 0));
+        self.most[holder as usize].update(|most| most.max(bytes));
     }
 }

@@ -1,7 +1,8 @@
 //! The memory of a node, split into a share for each holder.
 //!
 //! The driver derives a [`Budget`] from the memory of its process, and gives each engine its part
-//! with [`crate::Recovery::with_budget`]. Holders reserve bytes in [`Books`] before they allocate.
+//! with [`crate::Recovery::with_budget`]. Each holder counts its own bytes, keeps them within its
+//! share, and notes the sum in the [`Books`].
 //!
 //! **Invariant: the shares add up to less than the process may use, and no holder exceeds its share
 //! by more than one item of bounded size.**

@@ -39,7 +39,7 @@ const POP_TIME: &str = "O(N+log(M)) where N is the number of keys and M the size
 const MOST_MILLIS: u64 = i64::MAX as u64 / 1_000_000;
 
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
-    Spec::new(name, arity, run, WRITE | BLOCKING | flags)
+    Spec::new(name, arity, run, WRITE | BLOCKING | flags).returning()
 }
 
 /// The rows, by name.

@@ -10,8 +10,9 @@
 
 use core::cell::Cell;
 
+use crate::command::cost::Ceiling;
 use crate::command::numbers::parse_integer;
-use crate::command::quota::{Built, OOM};
+use crate::command::quota::{Built, OOM, Room};
 use crate::command::run::{Keys, Stop};
 use crate::command::scope::Scope;
 use crate::command::sort;
@@ -30,12 +31,11 @@ pub(super) const ELEMENT_BYTES: usize = 16;
 pub(crate) struct Budget {
     most: usize,
     claimed: Cell<usize>,
-    /// The bytes that its quota still lets it store. It is counted for the last `counted` of them.
+    /// What its quota has left for it at the start, and the bytes that it may still store.
+    granted: Room,
     room: Cell<usize>,
-    counted: usize,
     /// Whether the present claims are for bytes that are stored, not only returned.
     stores: Cell<bool>,
-    has_quota: bool,
     /// Whether the quota has refused a claim.
     has_refused: Cell<bool>,
 }
@@ -44,28 +44,38 @@ impl Budget {
     /// The size of a budget without a bound, which the writes of earlier levels have.
     pub(super) const UNBOUNDED: usize = usize::MAX;
 
-    /// A budget of `most` bytes.
+    /// Lets a write store or return `most` bytes, and store as many as `room` has.
     #[inline]
-    pub(crate) fn new(most: usize) -> Self {
-        Self::with_room(most, (usize::MAX, 0))
-    }
-
-    /// The same, with the room that a [`super::Quota`] leaves.
-    #[inline]
-    pub(super) fn with_room(most: usize, (room, counted): (usize, usize)) -> Self {
+    pub(crate) fn new(most: usize, room: Room) -> Self {
         Self {
             most,
             claimed: Cell::new(0),
-            room: Cell::new(room),
-            counted,
+            granted: room,
+            room: Cell::new(room.bytes),
             stores: Cell::new(true),
-            has_quota: room < usize::MAX,
             has_refused: Cell::new(false),
         }
     }
 
+    /// The same for one command.
+    #[inline]
+    pub(super) fn of_write(spec: &Spec, most: usize, room: Room) -> Self {
+        let stores = room.bytes < usize::MAX && spec.stores_its_claims();
+        Self { stores: Cell::new(stores), ..Self::new(most, room) }
+    }
+
     pub(super) fn has_quota(&self) -> bool {
-        self.has_quota
+        self.granted.bytes < usize::MAX
+    }
+
+    /// Whether the arguments of a script's call need room. No client has sent them.
+    pub(super) fn counts_arguments_of(&self, spec: &Spec) -> bool {
+        spec.ceiling().is_some_and(|it| it == Ceiling::Full || self.granted.covers_all)
+    }
+
+    /// The bytes that have taken room.
+    pub(super) fn stored(&self) -> usize {
+        self.granted.bytes - self.room.get()
     }
 
     pub(super) fn has_refused(&self) -> bool {
@@ -80,8 +90,8 @@ impl Budget {
     /// Adds what the write has stored to the count of its partition.
     #[inline]
     pub(super) fn settle(&self, now: WallTime, version: Version, store: &mut Store) {
-        if self.room.get() < self.counted {
-            Built::add((self.counted - self.room.get()) as u64, now, version, store);
+        if self.room.get() < self.granted.counted {
+            Built::add((self.granted.counted - self.room.get()) as u64, now, version, store);
         }
     }
 
@@ -98,11 +108,18 @@ impl Budget {
         if claimed > self.most {
             return Err(Stop::OverBudget(self.most));
         }
-        if self.stores.get() {
-            let rest = self.room.get().checked_sub(bytes);
-            self.has_refused.update(|before| before || rest.is_none());
-            self.room.set(rest.ok_or(OOM)?);
-        }
+        if self.stores.get() { self.take_room(bytes) } else { Ok(()) }
+    }
+
+    /// Claims room for bytes that a write stores beside those that it returns.
+    pub(super) fn claim_room(&self, bytes: usize) -> Result<(), Stop<'static>> {
+        if self.granted.covers_all { self.take_room(bytes) } else { Ok(()) }
+    }
+
+    fn take_room(&self, bytes: usize) -> Result<(), Stop<'static>> {
+        let rest = self.room.get().checked_sub(bytes);
+        self.has_refused.update(|before| before || rest.is_none());
+        self.room.set(rest.ok_or(OOM)?);
         Ok(())
     }
 
@@ -140,12 +157,12 @@ impl Keys<'_> {
 /// How far writes can multiply the data that they name. The cluster raises its level for those that
 /// can, because only writes of that level have a bound.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Growth {
+pub(crate) struct Copies {
     /// How many copies of a value they can make or return.
     copies: u32,
 }
 
-impl Growth {
+impl Copies {
     const NONE: Self = Self { copies: 0 };
     const ONE_COPY: Self = Self { copies: 1 };
     const ANY: Self = Self { copies: u32::MAX };
@@ -155,7 +172,7 @@ impl Growth {
     /// SETRANGE multiplies if it may pad a string with more zeros than this.
     const PADDING: i64 = 16 << 20;
 
-    /// The growth of a command whose number of arguments is checked.
+    /// The copies of a command whose number of arguments is checked.
     pub(crate) fn of(spec: &Spec, args: &Args<'_>) -> Self {
         let is_get = |word: &[u8]| word.eq_ignore_ascii_case(b"GET");
         match spec.name {
@@ -174,7 +191,7 @@ impl Growth {
         }
     }
 
-    /// The growth of both together.
+    /// The copies of both together.
     pub(crate) fn and(self, other: Self) -> Self {
         Self { copies: self.copies.saturating_add(other.copies) }
     }
@@ -197,5 +214,5 @@ pub(crate) fn may_multiply(spec: &Spec) -> bool {
 /// Whether a write needs a bound.
 #[inline]
 pub(crate) fn multiplies(spec: &Spec, args: &Args<'_>) -> bool {
-    may_multiply(spec) && Growth::of(spec, args).multiplies()
+    may_multiply(spec) && Copies::of(spec, args).multiplies()
 }

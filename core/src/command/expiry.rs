@@ -70,6 +70,7 @@ pub(super) const ROWS: &[Spec] = &[
         "O(1)",
     ),
     string("getex", -2, Run::Write(getex), WRITE | FAST)
+        .returning()
         .merges(Merging::Deadline)
         .keys(&[
             KeySpec::one(1, RW | ACCESS | UPDATE).notes("RW and UPDATE because it changes the TTL")

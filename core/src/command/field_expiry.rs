@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::command::cost::Growth;
 use crate::command::edition::Edition;
 use crate::command::eventual::Merging;
 use crate::command::expiry::{CONDITION, Conditions, Unit};
@@ -19,6 +20,7 @@ use crate::time::WallTime;
 /// A command of the HEXPIRE family.
 const fn expire_row(name: &'static str, run: Run) -> Spec {
     hash(name, -6, run, WRITE | FAST)
+        .growing(Growth::Arguments)
         .merges(Merging::Deadline)
         .event("hexpire")
         .keys(EDIT)

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::command::budget::ELEMENT_BYTES;
+use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::expiry::{DEADLINE_OR_PERSIST, End, Unit};
 use crate::command::field_expiry::{EACH, FIELDS, LATEST, fields};
@@ -23,12 +24,15 @@ use crate::time::WallTime;
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     hash("hgetdel", -5, Run::Write(hgetdel), WRITE | FAST)
+        .returning()
         .level(Level::FURTHER_COMMANDS)
         .merges(Merging::Refused(Reason::Takes))
         .keys(&[KeySpec::one(1, RW | ACCESS | DELETE)])
         .docs("hash", "8.0.0", "Returns the values of fields and removes the fields.", EACH)
         .arguments(&[KEY, FIELDS]),
     hash("hgetex", -5, Run::Write(hgetex), WRITE | FAST)
+        .growing(Growth::Arguments)
+        .returning()
         .level(Level::FURTHER_COMMANDS)
         .merges(Merging::Deadline)
         .keys(&[

@@ -1,5 +1,6 @@
 //! Keys of any type: DEL, EXISTS, RENAME, COPY and their relatives.
 
+use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::integer;
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
@@ -87,11 +88,13 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("server", "1.0.0", "Removes all keys of the keyspace.", WALK)
         .arguments(&[FLUSH]),
     generic("rename", 3, Run::Write(rename), WRITE)
+        .growing(Growth::Arguments)
         .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, RW | ACCESS | DELETE), KeySpec::one(2, OW | UPDATE)])
         .docs("generic", "1.0.0", "Renames a key. Replaces a key of the new name.", "O(1)")
         .arguments(&[Argument::key("key", 0), Argument::key("newkey", 1)]),
     generic("renamenx", 3, Run::Write(renamenx), WRITE | FAST)
+        .growing(Growth::Arguments)
         .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, RW | ACCESS | DELETE), KeySpec::one(2, OW | INSERT)])
         .docs("generic", "1.0.0", "Renames a key if the new name is free.", "O(1)")

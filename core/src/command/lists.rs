@@ -23,9 +23,8 @@ const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
 
 /// One key, to which elements are added.
 const FILL: &[KeySpec] = &[KeySpec::one(1, RW | INSERT)];
-/// One key, whose elements are removed and returned.
+/// One key, whose elements are removed: with a reply that has them, or without.
 const DRAIN: &[KeySpec] = &[KeySpec::one(1, RW | ACCESS | DELETE)];
-/// One key, whose elements are removed.
 const REMOVE: &[KeySpec] = &[KeySpec::one(1, RW | DELETE)];
 /// The key of a list to take an element from, and that of a list to add it to.
 pub(super) const MOVE: &[KeySpec] =
@@ -36,7 +35,6 @@ const POP: &[Argument] = &[KEY, Argument::integer("count").optional()];
 const RANGE: &[Argument] = &[KEY, Argument::integer("start"), Argument::integer("stop")];
 pub(super) const ENDS: &[Argument] =
     &[Argument::word("left", "LEFT"), Argument::word("right", "RIGHT")];
-
 const EACH_PUSHED: &str = "O(1) for each element.";
 const EACH_POPPED: &str = "O(N) where N is the number of returned elements.";
 
@@ -68,6 +66,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("list", "1.0.0", "Returns the number of elements of a list.", "O(1)")
         .arguments(ONLY_KEY),
     row("lmove", 5, Run::Write(lmove), WRITE | DENYOOM)
+        .returning()
         .keys(MOVE)
         .docs(
             "list",
@@ -82,6 +81,7 @@ pub(super) const ROWS: &[Spec] = &[
             Argument::one_of("whereto", ENDS),
         ]),
     row("lmpop", -4, Run::Write(lmpop), WRITE)
+        .returning()
         .keys(&[KeySpec::new(Places::Counted(1), RW | ACCESS | DELETE)])
         .docs(
             "list",
@@ -96,6 +96,7 @@ pub(super) const ROWS: &[Spec] = &[
             Argument::integer("count").after("COUNT").optional(),
         ]),
     row("lpop", -2, Run::Write(lpop), WRITE | FAST)
+        .returning()
         .keys(DRAIN)
         .docs("list", "1.0.0", "Removes and returns the first elements of a list.", EACH_POPPED)
         .arguments(POP),
@@ -155,10 +156,12 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(RANGE),
     row("rpop", -2, Run::Write(rpop), WRITE | FAST)
+        .returning()
         .keys(DRAIN)
         .docs("list", "1.0.0", "Removes and returns the last elements of a list.", EACH_POPPED)
         .arguments(POP),
     row("rpoplpush", 3, Run::Write(rpoplpush), WRITE | DENYOOM)
+        .returning()
         .keys(MOVE)
         .docs(
             "list",

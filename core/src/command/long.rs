@@ -13,15 +13,14 @@ use core::ops::Range;
 use crate::command::budget::Budget;
 use crate::command::keys::target_keyspace;
 use crate::command::keyspaces::{MOVE, keyspace_in};
-use crate::command::operation::{Command, command_of};
-use crate::command::run::{
-    Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Run, read_with_skew,
-};
+use crate::command::operation::{Command, command_of, names_its_keys};
+use crate::command::quota::Room;
+use crate::command::run::{Applying, Found, Outcome, Reading, Refusal};
 use crate::command::scope::Scope;
 use crate::command::sort::patterns;
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
-use crate::command::transaction::Transaction;
+use crate::command::transaction::{Queued, Transaction};
 use crate::config::Bug;
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
@@ -92,7 +91,7 @@ const STOPPED: &str = "the write was read before it stopped";
 #[derive(Clone, Copy, Debug)]
 enum State {
     Read { log: WallTime, clock: WallTime, chance: u64, bug: Bug },
-    Write { now: WallTime, version: Version, budget: usize, room: (usize, usize), bug: Bug },
+    Write { now: WallTime, version: Version, budget: usize, room: Room, bug: Bug },
 }
 
 /// The result of a [`LongCommand`].
@@ -149,6 +148,33 @@ impl LongCommand {
         Self::new(spec, keyspace, proto, OwnedArgs::Read(bytes), state, store)
     }
 
+    /// The same with the bound of its reply, and the skew of its log.
+    pub(crate) fn read_within(
+        &Queued { spec, keyspace, ref args }: &Queued<'_>,
+        (proto, most): (Proto, usize),
+        (reading, skew): (Reading<'_>, i64),
+        store: &Store,
+    ) -> Self {
+        Self { most, skew, ..Self::read(spec, keyspace, proto, args, reading, store) }
+    }
+
+    /// A copy of a write that is about to be applied. When it runs, it gives the same reply. `None`
+    /// if the write needs keys that it does not name.
+    pub(crate) fn twin(
+        (op, write): (&[u8], &Queued<'_>),
+        (proto, most): (Proto, usize),
+        applying: Applying<'_>,
+        store: &Store,
+    ) -> Option<Self> {
+        if !needs_only_its_keys(write.spec, &write.args) {
+            return None;
+        }
+        let mut twin = Self::write(op.to_vec(), 0..op.len(), proto, applying, store).within(most);
+        // Nobody reads its history of changes, whose first chunk is large.
+        twin.store.remember_changes(0, store.changes().last());
+        Some(twin)
+    }
+
     /// A write that has stopped: an operation in a batch.
     pub fn write(
         batch: Vec<u8>,
@@ -191,11 +217,6 @@ impl LongCommand {
         Self { most, ..self }
     }
 
-    /// Lets a read translate the times of the log to Unix times.
-    pub(crate) fn with_skew(self, skew: i64) -> Self {
-        Self { skew, ..self }
-    }
-
     /// Its memory, without the values that it shares with its partition.
     pub(crate) fn own_memory(&self) -> usize {
         let (OwnedArgs::Read(args) | OwnedArgs::Write { batch: args, .. }) = &self.args;
@@ -208,29 +229,44 @@ impl LongCommand {
 
     /// The size of a reply with all its values, and whether its own reply is at most that large.
     pub(crate) fn reply_size(&self) -> (usize, bool) {
-        let mut bytes = 0;
-        self.each_value(|_, Value { content, .. }| {
-            let elements = if let Content::Items(items) = content { items.len() } else { 1 };
-            bytes += content.bytes() + elements * FRAMING_BYTES;
+        let (mut buffer, mut bytes, mut is_bound) = (ArgsBuffer::default(), 0, true);
+        let (spec, keyspace) = (self.spec, self.keyspace);
+        Queued { spec, keyspace, args: self.args.decode(&mut buffer) }.each_within(|it| {
+            let values =
+                keys_of(it.spec, &it.args, it.keyspace).filter_map(|key| self.store.get(key));
+            bytes += values.map(|value| reply_size(value.content)).sum::<usize>();
+            is_bound &= COPYING.contains(&it.spec.name);
         });
-        (bytes.min(self.most), COPYING.contains(&self.spec.name))
+        (bytes.min(self.most), is_bound)
     }
 
-    /// Visits the version and size of each shared value that has changed in its partition.
-    pub(crate) fn each_outdated(&self, now: Option<&Store>, mut visit: impl FnMut(Version, usize)) {
+    /// Visits each shared value that its partition has no longer, with its size.
+    pub(crate) fn each_outdated(
+        &self,
+        now: Option<&Store>,
+        mut visit: impl FnMut(Identity, usize),
+    ) {
         self.each_value(|key, value| {
-            let version = || Some(now?.get(key)?.version);
-            if is_shared(value) && version() != Some(value.version) {
-                visit(value.version, value.content.bytes());
+            let present = now.and_then(|store| store.get(key));
+            let may_differ =
+                is_shared(value) && present.is_none_or(|it| it.version != value.version);
+            let own = may_differ.then(|| Identity::of(value));
+            if let Some(own) = own.filter(|own| present.map(Identity::of) != Some(*own)) {
+                visit(own, value.content.bytes());
             }
         });
     }
 
     fn each_value(&self, mut visit: impl FnMut(Key<'_>, Value<'_>)) {
         let mut buffer = ArgsBuffer::default();
-        for key in keys_of(self.spec, &self.args.decode(&mut buffer), self.keyspace) {
+        for key in needed_by(self.spec, &self.args.decode(&mut buffer), self.keyspace) {
             self.store.get(key).into_iter().for_each(|value| visit(key, value));
         }
+    }
+
+    /// Runs a twin, and drops its keys.
+    pub(crate) fn into_reply(self) -> Vec<u8> {
+        self.run().reply.expect("a write always has a reply")
     }
 
     /// Ends a read with an error.
@@ -260,22 +296,20 @@ impl LongCommand {
     pub fn run(self) -> LongResult {
         let Self { spec, keyspace, proto, args, mut store, state, most, skew } = self;
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-        let words = args.decode(&mut buffer);
+        let command = Queued { spec, keyspace, args: args.decode(&mut buffer) };
         let (found, visited) = (Cell::new(Found::default()), &Cell::new(0));
         let reply = &mut Reply::new(&mut bytes, proto).within(most);
         let outcome = match state {
             State::Read { log, clock, chance, bug } => {
                 let steps = usize::MAX;
                 let reading = Reading { log, clock, chance, found: &found, steps, bug };
-                read_with_skew(spec, keyspace, &words, (reading, skew), store.whole(), reply)
+                command.read(store.whole(), (reading, skew), reply)
             }
             State::Write { now, version, budget, room, bug } => {
                 let steps = usize::MAX;
                 let applying = Applying { now, version, steps, visited, bug };
-                let Run::Write(run) = spec.run else { unreachable!("it was applied before") };
-                let (store, budget) = (&mut store, &Budget::with_room(budget, room));
-                let keys = Keys { store, keyspace, applying, spec, budget, notes: None };
-                match run(&words, Apply::to(keys), reply) {
+                let (store, budget) = (&mut store, &Budget::of_write(spec, budget, room));
+                match command.write(store, (applying, budget), None, reply) {
                     Ok(()) => budget.settle(now, version, store),
                     Err(stop) => Refusal { spec, stop }.put(reply),
                 }
@@ -302,13 +336,46 @@ impl LongCommand {
     }
 }
 
+/// Tells values apart that take memory of their own. It is only compared, so no address decides
+/// anything.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Identity {
+    /// A string keeps its blocks when it gets another deadline. This mixes their addresses.
+    Blocks(u64),
+    Version(Version),
+}
+
+impl Identity {
+    fn of(value: Value<'_>) -> Self {
+        let mix = |sum: u64, piece: &[u8]| {
+            (sum ^ piece.as_ptr().addr() as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(32)
+        };
+        match value.content {
+            Content::Text(text) => Self::Blocks(text.pieces().fold(text.len() as u64, mix)),
+            Content::Items(_) => Self::Version(value.version),
+        }
+    }
+}
+
+/// The bytes of a reply with a whole value.
+pub(super) fn reply_size(content: Content<'_>) -> usize {
+    let elements = if let Content::Items(items) = content { items.len() } else { 1 };
+    content.bytes() + elements * FRAMING_BYTES
+}
+
 /// Whether a read needs only the keys that it names, so that it can become a [`LongCommand`].
 pub(crate) fn can_run_later(spec: &Spec, args: &Args<'_>) -> bool {
-    matches!(spec.scope, Scope::Read | Scope::SplitRead(_))
-        && !spec.keys.is_empty()
-        && !spec.runs_script()
+    matches!(spec.scope, Scope::Read | Scope::SplitRead(_) | Scope::Exec)
         && spec.name != "watch"
-        && patterns(spec, args).is_empty()
+        && needs_only_its_keys(spec, args)
+}
+
+fn needs_only_its_keys(spec: &Spec, args: &Args<'_>) -> bool {
+    if spec.scope == Scope::Exec {
+        Transaction::parse(args).is_ok_and(|it| it.names_its_keys())
+    } else {
+        names_its_keys(spec, args)
+    }
 }
 
 /// About how many keys a read visits that it does not name.

@@ -16,6 +16,7 @@ mod closed;
 mod comparisons;
 pub mod connection;
 pub mod contents;
+mod cost;
 mod dump;
 mod edition;
 mod events;
@@ -42,6 +43,7 @@ mod numbers;
 mod operation;
 mod planted;
 mod quota;
+mod reading_transaction;
 mod restore;
 mod ring;
 mod run;
@@ -68,8 +70,8 @@ mod users;
 mod uses;
 
 pub(crate) use across::{
-    Batch, Draft, Execution, Host, LOCKED, MOST_BYTES as MOST_ACROSS, Next, Piece, Step, TOO_LARGE,
-    each_command, may_cross, meets_locks, refuses_locked,
+    Batch, BatchLimits, Draft, DraftLimits, Execution, Host, LOCKED, MOST_BYTES as MOST_ACROSS,
+    Next, Piece, Step, TOO_LARGE, each_command, may_cross, meets_locks, refuses_locked,
 };
 pub use blocking::{awaited_keys, awaited_kind, put_back, timeout};
 pub(crate) use budget::{Budget, may_multiply, multiplies};
@@ -80,6 +82,7 @@ pub use channels::{
 };
 pub use closed::{CLOSED, meets_closed};
 pub(crate) use comparisons::exceeds_level;
+pub(crate) use cost::{Ceiling, Growth, largest_reply, needs_memory};
 pub use eventual::{Merging, Reason, Unmergeable, refusal_in_eventual};
 pub use evict::encode_evict;
 pub(crate) use flush::{has_flush, is_flush};
@@ -87,23 +90,24 @@ pub use import::{Import, Imported, RING_IMPORT};
 pub(crate) use keyspaces::{
     MOVE, MOVE_APART, SWAP_APART, SWAPDB, crosses_keyspaces, keyspaces_of, swaps_apart,
 };
+pub(crate) use long::{Identity, can_run_later, unnamed_keys};
 pub use long::{LongCommand, LongResult, keys_of};
-pub(crate) use long::{can_run_later, unnamed_keys};
 pub use merge::merge;
 pub(crate) use moments::{may_name_moment, shift_moments, shows_moment};
 pub(crate) use notes::{Note, Notes};
 pub(crate) use numbers::{decimal, parse_integer};
-pub(crate) use operation::encode_quota;
 pub use operation::{
     Applied, SEALED, apply, check, encode, encode_bounded, encode_close, encode_expire,
     encode_seal, is_import, items_for, verify, writes_users, written,
 };
+pub(crate) use operation::{BeforeReturn, apply_within, encode_quota, reads_any};
 pub(crate) use operation::{consulted, encode_offset, encode_trace_removals, offset_in};
 pub(crate) use operation::{encode_retention, first_key, is_seal, is_transaction, words_of};
 pub use planted::{half_of, spoil};
-pub(crate) use quota::{Built, OOM, Quota, builds, needs_memory};
+pub(crate) use quota::{Built, EXEC_OOM, OOM, Quota, Room};
+pub(crate) use reading_transaction::{EXEC_RO, resolve_sent};
 pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};
-pub(crate) use run::read_with_skew;
+pub(crate) use run::read_within;
 pub use run::{Applying, Found, Outcome, Reading, Refusal, read};
 pub(crate) use scan::put_step;
 pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};

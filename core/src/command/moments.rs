@@ -40,10 +40,10 @@ pub(crate) fn may_name_moment(spec: &Spec, args: &Args<'_>) -> bool {
     }
 }
 
-/// Whether a read answers with Unix times.
+/// Whether a read may answer with Unix times.
 #[inline]
 pub(crate) fn shows_moment(spec: &Spec) -> bool {
-    matches!(spec.id, EXPIRETIME | PEXPIRETIME | HEXPIRETIME | HPEXPIRETIME)
+    matches!(spec.id, EXEC | EXPIRETIME | PEXPIRETIME | HEXPIRETIME | HPEXPIRETIME)
 }
 
 /// The words of a write with each Unix time `skew` milliseconds later; `None` if it names none.

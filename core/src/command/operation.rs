@@ -12,6 +12,7 @@
 //! | `34`, quota u64, then as below | a command with a [`Quota`], from the level of 0.3 on |
 //! | `35`, bytes u32 | bound script caches and loosely trimmed streams, from the level of 0.3 on |
 //! | `36` to `39` | a [`Step`] of transactions across partitions, from the level of 0.3 on |
+//! | `40`, then as after `34` | the same with a quota for all growth, from the level of 0.4 on |
 //! | `64 + n`, then as after `1` | a command with a [`Budget`] of 2^n bytes; needs its level |
 //!
 //! The log holds the arguments as the client sent them, without the name: the code stands for it
@@ -26,19 +27,19 @@ use crate::command::across::{LOCKED, Step, refuses_locked};
 use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::evict;
-use crate::command::quota::Quota;
-use crate::command::run::{Apply, Applying, Keys, Refusal, Run, Stop};
+use crate::command::quota::{Quota, Room};
+use crate::command::run::{Apply, Applying, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::scripts::has_script;
 use crate::command::sort::patterns;
 use crate::command::spec::access::RO;
 use crate::command::spec::{Spec, flag};
 use crate::command::table;
-use crate::command::transaction::Transaction;
+use crate::command::transaction::{Queued, Transaction};
 use crate::config::planted;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace};
 use crate::placement::KeyspaceSet;
-use crate::resp::{Args, ArgsBuffer, Reply};
+use crate::resp::{Args, ArgsBuffer, Bounded, Reply};
 use crate::store::{Offset, Store};
 
 /// Arguments of a short command: its name, a key, a field and a value.
@@ -53,6 +54,7 @@ const OFFSET: u8 = 32;
 const TRACE_REMOVALS: u8 = 33;
 const QUOTA: u8 = 34;
 const RETENTION: u8 = 35;
+const QUOTA_FOR_ALL: u8 = 40;
 const BOUNDED: u8 = 64;
 const BOUNDED_LAST: u8 = BOUNDED + 31;
 
@@ -132,8 +134,8 @@ pub fn encode_bounded(
 
 /// Appends a quota to `op`. The write that it holds for follows, from [`encode_bounded`].
 pub(crate) fn encode_quota(quota: Quota, op: &mut Vec<u8>) {
-    put_u8(op, QUOTA);
-    put_u64(op, quota.0);
+    put_u8(op, if quota.covers_all { QUOTA_FOR_ALL } else { QUOTA });
+    put_u64(op, quota.count);
 }
 
 /// Appends the operation of background expiry to `op`. It removes at most `most` keys that end at
@@ -226,6 +228,22 @@ pub(crate) fn consulted(spec: &Spec, args: &Args<'_>, visit: &mut impl FnMut(Opt
     }
 }
 
+/// Whether a read names a key for which `has` holds. `None` stands for every key, and comes only
+/// from a transaction.
+pub(crate) fn reads_any(
+    spec: &Spec,
+    args: &Args<'_>,
+    mut has: impl FnMut(Option<&[u8]>) -> bool,
+) -> bool {
+    if spec.scope != Scope::Exec {
+        return spec.keys_in(args).any(|(at, _)| has(Some(args.at(at))));
+    }
+    match Transaction::parse(args).ok().and_then(|it| it.keys()) {
+        Some(keys) => keys.iter().any(|key| has(Some(key.name))),
+        None => has(None),
+    }
+}
+
 /// Whether an operation can be applied.
 pub fn verify(op: &[u8]) -> Result<(), Malformed> {
     match Operation::take(op)? {
@@ -309,6 +327,31 @@ pub fn apply(
     buffer: &mut ArgsBuffer,
     reply: &mut Reply<'_>,
 ) -> Result<Applied, Malformed> {
+    apply_to(op, applying, (store, buffer), reply, &mut |_, _| ())
+}
+
+/// Sees a write whose reply may hold values of its keys, and the store just before that write.
+pub(crate) type BeforeReturn<'f> = &'f mut dyn FnMut(&Queued<'_>, &Store);
+
+/// The same for the engine, which has to bound the reply.
+#[inline(always)]
+pub(crate) fn apply_within(
+    op: &[u8],
+    applying: Applying<'_>,
+    state: (&mut Store, &mut ArgsBuffer),
+    reply: &mut Bounded<'_>,
+    before_return: BeforeReturn<'_>,
+) -> Result<Applied, Malformed> {
+    apply_to(op, applying, state, reply, before_return)
+}
+
+fn apply_to(
+    op: &[u8],
+    applying: Applying<'_>,
+    (store, buffer): (&mut Store, &mut ArgsBuffer),
+    reply: &mut Reply<'_>,
+    before_return: BeforeReturn<'_>,
+) -> Result<Applied, Malformed> {
     let command = match Operation::take(op)? {
         Operation::Command(command) => command,
         other => return other.apply(applying, store, reply),
@@ -317,25 +360,27 @@ pub fn apply(
         reply.error(SEALED);
         return Ok(Applied::Whole(0));
     }
-    let args = command.args(buffer)?;
     let Command { spec, keyspace, .. } = command;
-    if meets_closed(spec, keyspace, &args, store) {
+    let write = Queued { spec, keyspace, args: command.args(buffer)? };
+    let args = &write.args;
+    if meets_closed(spec, keyspace, args, store) {
         reply.error(CLOSED);
         return Ok(Applied::Whole(0));
     }
-    if refuses_locked(spec, &args, store) {
+    if refuses_locked(spec, args, store) {
         reply.error(LOCKED);
         return Ok(Applied::Whole(0));
     }
-    let Run::Write(run) = spec.run else { unreachable!("only writes have a code") };
-    let budget = &Budget::with_room(command.budget, command.room(store));
-    let keys = Keys { store, keyspace, applying, spec, budget, notes: None };
+    if spec.may_return_values(args) {
+        before_return(&write, store);
+    }
+    let budget = &Budget::of_write(spec, command.budget, command.room(store));
     let before = applying.visited.get();
-    let affords = keys.afford(items_in(&args, op));
-    let long = affords.is_err() && names_its_keys(spec, &args);
-    match if long { affords } else { run(&args, Apply::to(keys), reply) } {
+    let affords = applying.afford(items_in(args, op));
+    let long = affords.is_err() && names_its_keys(spec, args);
+    match if long { affords } else { write.write(store, (applying, budget), None, reply) } {
         Ok(()) => budget.settle(applying.now, applying.version, store),
-        Err(Stop::Long) if has_script(spec, &args) => {
+        Err(Stop::Long) if has_script(spec, args) => {
             applying.visited.set(before);
             return Ok(Applied::Script);
         }
@@ -388,8 +433,8 @@ impl<'a> Operation<'a> {
                     kind.checked_sub(BOUNDED).map_or(Budget::UNBOUNDED, |power| 1 << power);
                 Command::take(bytes, reader, budget).map(Self::Command)
             }
-            QUOTA => {
-                let quota = Some(Quota(reader.u64()?));
+            kind @ (QUOTA | QUOTA_FOR_ALL) => {
+                let quota = Some(Quota { count: reader.u64()?, covers_all: kind != QUOTA });
                 let kind @ BOUNDED..=BOUNDED_LAST = reader.u8()? else { return Err(Malformed) };
                 let command = Command::take(bytes, reader, 1 << (kind - BOUNDED))?;
                 Ok(Self::Command(Command { quota, ..command }))
@@ -446,8 +491,8 @@ impl<'a> Command<'a> {
 
     /// See [`Quota::room`].
     #[inline]
-    pub(super) fn room(&self, store: &Store) -> (usize, usize) {
-        self.quota.map_or((usize::MAX, 0), |quota| quota.room(self.bytes.len(), store))
+    pub(super) fn room(&self, store: &Store) -> Room {
+        self.quota.map_or(Room::ADMITTED, |quota| quota.room(self.bytes.len(), store))
     }
 
     /// The arguments, the first of them empty.

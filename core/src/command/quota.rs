@@ -8,58 +8,63 @@
 //! a write gets `OOM` on all replicas or on none.
 
 use crate::bytes::Reader;
-use crate::command::scope::Scope;
-use crate::command::spec::Spec;
-use crate::command::spec::flag::DENYOOM;
-use crate::command::table::CommandId;
-use crate::command::transaction::Transaction;
-use crate::resp::Args;
+use crate::ring::Level;
 use crate::store::{BUILT, Store, Version};
 use crate::time::WallTime;
 
 /// The reply to a write for which a node has no memory.
 pub(crate) const OOM: &str = "OOM command not allowed when used memory > 'maxmemory'.";
+/// The same for a transaction.
+pub(crate) const EXEC_OOM: &str = "EXECABORT Transaction discarded because of: OOM command not \
+                                   allowed when used memory > 'maxmemory'.";
 
 /// A write may store this many bytes more than it has, without being counted. So a small script
 /// changes no count, and does not fail behind a large one.
 const UNCOUNTED: usize = 256;
 
-const SETBIT: CommandId = CommandId::named("setbit");
-const BITFIELD: CommandId = CommandId::named("bitfield");
-const PFMERGE: CommandId = CommandId::named("pfmerge");
-
-/// Whether a write may store far more than its arguments.
-#[inline]
-pub(crate) fn builds(spec: &Spec) -> bool {
-    spec.amplifies
-        || spec.scope == Scope::Exec
-        || spec.runs_script()
-        || matches!(spec.id, SETBIT | BITFIELD | PFMERGE)
-}
-
-/// Whether a full node refuses a command, or a command of its transaction.
-pub(crate) fn needs_memory(spec: &Spec, args: &Args<'_>) -> bool {
-    let any = |it: Transaction<'_>| it.commands.iter().any(|queued| queued.spec.has(DENYOOM));
-    spec.has(DENYOOM) || spec.scope == Scope::Exec && Transaction::parse(args).is_ok_and(any)
-}
-
 /// The value of [`Built::total`] that a write must not pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Quota(pub(super) u64);
+pub(crate) struct Quota {
+    /// With 0, not even the arguments of a script may be stored.
+    pub(super) count: u64,
+    /// Whether it holds for all growth. In release 0.3 it holds only for the commands that Redis
+    /// refuses on a full node.
+    pub(super) covers_all: bool,
+}
 
 impl Quota {
-    /// Not even the arguments of a script may be stored.
-    const NOTHING: Self = Self(0);
-
     /// Lets all writes that a store has not applied yet store `bytes` together.
-    pub(crate) fn new(store: &Store, bytes: u64) -> Self {
-        if bytes == 0 { Self::NOTHING } else { Self(Built::of(store).total.saturating_add(bytes)) }
+    pub(crate) fn new(store: &Store, bytes: u64, level: Level) -> Self {
+        let count = if bytes == 0 { 0 } else { Built::of(store).total.saturating_add(bytes) };
+        Self { count, covers_all: level >= Level::RELEASE_0_4 }
     }
 
-    /// The bytes that an operation of this length may store, and those of them that are counted.
-    pub(super) fn room(self, length: usize, store: &Store) -> (usize, usize) {
-        let counted = self.0.saturating_sub(Built::of(store).total).min(1 << 30) as usize;
-        (if self == Self::NOTHING { 0 } else { counted + length + UNCOUNTED }, counted)
+    /// What it leaves for an operation of this length.
+    pub(super) fn room(self, length: usize, store: &Store) -> Room {
+        let counted = self.count.saturating_sub(Built::of(store).total).min(1 << 30) as usize;
+        let bytes = if self.count == 0 { 0 } else { counted + length + UNCOUNTED };
+        Room { bytes, counted, covers_all: self.covers_all }
+    }
+}
+
+/// The bytes that one write may store. No write runs without it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room {
+    pub(super) bytes: usize,
+    /// The last of these bytes add to [`Built`].
+    pub(super) counted: usize,
+    /// See [`Quota::covers_all`].
+    pub(super) covers_all: bool,
+}
+
+impl Room {
+    /// For a write whose growth was admitted before it got here: by the node of its client, or in
+    /// the draft of its transaction.
+    pub(crate) const ADMITTED: Self = Self { bytes: usize::MAX, counted: 0, covers_all: false };
+
+    /// For a write that only this node runs, so that it needs no count in a log.
+    pub(crate) fn of_node(bytes: usize) -> Self {
+        Self { bytes, counted: 0, covers_all: true }
     }
 }
 

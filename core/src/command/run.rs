@@ -8,9 +8,10 @@ use crate::command::edition::Edition;
 use crate::command::notes::Notes;
 use crate::command::spec::Spec;
 use crate::command::texts;
+use crate::command::transaction::Queued;
 use crate::config::{Bug, planted};
 use crate::ids::{Key, Keyspace};
-use crate::resp::{Args, Reply, Size};
+use crate::resp::{Args, Bounded, Reply, Size};
 use crate::store::{
     Collection, Edit, Edited, EventClass, Items, Kind, Store, Text, Value, Version, WrongType,
 };
@@ -127,6 +128,19 @@ pub struct Applying<'a> {
     pub bug: Bug,
 }
 
+impl Applying<'_> {
+    /// See [`Keys::afford`].
+    #[inline]
+    pub(super) fn afford(&self, items: usize) -> Result<(), Stop<'static>> {
+        let visited = self.visited.get().saturating_add(items);
+        if visited > self.steps {
+            return Err(Stop::Long);
+        }
+        self.visited.set(visited);
+        Ok(())
+    }
+}
+
 /// The step from reading the arguments of a write to carrying it out. The leader runs the function
 /// once without keys, to refuse a command that is wrong. So a function reads its arguments first,
 /// except those that Redis reads after it has looked at the keys.
@@ -138,11 +152,6 @@ impl<'s> Apply<'s> {
     #[inline]
     pub(super) fn check() -> Self {
         Self(None)
-    }
-
-    #[inline]
-    pub(super) fn to(keys: Keys<'s>) -> Self {
-        Self(Some(keys))
     }
 
     /// The rules by which the write runs.
@@ -186,12 +195,7 @@ impl Keys<'_> {
     /// function calls it before it changes a key or writes a reply.
     #[inline]
     pub(super) fn afford(&self, items: usize) -> Result<(), Stop<'static>> {
-        let visited = self.applying.visited.get().saturating_add(items);
-        if visited > self.applying.steps {
-            return Err(Stop::Long);
-        }
-        self.applying.visited.set(visited);
-        Ok(())
+        self.applying.afford(items)
     }
 
     /// The value of a key that has not ended.
@@ -465,6 +469,17 @@ pub enum Outcome {
     Long,
 }
 
+impl Outcome {
+    /// The outcome of a command within a transaction.
+    pub(super) fn into_done(self) -> Done<'static> {
+        match self {
+            Self::Done => Ok(()),
+            Self::Overdue => Err(Stop::Overdue),
+            Self::Long => Err(Stop::Long),
+        }
+    }
+}
+
 /// Carries out a read in one partition. The number of arguments has been checked.
 #[inline]
 pub fn read(
@@ -475,28 +490,55 @@ pub fn read(
     store: &Store,
     reply: &mut Reply<'_>,
 ) -> Outcome {
-    read_with_skew(spec, keyspace, args, (reading, 0), store, reply)
+    Queued { spec, keyspace, args: *args }.read(store, (reading, 0), reply)
 }
 
-/// The same, where the time of the log is some milliseconds ahead of Unix time.
-#[inline]
-pub(crate) fn read_with_skew(
-    spec: &'static Spec,
-    keyspace: Keyspace,
-    args: &Args<'_>,
-    (reading, skew): (Reading<'_>, i64),
+/// The same for the engine, which has to bound the reply. The time of the log is some milliseconds
+/// ahead of Unix time.
+#[inline(always)]
+pub(crate) fn read_within(
+    command: &Queued<'_>,
     store: &Store,
-    reply: &mut Reply<'_>,
+    reading: (Reading<'_>, i64),
+    reply: &mut Bounded<'_>,
 ) -> Outcome {
-    let Run::Read(run) = spec.run else { panic!("{} reads no keys of a partition", spec.name) };
-    let view = &View { store, keyspace, reading, skew, edition: spec.edition };
-    match reply.bounded(|reply| run(args, view, reply).err()) {
-        None => Outcome::Done,
-        Some(Stop::Overdue) => Outcome::Overdue,
-        Some(Stop::Long) => Outcome::Long,
-        Some(stop) => {
-            Refusal { spec, stop }.put(reply);
-            Outcome::Done
+    command.read(store, reading, reply)
+}
+
+/// The only callers of the functions on keys.
+impl<'a> Queued<'a> {
+    #[inline]
+    pub(super) fn read(
+        &self,
+        store: &Store,
+        (reading, skew): (Reading<'_>, i64),
+        reply: &mut Reply<'_>,
+    ) -> Outcome {
+        let Self { spec, keyspace, ref args } = *self;
+        let Run::Read(run) = spec.run else { panic!("{} reads no keys of a partition", spec.name) };
+        let view = &View { store, keyspace, reading, skew, edition: spec.edition };
+        match reply.bounded(|reply| run(args, view, reply).err()) {
+            None => Outcome::Done,
+            Some(Stop::Overdue) => Outcome::Overdue,
+            Some(Stop::Long) => Outcome::Long,
+            Some(stop) => {
+                Refusal { spec, stop }.put(reply);
+                Outcome::Done
+            }
         }
+    }
+
+    /// With `Err`, it has changed nothing and has no reply yet.
+    #[inline(always)]
+    pub(super) fn write(
+        &self,
+        store: &mut Store,
+        (applying, budget): (Applying<'_>, &Budget),
+        notes: Option<&mut Notes>,
+        reply: &mut Reply<'_>,
+    ) -> Done<'a> {
+        let Self { spec, keyspace, ref args } = *self;
+        let Run::Write(run) = spec.run else { unreachable!("{} is no write", spec.name) };
+        run(args, Apply(Some(Keys { store, keyspace, applying, spec, budget, notes })), reply)
     }
 }

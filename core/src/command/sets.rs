@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::command::choice;
+use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, length, natural};
 use crate::command::run::{Apply, Done, Run, View};
@@ -55,7 +56,7 @@ pub(super) const ROWS: &[Spec] = &[
             "O(N) where N is the number of values.",
         )
         .arguments(&[KEY, Argument::string("member").multiple()]),
-    row("smove", 4, Run::Write(smove), WRITE | FAST)
+    row("smove", 4, Run::Write(smove), WRITE | FAST).growing(Growth::Arguments)
         .merges(Merging::Assign)
         .keys(&[KeySpec::one(1, RW | ACCESS | DELETE), KeySpec::one(2, RW | INSERT)])
         .docs("set", "1.0.0", "Moves a member from one set to another.", "O(1)")
@@ -64,7 +65,7 @@ pub(super) const ROWS: &[Spec] = &[
             Argument::key("destination", 1),
             Argument::string("member"),
         ]),
-    row("spop", -2, Run::Write(spop), WRITE | FAST)
+    row("spop", -2, Run::Write(spop), WRITE | FAST).returning()
         .merges(Merging::Refused(Reason::Takes))
         .keys(&[KeySpec::one(1, RW | ACCESS | DELETE)])
         .tips(&["nondeterministic_output"])

@@ -57,6 +57,7 @@ fn merging_of_sort(args: &Args<'_>) -> Merging {
 pub(super) const ROWS: &[Spec] = &[
     row("sort", Run::Write(sort), WRITE | DENYOOM)
         .amplifying()
+        .returning()
         .merges(Merging::Varies(merging_of_sort))
         .event("sortstore")
         .keys(&[SOURCE, FORMED, STORED])

@@ -7,6 +7,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::command::cost::Growth;
 use crate::command::edition::{Edition, Revision};
 use crate::command::eventual::Merging;
 use crate::command::run::Run;
@@ -34,8 +35,9 @@ pub struct Spec {
     /// The rules by which it runs, and its other row if it has two.
     pub(super) edition: Edition,
     pub(super) revision: Option<Revision>,
-    /// Whether it may store far more bytes than its arguments have.
-    pub(crate) amplifies: bool,
+    /// How far it can grow keys, and whether it is a write that returns their values.
+    pub(crate) growth: Growth,
+    pub(super) returns_values: bool,
     /// Whether it is a read that chooses at random, and so needs [`super::Reading::chance`].
     pub is_random: bool,
     /// Bits of [`flag`].
@@ -86,7 +88,8 @@ impl Spec {
             level: Level::FIRST,
             edition: Edition::Current,
             revision: None,
-            amplifies: false,
+            growth: if flags & flag::DENYOOM == 0 { Growth::None } else { Growth::Arguments },
+            returns_values: false,
             is_random: false,
             flags,
             categories: 0,
@@ -115,7 +118,7 @@ impl Spec {
     }
 
     pub(super) const fn amplifying(self) -> Self {
-        Self { amplifies: true, ..self }
+        self.growing(Growth::Amplified)
     }
 
     pub(super) const fn random(self) -> Self {

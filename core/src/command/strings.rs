@@ -43,11 +43,13 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("string", "1.0.0", "Returns the value of a key.", "O(1)")
         .arguments(&[KEY]),
     string("getdel", 2, Run::Write(getdel), WRITE | FAST)
+        .returning()
         .merges(Merging::Refused(Reason::Takes))
         .keys(&[KeySpec::one(1, RW | ACCESS | DELETE)])
         .docs("string", "6.2.0", "Returns the value of a key and deletes the key.", "O(1)")
         .arguments(&[KEY]),
     string("getset", 3, Run::Write(getset), WRITE | DENYOOM | FAST)
+        .returning()
         .merges(Merging::Assign)
         .event("set")
         .keys(CHANGE)

@@ -17,11 +17,13 @@ use core::cell::Cell;
 use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u8, put_u32, put_u64};
 use crate::command::budget::Budget;
 use crate::command::comparisons::{SET_WITHOUT_COMPARISONS, is_comparing_set};
+use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::long::keys_of;
 use crate::command::notes::Notes;
 use crate::command::operation::names_its_keys;
-use crate::command::quota::builds;
+use crate::command::quota::EXEC_OOM;
+use crate::command::reading_transaction;
 use crate::command::run::{Apply, Applying, Done, Found, Keys, Reading, Refusal, Run, Stop, View};
 use crate::command::scope::Scope;
 use crate::command::spec::access::RO;
@@ -41,14 +43,14 @@ use crate::time::WallTime;
 /// the client has them.
 const MOST_ANSWERED: usize = 64 << 20;
 
-const MALFORMED: &str = "ERR malformed transaction";
-const OVER_QUOTA: &str = "EXECABORT Transaction discarded because of: OOM command not allowed when \
-                          used memory > 'maxmemory'.";
+pub(super) const MALFORMED: &str = "ERR malformed transaction";
 
 /// The rows, by name. The session carries out the other commands on transactions.
 pub(super) const ROWS: &[Spec] = &[
     Spec::new("exec", 1, Run::Write(exec), NOSCRIPT | LOADING | STALE | SKIP_SLOWLOG)
         .scope(Scope::Exec)
+        .growing(Growth::OfCommands)
+        .returning()
         .categories(TRANSACTION)
         .docs(
             "transactions",
@@ -186,6 +188,17 @@ impl Collected {
         self.bytes
     }
 
+    /// The complete arguments under the name of its row, which may be that of a read.
+    pub(crate) fn finish_as(self, spec: &Spec) -> Vec<u8> {
+        let mut bytes = self.finish();
+        if spec.only_answers() {
+            let mut name = Vec::new();
+            put_bytes(&mut name, reading_transaction::NAME);
+            bytes.splice(4..WATCHED_AT - 4, name);
+        }
+        bytes
+    }
+
     /// A transaction of one command.
     pub(crate) fn of(keyspace: Keyspace, args: &Args<'_>) -> Self {
         let mut alone = Self::default();
@@ -295,6 +308,16 @@ impl<'a> Transaction<'a> {
         self.commands.iter().any(|command| command.spec.runs_script())
     }
 
+    /// Whether all its commands are reads that end within one look at the store.
+    pub(super) fn only_reads(&self) -> bool {
+        self.commands.iter().all(|it| it.spec.only_answers() && !it.spec.runs_script())
+    }
+
+    /// Whether its commands name all keys that they need.
+    pub(super) fn names_its_keys(&self) -> bool {
+        self.commands.iter().all(|it| names_its_keys(it.spec, &it.args))
+    }
+
     /// Whether no watched key has changed.
     pub(super) fn is_current(&self, store: &Store, now: WallTime) -> bool {
         self.watched.iter().all(|&(key, watched)| watched.holds(key, store, now))
@@ -340,7 +363,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Lets `run` carry out each command, with its place among them.
-    fn each(
+    pub(super) fn each(
         &self,
         reply: &mut Reply<'_>,
         mut run: impl FnMut(&Queued<'_>, usize, &mut Reply<'_>) -> Done<'static>,
@@ -349,7 +372,8 @@ impl<'a> Transaction<'a> {
         let (start, most) = (reply.bytes_len(), answers_most(reply.most()));
         for (place, command) in self.commands.iter().enumerate() {
             let reads = matches!(command.spec.run, Run::Read(_));
-            if reads && (reply.is_spent() || reply.bytes_len() - start > most) {
+            if reads && (reply.is_spent() || reply.bytes_len().saturating_sub(start) > most) {
+                reply.spend();
                 answers_too_long(most, reply);
             } else if !(reads && reply.is_nowhere()) {
                 run(command, place, reply)?;
@@ -419,7 +443,8 @@ fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         return Ok(());
     }
     let may_take_long = args.len() + transaction.items(store) > applying.steps;
-    let may_lack_room = budget.has_quota() && transaction.commands.iter().any(|it| builds(it.spec));
+    let may_lack_room =
+        budget.has_quota() && transaction.commands.iter().any(|it| it.spec.builds());
     let keys = if may_take_long || may_lack_room { transaction.keys() } else { None };
     let Some(keys) = keys else {
         return transaction.run(store, Applying { steps: usize::MAX, ..applying }, budget, reply);
@@ -429,7 +454,7 @@ fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     let (mut part, start) = (store.part(keys.iter().copied()), reply.bytes_len());
     let steps = if may_take_long { applying.steps } else { usize::MAX };
     let done = transaction.run(&mut part, Applying { steps, ..applying }, budget, reply);
-    let done = if budget.has_refused() { Err(OVER_QUOTA.into()) } else { done };
+    let done = if budget.has_refused() { Err(EXEC_OOM.into()) } else { done };
     match done {
         Ok(()) => store.rejoin(&mut part, applying.version, keys.into_iter()),
         Err(_) => reply.truncate(start),
@@ -438,6 +463,15 @@ fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
 }
 
 impl Queued<'_> {
+    /// Visits the command, or each command within it if it is EXEC.
+    pub(crate) fn each_within(&self, mut visit: impl FnMut(&Queued<'_>)) {
+        if self.spec.scope == Scope::Exec {
+            queued_in(&self.args).iter().flatten().for_each(visit);
+        } else {
+            visit(self);
+        }
+    }
+
     /// Lets `run` carry out the command, or each command within it if it is EXEC. No command may
     /// stop because it is long.
     #[inline]
@@ -464,32 +498,28 @@ impl Queued<'_> {
         notes: Option<&mut Notes>,
         reply: &mut Reply<'_>,
     ) -> Done<'static> {
-        let Self { spec, keyspace, ref args } = *self;
-        let done = match spec.run {
-            Run::Write(run) => {
-                budget.set_stores(builds(spec));
-                run(args, Apply::to(Keys { store, keyspace, applying, spec, budget, notes }), reply)
+        let spec = self.spec;
+        if matches!(spec.run, Run::Write(_)) {
+            budget.set_stores(spec.stores_its_claims());
+            match self.write(store, (applying, budget), notes, reply) {
+                Ok(()) => {}
+                Err(Stop::Long) => return Err(Stop::Long),
+                Err(stop) => Refusal { spec, stop }.put(reply),
             }
-            Run::Read(run) => {
-                let Applying { now, version, steps, bug, .. } = applying;
-                let chance = [version.0.to_le_bytes(), (place as u64).to_le_bytes()].concat();
-                let chance = xxhash_rust::xxh3::xxh3_64(&chance);
-                let found = Cell::new(Found::default());
-                let reading = Reading { log: now, clock: now, chance, found: &found, steps, bug };
-                // All replicas must give the same answer, so no clock can tell the skew.
-                let skew = store.offset().map_or(0, |offset| offset.millis);
-                let view = &View { store, keyspace, reading, skew, edition: spec.edition };
-                reply.bounded(|reply| run(args, view, reply).err()).map_or(Ok(()), Err)
-            }
-            _ => unreachable!("the transaction was read"),
-        };
-        match done {
-            Ok(()) => {}
-            Err(Stop::Long) => return Err(Stop::Long),
-            Err(stop) => Refusal { spec, stop }.put(reply),
+            return Ok(());
         }
-        Ok(())
+        let Applying { now, version, steps, bug, .. } = applying;
+        let (chance, found) = (chance_at(version.0, place), &Cell::new(Found::default()));
+        let reading = Reading { log: now, clock: now, chance, found, steps, bug };
+        // All replicas must give the same answer, so no clock can tell the skew.
+        let skew = store.offset().map_or(0, |offset| offset.millis);
+        self.read(store, (reading, skew), reply).into_done()
     }
+}
+
+/// The random number of the read at a place of its transaction.
+pub(super) fn chance_at(seed: u64, place: usize) -> u64 {
+    xxhash_rust::xxh3::xxh3_64([seed, place as u64].map(u64::to_le_bytes).as_flattened())
 }
 
 /// WATCH key [key ...]. The session gets the keys with their versions, and the client gets OK.

@@ -138,6 +138,12 @@ pub enum Flaw {
     IdleTimeLost,
     /// A heartbeat that has waited on its way counts as the present time of its sender.
     LateHeartbeatSetsClock,
+    /// A transaction across partitions may store any number of bytes.
+    DraftWithoutQuota,
+    /// The reply to a write is kept even if its receiver has no room for it.
+    WriteReplyNeverWaits,
+    /// The coordinator runs batches of any size, whatever room their replies have.
+    BatchIgnoresRoom,
 }
 
 impl Flaw {

@@ -49,6 +49,8 @@ use work::free_apart;
 
 /// How far the chunks of moves may fall behind their schedule and catch up. Timers are not exact.
 const PACE_SLACK: Span = Span::millis(20);
+/// Reused memory of this size is always kept.
+const SCRATCH_KEPT: usize = 2 << 20;
 
 /// The surroundings of a partition during a turn.
 pub(crate) struct Context<'a> {
@@ -245,6 +247,15 @@ impl Context<'_> {
         }));
     }
 
+    /// Frees the reused memory if one large item has grown it, since no holder counts it.
+    #[inline]
+    pub(crate) fn trim_scratch(&mut self) {
+        if self.scratch.capacity() > self.sessions.room.portion().max(SCRATCH_KEPT) {
+            let large = core::mem::take(self.scratch);
+            free_apart(Vec::from([large]), self.link_share(), &mut self.out.work);
+        }
+    }
+
     /// Whether this turn may copy more bytes for snapshots.
     pub(crate) fn may_copy(&self) -> bool {
         *self.copied < self.config.limits.chunk_bytes
@@ -284,9 +295,14 @@ impl Context<'_> {
             || unsent < self.peer_bytes() / if is_first { 1 } else { 2 }
     }
 
+    /// The share of the messages to and from all nodes.
+    pub(crate) fn link_share(&self) -> usize {
+        self.books.budget().share(Holder::Links)
+    }
+
     /// The bytes that may wait for one node: its part of the share, or two windows of a snapshot.
     pub(crate) fn peer_bytes(&self) -> usize {
-        let part = self.books.budget().share(Holder::Links) / self.peers.peers().len().max(1);
+        let part = self.link_share() / self.peers.peers().len().max(1);
         part.max(2 * self.config.limits.snapshot_bytes).min(self.config.limits.peer_bytes)
     }
 
@@ -327,7 +343,7 @@ impl Context<'_> {
         if !self.lines.is_busy() {
             return;
         }
-        let limits = &self.config.limits;
+        let (limits, share) = (&self.config.limits, self.link_share());
         self.lines.has_room = false;
         for peer in self.peers.peers() {
             let waits = self.peers.unsent(peer.node) + self.out.sends.len(peer.node.0);
@@ -339,7 +355,7 @@ impl Context<'_> {
             let (piece, sends) = (limits.chunk_bytes, &mut self.out.sends);
             let done = self.lines.send(peer.node, piece, room.min(2 * piece), sends);
             self.lines.has_room |= room > 2 * piece && self.lines.unsent(peer.node) > 0;
-            free_apart(done, &mut self.out.work);
+            free_apart(done, share, &mut self.out.work);
         }
     }
 

@@ -3,19 +3,22 @@
 //! A read sees the store when it is due, and builds as much of its reply as there is room for. If
 //! that is too little, it keeps its keys as a [`LongCommand`] and waits here, like each long read.
 //! Receivers take turns by bytes, as in fair queueing.
+//!
+//! The *twin* of a write whose reply had no room waits here too. It only reads a copy of its keys.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
+use core::cell::Cell;
 
-use crate::command::{LongCommand, Scope, can_run_later};
+use crate::command::{Identity, LongCommand, Scope, can_run_later};
 use crate::config::Flaw;
-use crate::context::work::{refuse_apart, start_apart};
+use crate::context::work::{refuse_apart, start_apart, start_twin};
 use crate::context::{Context, Origin, Request};
 use crate::ids::{ClientId, EngineId, NodeId, PartitionId, Term};
 use crate::message::Fate;
 use crate::resp::Reply;
-use crate::session::{ENGINE, Holding};
+use crate::session::{ENGINE, Holding, LOST};
 use crate::store::Store;
 use crate::time::{Instant, Span};
 
@@ -57,6 +60,7 @@ struct Read {
     /// Its weight in the order of turns.
     cost: usize,
     memory: usize,
+    is_twin: bool,
 }
 
 #[derive(Debug)]
@@ -76,6 +80,10 @@ pub(crate) struct ReadQueue {
     /// Bytes of the waiting reads, and of the overwritten values that only they still hold.
     memory: usize,
     outdated: usize,
+    /// Bytes that writes have taken out of their keys, and that their twins still hold.
+    taken: usize,
+    /// Until then, commands outside of this queue wait for room for their replies.
+    awaited_until: Cell<Instant>,
     running: BTreeMap<(PartitionId, u64), (Way, Option<usize>)>,
     /// Bytes for the replies of running reads, and the number of those with unknown sizes.
     reserved: BTreeMap<Way, usize>,
@@ -90,6 +98,22 @@ impl ReadQueue {
     #[inline]
     pub(crate) fn has_waiting(&self) -> bool {
         !self.flows.is_empty()
+    }
+
+    /// Whether any command waits for room for its reply.
+    pub(crate) fn is_awaited(&self, now: Instant) -> bool {
+        self.has_waiting() || now < self.awaited_until.get()
+    }
+
+    /// The memory that twins have borrowed from the keys.
+    pub(crate) fn borrowed(&self) -> usize {
+        if self.has_waiting() { self.taken } else { 0 }
+    }
+
+    /// The receivers of the twins of a partition.
+    pub(crate) fn twins_of(&self, partition: PartitionId) -> impl Iterator<Item = Origin> {
+        let all = self.flows.values().flat_map(|flow| &flow.reads);
+        all.filter(move |it| it.is_twin && it.name.0 == partition).map(|it| it.origin)
     }
 
     /// What the reads hold and have reserved.
@@ -174,6 +198,24 @@ fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> us
     if room.used() > room.most() && !is_paged { room.for_reply(0) } else { usize::MAX }
 }
 
+/// The size of a reply that a receiver may get now.
+pub(crate) fn room_for(origin: Origin, context: &Context<'_>) -> usize {
+    context.sessions.room.for_reply(window(Way::of(origin), context))
+}
+
+/// Whether a command that has not begun should wait, because its reply will be large. Its partition
+/// holds `found` bytes of earlier replies.
+pub(crate) fn lacks_room(origin: Origin, found: usize, context: &Context<'_>) -> bool {
+    let room = &context.sessions.room;
+    let lacks = room.is_limited()
+        && (room.is_tight_for_replies() || window(Way::of(origin), context) <= found);
+    if lacks {
+        let until = context.now.mono.plus(context.config.timing.resend_every);
+        context.read_queue.awaited_until.set(until);
+    }
+    lacks
+}
+
 /// A reply has outgrown [`room_for_reply`]. Returns whether its read waits for more room. If not,
 /// the reply is an error.
 #[cold]
@@ -219,7 +261,7 @@ pub(crate) fn is_swamped(node: NodeId, context: &Context<'_>) -> bool {
     }
 }
 
-/// Lets a read wait for its turn. If too many wait, the receiver with most loses its last ones.
+/// Lets a read wait for its turn.
 pub(super) fn push(
     command: Box<LongCommand>,
     origin: Origin,
@@ -227,6 +269,25 @@ pub(super) fn push(
     context: &mut Context<'_>,
 ) {
     let (memory, (cost, is_bound)) = (command.own_memory(), command.reply_size());
+    let reply = is_bound.then_some(cost);
+    add(Read { command, origin, name, place: 0, reply, cost, memory, is_twin: false }, context);
+}
+
+/// The same for the twin of a write, whose reply has `cost` bytes.
+pub(crate) fn push_twin(
+    command: Box<LongCommand>,
+    cost: usize,
+    origin: Origin,
+    name: (PartitionId, u64),
+    context: &mut Context<'_>,
+) {
+    let (memory, reply) = (command.own_memory(), Some(cost));
+    add(Read { command, origin, name, place: 0, reply, cost, memory, is_twin: true }, context);
+}
+
+/// If too many wait, the receiver with most loses its last ones.
+fn add(read: Read, context: &mut Context<'_>) {
+    let Read { origin, name, cost, memory, .. } = read;
     let (id, place) = match origin {
         Origin::Client(it) | Origin::Engine(_, it) => {
             ((Way::of(origin), it.client, it.generation), it.sequence)
@@ -242,8 +303,7 @@ pub(super) fn push(
         context.not_taken(name.0, origin, Fate::Running, Term(0), None);
     }
     context.sessions.room.take(memory);
-    let reply = is_bound.then_some(cost);
-    context.read_queue.insert(id, Read { command, origin, name, place, reply, cost, memory });
+    context.read_queue.insert(id, Read { place, ..read });
     while context.read_queue.memory > 2 * context.sessions.room.portion() + memory {
         let flows = context.read_queue.flows.iter();
         let (id, flow) = flows.max_by_key(|(_, flow)| flow.memory).expect("some reads wait");
@@ -252,8 +312,12 @@ pub(super) fn push(
 }
 
 fn refuse(id: FlowId, at: usize, context: &mut Context<'_>) {
-    let Read { command, origin, name, .. } = context.read_queue.remove(id, at);
-    refuse_apart(command.refuse(NO_ROOM), origin, name, context);
+    let Read { command, origin, name, is_twin, .. } = context.read_queue.remove(id, at);
+    if is_twin {
+        context.answer_bytes(name.0, origin, LOST);
+    } else {
+        refuse_apart(command.refuse(NO_ROOM), origin, name, context);
+    }
 }
 
 /// Refuses some of the waiting reads.
@@ -286,14 +350,15 @@ pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
         } else if has_room(read, held, context) {
             let queue = &mut *context.read_queue;
             queue.turn = queue.turn.max(turn);
-            let Read { command, origin, name, reply, .. } = queue.remove(id, 0);
+            let Read { command, origin, name, reply, is_twin, .. } = queue.remove(id, 0);
             // A partition that was made anew may repeat a number.
             queue.end(name, Flaw::None);
             queue.running.insert(name, (id.0, reply));
             *queue.reserved.entry(id.0).or_default() += reply.unwrap_or(0);
             queue.unsized_reads += usize::from(reply.is_none());
             context.sessions.room.take(reply.unwrap_or(0));
-            start_apart(command, origin, name, context);
+            let start = if is_twin { start_twin } else { start_apart };
+            start(command, origin, name, context);
         } else {
             lacks_room |= context.sessions.room.is_tight();
             continue;
@@ -310,7 +375,9 @@ fn is_wanted(read: &Read, context: &Context<'_>) -> bool {
         return read.cost <= sessions.room.small() || window(Way::of(read.origin), context) > 0;
     };
     let most = sessions.room.portion();
+    // The empty reply before a write of ack level `all` waits for that of the write.
     sessions.is_first(ticket)
+        || read.is_twin && sessions.is_next(ticket)
         || sessions.client(ticket.client).is_none_or(|it| it.stashed_bytes() < most)
 }
 
@@ -325,32 +392,46 @@ fn has_room(read: &Read, held: Holding, context: &Context<'_>) -> bool {
     };
     // Without unread replies, waiting would make no room.
     let is_only_way = || held.replies + held.output <= 2 * room.portion() || frees_others();
+    // No share has room for several replies of the largest size, so they go one by one.
+    let is_huge = |bytes: usize| bytes > room.share() / 4;
+    let running = queue.running.values().filter_map(|(_, reply)| *reply);
+    if read.reply.is_some_and(is_huge) && running.chain(context.lines.answers()).any(is_huge) {
+        return false;
+    }
     unknown < room.left() || (queue.running.is_empty() && is_only_way())
 }
 
 /// Counts the values that have changed since their reads began to wait. Refuses the reads whose old
 /// values exceed their part of the share.
+///
+/// A write such as `GETDEL` has freed the values of its twin, and its client has no other copy. So
+/// twins may also borrow the memory that keys have left below their hard limit.
 pub(crate) fn shed_outdated<'s>(
     store_of: impl Fn(PartitionId) -> Option<&'s Store>,
     context: &mut Context<'_>,
 ) {
-    let (most, item) = (2 * context.sessions.room.portion(), context.config.limits.result_bytes);
-    let (mut counted, mut sum, mut refused) = (BTreeSet::new(), 0, Vec::new());
+    let (most, limits) = (2 * context.sessions.room.portion(), &context.config.limits);
+    let free = context.peers.rooms.storable.unwrap_or(0) / u64::from(context.config.engines);
+    let most = [most, most.saturating_add(free as usize)];
+    let (mut counted, mut sums, mut refused) = (BTreeSet::new(), [0; 2], Vec::new());
     for (id, flow) in &context.read_queue.flows {
         for (at, read) in flow.reads.iter().enumerate() {
-            let (partition, mut fits) = (read.name.0, true);
-            read.command.each_outdated(store_of(partition), |version, bytes| {
-                let value = (partition, version, bytes);
-                if sum < most && counted.insert(value) {
-                    sum += bytes.min(item);
+            let (partition, kind, mut fits) = (read.name.0, usize::from(read.is_twin), true);
+            read.command.each_outdated(store_of(partition), |identity, bytes| {
+                // A collection shares the pages that a write has not changed.
+                let is_shared = read.is_twin && matches!(identity, Identity::Version(_));
+                let own = if is_shared { read.cost + 2 * limits.page_bytes } else { bytes };
+                let value = (partition, identity, bytes);
+                if sums[kind] < most[kind] && counted.insert(value) {
+                    sums[kind] += own.min(limits.result_bytes);
                 }
                 fits &= counted.contains(&value);
             });
             refused.extend((!fits).then_some((*id, at)));
         }
     }
-    context.sessions.room.take(sum.saturating_sub(context.read_queue.outdated));
-    context.read_queue.outdated = sum;
+    context.sessions.room.take(sums[0].saturating_sub(context.read_queue.outdated));
+    [context.read_queue.outdated, context.read_queue.taken] = sums;
     for (id, at) in refused.into_iter().rev() {
         refuse(id, at, context);
     }

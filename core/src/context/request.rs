@@ -2,10 +2,11 @@
 
 use alloc::vec::Vec;
 
-use crate::command::{Scope, Spec};
+use crate::command::spec::flag::READONLY;
+use crate::command::{Queued, Scope, Spec};
 use crate::entry::Forwarded;
 use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId, Term};
-use crate::message::{self, Answer, Fate, Message, Ticket};
+use crate::message::{self, Answer, Fate, Ticket};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::time::Instant;
 
@@ -22,6 +23,13 @@ pub(crate) struct Request<'a> {
     pub(crate) forwarded: Option<Forwarded>,
     /// Whether it is answered with OK once the leader has it on disk.
     pub(crate) local: bool,
+}
+
+impl<'a> Request<'a> {
+    #[inline(always)]
+    pub(crate) fn command(&self) -> Queued<'a> {
+        Queued { spec: self.spec, keyspace: self.keyspace, args: self.args }
+    }
 }
 
 /// A [`Request`] that owns its arguments.
@@ -65,8 +73,7 @@ pub(crate) fn writes(spec: &Spec) -> bool {
             | Scope::EveryWrite(_)
             | Scope::WriteUsers
             | Scope::WriteRing
-            | Scope::Exec
-    )
+    ) || spec.scope == Scope::Exec && !spec.has(READONLY)
 }
 
 /// Whether the answer to a write depends neither on its keys nor on its stamp.
@@ -100,11 +107,9 @@ impl Origin {
     /// The reply to a command as [`super::Context::answer_long`] takes it.
     pub(crate) fn prepare(self, partition: PartitionId, reply: Vec<u8>) -> Vec<u8> {
         let Self::Peer { life, attempt, id, .. } = self else { return reply };
-        let (fate, leader, term, bytes) = (Fate::Done, None, Term(0), &reply);
+        let (fate, leader, term, bytes) = (Fate::Done, None, Term(0), &[]);
         let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
-        let mut frame = Vec::with_capacity(reply.len() + 128);
-        message::put(&mut frame, &Message::Answer(answer));
-        frame
+        message::frame_answer(&answer, reply)
     }
 
     /// The client that waits for the answer, if it is connected to this node.

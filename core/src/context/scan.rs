@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::command::{self, Outcome, PLACE_BITS, Reading, ScanOptions, scan_cursor};
 use crate::ids::{Keyspace, PartitionId};
 use crate::placement::Partitioning;
-use crate::resp::{Args, Reply, put_decimal};
+use crate::resp::{Args, Bounded, put_decimal};
 use crate::store::Store;
 
 /// The partition in a client's cursor; 0 stands for the first.
@@ -35,7 +35,7 @@ pub(crate) fn scan(
     args: &Args<'_>,
     reading: Reading<'_>,
     partitioning: &Partitioning,
-    reply: &mut Reply<'_>,
+    reply: &mut Bounded<'_>,
 ) -> Outcome {
     let understood = scan_cursor(args.at(1)).and_then(|cursor| {
         let options = ScanOptions::parse(args)?;

@@ -8,12 +8,11 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::command::{self, Scope, Spec};
+use crate::command::{self, Queued, Spec};
 use crate::config::{Flaw, planted};
 use crate::context::accesses::Accesses;
 use crate::context::{Context, Request};
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::resp::Args;
 use crate::room::{Occupancy, Policy};
 use crate::store::{Candidate, Store};
 use crate::time::{Instant, Span};
@@ -173,17 +172,11 @@ pub(crate) fn demanded(store: &Store, room: &Occupancy) -> u64 {
 
 /// Visits the keys that a command or a transaction makes warmer.
 pub(crate) fn each_access(request: &Request<'_>, mut visit: impl FnMut(Key<'_>)) {
-    let mut note = |spec: &Spec, keyspace, args: &Args<'_>| {
+    request.command().each_within(|Queued { spec, keyspace, args }| {
         if counts_as_access(spec) {
-            command::keys_of(spec, args, keyspace).for_each(&mut visit);
+            command::keys_of(spec, args, *keyspace).for_each(&mut visit);
         }
-    };
-    if request.spec.scope != Scope::Exec {
-        return note(request.spec, request.keyspace, &request.args);
-    }
-    for queued in command::queued_in(&request.args).unwrap_or_default() {
-        note(queued.spec, queued.keyspace, &queued.args);
-    }
+    });
 }
 
 /// Whether a command makes its keys warmer. As in Redis, questions about a key do not.

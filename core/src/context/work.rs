@@ -7,7 +7,7 @@ use crate::bytes::{Malformed, Reader, put_bytes, put_u16, put_u32, put_u64};
 use crate::command::{LongCommand, LongResult};
 use crate::context::{Context, Origin, read_queue};
 use crate::ids::{ClientId, NodeId, PartitionId};
-use crate::message::{Answer, Ticket, open_answer};
+use crate::message::{Answer, Piece, Ticket, open_answer};
 use crate::outputs::{Work, WorkDone};
 use crate::ring::Change;
 
@@ -19,6 +19,8 @@ const FREED_AT_ONCE: usize = 4 << 20;
 pub(crate) enum Done {
     /// A command of a partition has run.
     Command { partition: PartitionId, number: u64, result: Box<LongResult> },
+    /// The twin of a write has built its reply.
+    Twin { name: (PartitionId, u64), origin: Origin, bytes: Vec<u8> },
     /// Another engine of this node has the answer for a client here.
     Answer { ticket: Ticket, bytes: Vec<u8> },
     /// The long answer of another node is decoded.
@@ -101,15 +103,48 @@ pub(super) fn start_apart(
     }));
 }
 
+/// Lets another thread build the reply of a twin.
+pub(super) fn start_twin(
+    twin: Box<LongCommand>,
+    origin: Origin,
+    name: (PartitionId, u64),
+    context: &mut Context<'_>,
+) {
+    context.out.work.push(Work::sharing(move |held| {
+        if let Some(held) = held {
+            held.push(Box::new(twin.shared_keys()));
+        }
+        Done::Twin { name, origin, bytes: origin.prepare(name.0, twin.into_reply()) }
+    }));
+}
+
+impl Context<'_> {
+    /// Takes the result of [`start_twin`].
+    pub(crate) fn answer_twin(&mut self, name: (PartitionId, u64), origin: Origin, bytes: Vec<u8>) {
+        self.read_queue.end(name, self.flaw);
+        self.answer_long(origin, bytes);
+    }
+
+    /// Takes a piece of a long message. Returns its frame once that is complete.
+    pub(crate) fn take_piece(&mut self, from: NodeId, piece: &Piece<'_>) -> Option<Vec<u8>> {
+        if piece.from == 0 {
+            self.lines.drop_large_unfinished(from, piece.number, self.link_share());
+        }
+        self.lines.arrive(from, piece)
+    }
+}
+
 /// Lets another thread decode a long answer.
 pub(crate) fn open_apart(from: NodeId, frame: Vec<u8>, context: &mut Context<'_>) {
     let open = move || Done::Opened { from, answer: open_answer(frame) };
     context.out.work.push(Work::new(open));
 }
 
-/// Lets another thread free long buffers: the system needs a millisecond for about 10 MB.
-pub(super) fn free_apart(buffers: Vec<Vec<u8>>, work: &mut Vec<Work>) {
-    if buffers.iter().any(|buffer| buffer.capacity() > FREED_AT_ONCE) {
+/// Lets another thread free long buffers: the system needs a millisecond for about 10 MB. That
+/// thread may be late, so it gets none that is larger than the `share` of its holder.
+pub(super) fn free_apart(mut buffers: Vec<Vec<u8>>, share: usize, work: &mut Vec<Work>) {
+    buffers.retain(|buffer| (FREED_AT_ONCE + 1..=share).contains(&buffer.capacity()));
+    if !buffers.is_empty() {
         work.push(Work::freeing(move || {
             drop(buffers);
             Done::Freed

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::command::{Spec, consulted, written};
+use crate::command::{Spec, consulted, reads_any, written};
 use crate::ids::{ClientId, EngineId};
 use crate::resp::Args;
 
@@ -30,11 +30,10 @@ impl Written {
     /// Whether a client has written a key that a command names.
     pub(crate) fn by(&self, client: Client, spec: &Spec, args: &Args<'_>) -> bool {
         let has = |key| self.0.contains(&(client, key));
-        !self.0.is_empty() && keys_of(spec, args).any(|key| has(Some(key)) || has(None))
+        let is_written = |name: Option<&[u8]>| match name {
+            Some(name) => has(Some(xxhash_rust::xxh3::xxh3_64(name))) || has(None),
+            None => self.0.range((client, None)..=(client, Some(u64::MAX))).next().is_some(),
+        };
+        !self.0.is_empty() && reads_any(spec, args, is_written)
     }
-}
-
-/// Hashes of the keys that a command names.
-fn keys_of<'a>(spec: &Spec, args: &'a Args<'_>) -> impl Iterator<Item = u64> + use<'a> {
-    spec.keys_in(args).map(|(at, _)| xxhash_rust::xxh3::xxh3_64(args.at(at)))
 }

@@ -86,7 +86,7 @@ pub(crate) use sweep::Keeps;
 pub use sweep::{Sweep, Swept};
 
 use crate::bytes::Malformed;
-use crate::command::{Applying, Budget, Merging, Notes, Queued, Spec, items_for};
+use crate::command::{Applying, Budget, Merging, Notes, Queued, Room, Spec, items_for};
 use crate::config::{EngineConfig, Flaw};
 use crate::crdt::entry::OpenBatch;
 use crate::crdt::history::History;
@@ -95,7 +95,7 @@ use crate::crdt::sweep::Sweeper;
 use crate::crdt::write::Writer;
 use crate::dots::{Actor, Dot, Seen};
 use crate::ids::{Key, Keyspace};
-use crate::resp::{Args, Reply};
+use crate::resp::{Args, Bounded, Reply};
 use crate::ring::Level;
 use crate::store::Store;
 use crate::time::WallTime;
@@ -300,11 +300,33 @@ impl Crdt {
         at: Writing<'_>,
         reply: &mut Reply<'_>,
     ) {
+        self.write_with(&Queued { spec, keyspace, args: *args }, at, Room::ADMITTED, reply);
+    }
+
+    /// The same for the engine, which has to bound the reply and the growth.
+    #[inline]
+    pub(crate) fn write_within(
+        &mut self,
+        write: &Queued<'_>,
+        at: Writing<'_>,
+        room: Room,
+        reply: &mut Bounded<'_>,
+    ) {
+        self.write_with(write, at, room, reply);
+    }
+
+    fn write_with(
+        &mut self,
+        write: &Queued<'_>,
+        at: Writing<'_>,
+        room: Room,
+        reply: &mut Reply<'_>,
+    ) {
         self.finish_change();
         let (Writing { now, keyspaces, .. }, mut cells) = (at, 0);
         // Peers get the result and not the command, so the bound of this node holds.
-        let budget = &Budget::new(reply.most());
-        Queued { spec, keyspace, args: *args }.unfold(reply, |command, place, reply| {
+        let budget = &Budget::new(reply.most(), room);
+        write.unfold(reply, |command, place, reply| {
             // The notes of a command refer to the view as that command has left it.
             cells += self.record(usize::MAX);
             self.noted = Noted { merging: command.spec.merging_of(&command.args), now, keyspaces };
@@ -315,7 +337,7 @@ impl Crdt {
             command.run(place, &mut view.store, applying, budget, Some(&mut self.notes), reply)
         });
         cells += self.record(at.steps);
-        let copied = items_for(args.bytes_len() + budget.claimed());
+        let copied = items_for(write.args.bytes_len() + budget.claimed());
         at.visited.set(at.visited.get() + cells.max(1) + copied);
     }
 

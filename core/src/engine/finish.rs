@@ -106,6 +106,7 @@ impl Engine {
         partitions.shorten_log(context);
         self.heartbeats.send_urgent(context);
         context.send_long_messages();
+        context.trim_scratch();
         relay::send_to_relays(context);
         disk.flush(context);
     }

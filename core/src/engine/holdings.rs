@@ -1,7 +1,8 @@
 //! Books the logs and snapshots of all replicas of an engine, and splits their shares.
 //!
 //! Neither can refuse an item: a follower takes what its leader sends, and a snapshot keeps what a
-//! write replaces.
+//! write replaces. So does the twin of a write, whose reply waits for room. A large answer to
+//! another node exceeds the share of links.
 //!
 //! **Invariant: what they hold beyond their shares is borrowed from the keys.** It counts as
 //! pending, so growing writes wait at every node once the keys have nothing left to lend.
@@ -28,21 +29,22 @@ impl Holdings {
         usage: &mut Usage,
         context: &Context<'_>,
     ) {
-        let (books, before) = (context.books, core::mem::take(self).sum);
+        *self = Self::default();
         for footprint in partitions.iter().filter_map(footprint_of) {
             (self.sum, self.replicas) = (self.sum.plus(footprint), self.replicas + 1);
         }
-        let Footprint { log, kept, received } = self.sum;
+        let (books, Footprint { log, kept, received }) = (context.books, self.sum);
+        let kept = kept + context.read_queue.borrowed();
         books.set(Holder::Log, log);
         let scripts =
             context.interpreter.memory() + context.interpreter.heaps.bytes(context.now.mono);
         books.set(Holder::Scripts, scripts);
-        books.release(Holder::Snapshots, before.kept + before.received);
-        books.add(Holder::Snapshots, kept + received);
+        books.set(Holder::Snapshots, kept + received);
         let beyond =
             |bytes: usize, holder| bytes.saturating_sub(books.budget().share(holder)) as u64;
         let old_values = beyond(kept, Holder::Snapshots);
-        usage.pending = usage.pending.max(beyond(log, Holder::Log)) + old_values;
+        let answers = beyond(context.lines.answers().sum(), Holder::Links);
+        usage.pending = usage.pending.max(beyond(log, Holder::Log)) + old_values + answers;
         if old_values > 0 {
             // An eviction would only move values from the keys to the snapshot.
             usage.evictable = usage.evictable.min(EVICTION_PAUSED);

@@ -206,7 +206,7 @@ impl Turn<'_> {
         if piece.from == 0 && message::is_too_long(piece.bytes, &context.config.limits) {
             return Err(Malformed);
         }
-        match context.lines.arrive(from, piece) {
+        match context.take_piece(from, piece) {
             Some(frame) if message::is_answer(&frame) => open_apart(from, frame, context),
             Some(frame) => return self.on_long_message(from, frame),
             None => {}
@@ -342,6 +342,7 @@ impl Turn<'_> {
             Done::Opened { answer: Ok((answer, bytes)), .. } => {
                 partitions.on_long_answer(&answer, bytes, context);
             }
+            Done::Twin { name, origin, bytes } => context.answer_twin(name, origin, bytes),
             Done::Plan(plan) => planner.take_plan(plan),
             Done::Freed => {}
             Done::Opened { from, answer: Err(Malformed) } => {
@@ -411,7 +412,7 @@ impl Turn<'_> {
         let context = &mut shared.context(self.out);
         let mut buffer = ArgsBuffer::default();
         let args = buffer.decode(handoff.args).expect("engines of one node agree");
-        let Ok(spec) = command::resolve(&args) else {
+        let Ok(spec) = command::resolve_sent(&args) else {
             unreachable!("the other engine has resolved it");
         };
         let Handoff { partition, ticket, proto, keyspace, agreed, .. } = *handoff;

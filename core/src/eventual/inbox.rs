@@ -117,7 +117,7 @@ pub(super) fn open<'a>(
 ) -> Result<Request<'a>, Malformed> {
     let Command { life, attempt, id, proto, keyspace, .. } = *command;
     let args = buffer.decode(command.args)?;
-    let spec = command::resolve(&args).map_err(|_| Malformed)?;
+    let spec = command::resolve_sent(&args).map_err(|_| Malformed)?;
     let has_only_keys = match spec.scope {
         Scope::Exec => command::queued_in(&args)?.iter().all(|queued| uses_keys(queued.spec)),
         _ => uses_keys(spec),

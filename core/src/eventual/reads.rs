@@ -8,7 +8,7 @@ use crate::command::{self, Found, LongCommand, LongResult, Outcome, Reading, Sco
 use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Origin, Request, command_apart, scan};
 use crate::ids::PartitionId;
-use crate::resp::Reply;
+use crate::resp::Bounded;
 use crate::store::Store;
 
 /// Answers a read, or returns it if it takes longer than a turn may.
@@ -26,11 +26,11 @@ pub(super) fn read(
     let mut bytes = core::mem::take(context.scratch);
     bytes.clear();
     let most = context.config.limits.result_bytes;
-    let reply = &mut Reply::new(&mut bytes, proto).within(room_for_reply(request, 0, context));
+    let reply = &mut Bounded::new(&mut bytes, proto, room_for_reply(request, 0, context));
     let outcome = if spec.scope == Scope::Scan {
         scan(id, view, keyspace, args, reading, context.ring.partitioning_of(id), reply)
     } else {
-        command::read(spec, keyspace, args, reading, view, reply)
+        command::read_within(&request.command(), view, (reading, 0), reply)
     };
     assert_ne!(outcome, Outcome::Overdue, "there is only one clock");
     let waits =
@@ -40,8 +40,9 @@ pub(super) fn read(
         context.answer_bytes(id, origin, &bytes);
     }
     *context.scratch = bytes;
-    let long =
-        || Box::new(LongCommand::read(spec, keyspace, proto, args, reading, view).within(most));
+    let long = || {
+        Box::new(LongCommand::read_within(&request.command(), (proto, most), (reading, 0), view))
+    };
     waits.then(long)
 }
 

@@ -148,7 +148,7 @@ impl EventualReplica {
 
 /// Commands.
 impl EventualReplica {
-    /// Whether a command has to wait until this replica has caught up with its peers.
+    /// Whether a command has to wait until this replica has caught up with its peers, or for room.
     #[inline]
     pub(super) fn holds(&mut self, request: &Request<'_>, context: &Context<'_>) -> bool {
         let holds = lags(&self.peers, &self.rounds, context)
@@ -156,7 +156,7 @@ impl EventualReplica {
         if holds {
             self.rounds.hurry(context.now.mono);
         }
-        holds
+        holds || self.awaits_room(request, context)
     }
 
     /// Runs a command whose arguments are checked. Returns a read that is too long for a turn.

@@ -328,6 +328,18 @@ fn put_forward(buffer: &mut Vec<u8>, forward: &Forward<'_>) -> usize {
     start
 }
 
+/// The frame of an answer with these bytes, which stay in their buffer.
+pub(crate) fn frame_answer(answer: &Answer<'_>, mut bytes: Vec<u8>) -> Vec<u8> {
+    let mut head = Vec::new();
+    put_answer(&mut head, &Answer { bytes: &[], ..*answer });
+    let length_at = head.len() - size_of::<u32>();
+    patch_u32(&mut head, length_at, bytes.len() as u32);
+    bytes.reserve_exact(head.len());
+    bytes.splice(..0, head);
+    finish(&mut bytes, 0);
+    bytes
+}
+
 fn put_answer(buffer: &mut Vec<u8>, answer: &Answer<'_>) -> usize {
     let start = begin(buffer, ANSWER);
     put_u32(buffer, answer.partition.0);

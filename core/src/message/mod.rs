@@ -36,7 +36,9 @@ pub(crate) use backup::{
 pub(crate) use decode::{
     decode, is_answer, is_too_long, open_answer, take_entry, take_proto, take_sequence,
 };
-pub(crate) use encode::{begin_append, finish, push_entry, put, put_proto, put_sequence, send};
+pub(crate) use encode::{
+    begin_append, finish, frame_answer, push_entry, put, put_proto, put_sequence, send,
+};
 pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead};
 pub(crate) use memo::Memo;
 pub(crate) use pieces::Lines;

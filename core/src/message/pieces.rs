@@ -118,6 +118,11 @@ impl Lines {
         line.map_or(0, |line| line.unsent - line.commands)
     }
 
+    /// The same for each node.
+    pub(crate) fn answers(&self) -> impl Iterator<Item = usize> {
+        self.by_node.iter().map(|line| line.unsent - line.commands)
+    }
+
     /// Whether anything waits to be sent.
     pub(crate) fn is_busy(&self) -> bool {
         self.waiting > 0
@@ -199,6 +204,12 @@ impl Lines {
         let frame = if whole { arriving.remove(at).map(|frame| frame.bytes) } else { None };
         self.pool = pool;
         frame
+    }
+
+    /// A node begins a frame. Forgets its earlier ones of more than `most` bytes: they have lost a
+    /// piece, unless the network reorders messages.
+    pub(crate) fn drop_large_unfinished(&mut self, from: NodeId, number: u64, most: usize) {
+        self.line(from).arriving.retain(|it| it.number >= number || it.bytes.capacity() <= most);
     }
 
     /// Forgets all frames to and from a node, because their connection is gone.

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 
 use crate::ids::{NodeId, PartitionId};
-use crate::room::{Lack, Occupancy, Resource};
+use crate::room::{Drafted, Lack, Occupancy, Resource};
 use crate::time::{Instant, Span};
 
 /// The last report of each node.
@@ -18,6 +18,7 @@ pub(crate) struct Rooms {
     pub(crate) storable: Option<u64>,
     /// The partition whose quota has room for a result of the largest size, and until when.
     pub(crate) favoured: Option<(PartitionId, Instant)>,
+    pub(crate) drafted: Drafted,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -38,6 +39,7 @@ impl Default for Rooms {
             full: None,
             storable: None,
             favoured: None,
+            drafted: Drafted::default(),
         }
     }
 }

@@ -20,8 +20,10 @@ use crate::entry::Forwarded;
 use crate::ids::Term;
 use crate::message::Fate;
 use crate::replica::apply::Place;
+use crate::replica::large_replies::Receivers;
 use crate::replica::reads::Found;
 use crate::replica::{Outbox, Replica, Waiter};
+use crate::store::Version;
 use crate::time::Instant;
 
 /// The commands of a replica that run outside of turns.
@@ -85,6 +87,8 @@ struct Running {
     forwarded: Option<Forwarded>,
     /// Where its entry goes on.
     next: Place,
+    /// See [`super::large_replies`].
+    twin: Option<Box<LongCommand>>,
 }
 
 impl Replica {
@@ -96,14 +100,15 @@ impl Replica {
         reading: Reading<'_>,
         context: &mut Context<'_>,
     ) -> Found {
-        let Request { spec, keyspace, proto, ref args, .. } = *request;
+        let Request { spec, proto, .. } = *request;
         self.note_accesses(request, context);
         if spec.runs_script() {
             return Found::Script;
         }
         let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
-        let command = LongCommand::read(spec, keyspace, proto, args, reading, &self.store);
-        Found::Long(Box::new(command.with_skew(skew).within(context.config.limits.result_bytes)))
+        let (reply, store) = ((proto, context.config.limits.result_bytes), &self.store);
+        let command = LongCommand::read_within(&request.command(), reply, (reading, skew), store);
+        Found::Long(Box::new(command))
     }
 
     /// Lets another thread run a command and prepare the answer. Returns the number of its result.
@@ -125,16 +130,16 @@ impl Replica {
     /// Lets another thread run a write. The log goes on at `next` after that.
     pub(super) fn write_apart(
         &mut self,
-        command: LongCommand,
-        waiter: Waiter,
-        forwarded: Option<Forwarded>,
+        (command, version): (LongCommand, Version),
+        Receivers { waiter: &waiter, forwarded: &forwarded }: Receivers<'_>,
         next: Place,
         context: &mut Context<'_>,
     ) {
         assert!(self.long_commands.running.is_none(), "nothing is applied while a write runs");
         let command = Box::new(command.within(context.config.limits.result_bytes));
         let number = self.run_apart(command, Origin::None, context);
-        self.long_commands.running = Some(Running { number, waiter, forwarded, next });
+        let twin = self.applying.twin.take(version);
+        self.long_commands.running = Some(Running { number, waiter, forwarded, next, twin });
     }
 
     /// A command has run outside of turns.
@@ -159,7 +164,8 @@ impl Replica {
         self.snapshot.replay_items += result.visited as u64;
         let (answer, batch) = result.rejoin(&mut self.store);
         self.applying.resume(batch, running.next);
-        self.answer_write(running.waiter, running.forwarded, &answer, outbox, context);
+        let receivers = Receivers { waiter: &running.waiter, forwarded: &running.forwarded };
+        self.answer_large_write(receivers, (&answer, running.twin), outbox, context);
     }
 
     /// Tells other nodes now and then that their commands run, so that they do not send them again.
@@ -170,6 +176,7 @@ impl Replica {
         cold_path();
         let write = self.long_commands.running.as_ref().map(|running| running.waiter.origin);
         let mut running: Vec<Origin> = self.reads.running().chain(write).collect();
+        running.extend(context.read_queue.twins_of(self.id));
         // A node cannot repeat a PUBLISH that waits here for earlier leases, or for subscribers.
         let now = context.now.mono;
         if self.raft.lease_age(now).is_none() || self.channels.awaits_subscribers(now) {

@@ -5,18 +5,19 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::bytes::{BufferPool, Reader};
-use crate::command::{self, Applied, LongCommand};
+use crate::command::{self, Applied, BeforeReturn, LongCommand};
 use crate::config::{Bug, EngineConfig, planted};
 use crate::context::{Context, Origin};
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
 use crate::ids::{Index, Term};
 use crate::message::Fate;
 use crate::replica::changes::version_of;
-use crate::replica::forwarding::{Outbox, Verdict};
+use crate::replica::forwarding::{LARGE_ANSWER, Outbox, Verdict};
+use crate::replica::large_replies::{Receivers, Twin};
 use crate::replica::reads::Position;
 use crate::replica::{Replica, Waiter, recall, verify_batch};
-use crate::resp::{ArgsBuffer, Proto, Reply};
-use crate::store::{Prefetch, Store, TOGETHER};
+use crate::resp::{ArgsBuffer, Bounded, Proto};
+use crate::store::{Prefetch, Store, TOGETHER, Version};
 use crate::time::{Stamp, WallTime};
 
 /// A place in an entry: the number of an operation, and where it begins.
@@ -40,6 +41,7 @@ pub(super) struct Applying {
     operation_bytes: usize,
     /// Reused memory for the places of a command's arguments.
     pub(super) arguments: ArgsBuffer,
+    pub(super) twin: Twin,
 }
 
 impl Applying {
@@ -52,6 +54,11 @@ impl Applying {
     fn note_sizes(&mut self, Place { number, start }: Place) {
         let mean = start.checked_div(number as usize).unwrap_or(self.operation_bytes);
         self.operation_bytes = (15 * self.operation_bytes + mean) / 16;
+    }
+
+    /// The memory of the operations that it has copied out of the log.
+    pub(super) fn copied_bytes(&self) -> usize {
+        if self.parts.is_empty() { 0 } else { self.parts.capacity() }
     }
 
     /// Forgets the parts of a batch that a snapshot has replaced.
@@ -156,7 +163,8 @@ impl Replica {
     }
 
     /// Applies the operations of an entry from `place` on, up to one that takes too long for the
-    /// rest of this turn. They are in [`Applying::parts`], unless the entry is `shared`.
+    /// rest of this turn. They are in [`Applying::parts`], unless the entry is `shared`. Only the
+    /// leader counts the keys that go.
     fn apply_batch(
         &mut self,
         (index, term, stamp): (Index, Term, Stamp),
@@ -168,7 +176,6 @@ impl Replica {
         let mut parts = core::mem::take(&mut self.applying.parts);
         let (bug, steps) = (context.config.bug, context.config.limits.write_steps);
         let now = planted!(stamp.wall(), bug, ExpireByOwnClock => context.now.wall);
-        // Only the leader counts the keys that go.
         let (leads, by_index) = (u64::from(self.raft.leads()), planted!(WaiterByIndex, bug));
         // A write takes longer if it has to copy pages that it shares with a snapshot.
         let weight = if self.store.snapshot_in_progress() { 2 } else { 1 };
@@ -201,12 +208,14 @@ impl Replica {
             let mut reply = reply_for(&waiter, forwarded, &mut answer, context.config);
             let (version, before) = (version_of(index, place.number), context.visited.get());
             let applying = command::Applying { now, version, steps, visited: context.visited, bug };
-            match self.apply_operation(bytes, applying, known.is_some(), &mut reply, context) {
+            let receivers = Receivers { waiter: &waiter, forwarded: &forwarded };
+            let how = (applying, known.is_some());
+            match self.apply_operation(bytes, how, (&mut reply, receivers), outbox, context) {
                 Applied::Whole(expired) => {
                     context.visited.update(|visited| before + (visited - before) * weight);
                     context.counts.expired += u64::from(expired) * leads;
                     self.name_author(waiter.origin, version, context);
-                    self.answer_write(waiter, forwarded, &answer, outbox, context);
+                    self.answer_write(receivers, (&answer, version), outbox, context);
                 }
                 Applied::Evicted(keys) => context.counts.evicted += u64::from(keys) * leads,
                 Applied::Later | Applied::Script => {
@@ -215,17 +224,16 @@ impl Replica {
                     break;
                 }
                 Applied::Long => {
-                    let (operation, proto) = (next.start - bytes.len()..next.start, reply.proto());
+                    let (range, proto) = (next.start - bytes.len()..next.start, reply.proto());
                     let batch = shared.map_or_else(|| core::mem::take(&mut parts), <[u8]>::to_vec);
-                    let command =
-                        LongCommand::write(batch, operation, proto, applying, &self.store);
-                    self.write_apart(command, waiter, forwarded, next, context);
+                    let command = LongCommand::write(batch, range, proto, applying, &self.store);
+                    self.write_apart((command, version), receivers, next, context);
                 }
             }
             place = next;
         }
         (*context.scratch, self.applying.parts) = (answer, parts);
-        self.note_cost(from, place, context);
+        self.end_batch(from, place, context);
     }
 
     /// A write is applied next. Answers the earlier reads of its client that have lost their
@@ -258,8 +266,9 @@ impl Replica {
 
     /// Operations are applied up to `place`. `from`: their first place, and the items before them.
     #[inline]
-    fn note_cost(&mut self, from: (Place, usize), place: Place, context: &Context<'_>) {
+    fn end_batch(&mut self, from: (Place, usize), place: Place, context: &Context<'_>) {
         self.applying.note_sizes(place);
+        self.applying.twin = Twin::default();
         let (bytes, items) = (place.start - from.0.start, context.visited.get() - from.1);
         self.snapshot.replay_items += items.saturating_sub(bytes / ITEM_BYTES) as u64;
     }
@@ -269,13 +278,17 @@ impl Replica {
     fn apply_operation(
         &mut self,
         op: &[u8],
-        applying: command::Applying<'_>,
-        proposed: bool,
-        reply: &mut Reply<'_>,
+        (applying, proposed): (command::Applying<'_>, bool),
+        (reply, receivers): (&mut Bounded<'_>, Receivers<'_>),
+        outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) -> Applied {
-        let arguments = &mut self.applying.arguments;
-        match command::apply(op, applying, &mut self.store, arguments, reply).expect(READABLE) {
+        let Applying { arguments, twin, .. } = &mut self.applying;
+        let before_return: BeforeReturn<'_> = &mut |write, store| {
+            twin.prepare((op, write), (store, applying), receivers, outbox, context);
+        };
+        let state = (&mut self.store, arguments);
+        match command::apply_within(op, applying, state, reply, before_return).expect(READABLE) {
             Applied::Script => self.apply_script(op, applying, proposed, reply, context),
             applied => applied,
         }
@@ -305,14 +318,18 @@ impl Replica {
 
     /// Answers a write that was applied. Other nodes may send it again, so its answer is kept.
     #[inline(always)]
-    pub(super) fn answer_write(
+    fn answer_write(
         &mut self,
-        waiter: Waiter,
-        forwarded: Option<Forwarded>,
-        answer: &[u8],
+        receivers: Receivers<'_>,
+        (answer, version): (&[u8], Version),
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
+        if answer.len() > LARGE_ANSWER {
+            let twin = self.applying.twin.take(version);
+            return self.answer_large_write(receivers, (answer, twin), outbox, context);
+        }
+        let (waiter, forwarded) = (*receivers.waiter, *receivers.forwarded);
         if let Some(Forwarded { node, sequence, .. }) = forwarded {
             self.answers.record(node, sequence, answer);
             context.sessions.room.take(answer.len());
@@ -324,7 +341,7 @@ impl Replica {
 
     /// Sends the answer to the node that forwarded the write, which may be this one.
     #[inline(always)]
-    fn tell_answer(
+    pub(super) fn tell_answer(
         &mut self,
         waiter: Waiter,
         forwarded: Option<Forwarded>,
@@ -335,10 +352,11 @@ impl Replica {
         if waiter.origin != Origin::None && !context.withholds(waiter.origin, answer.len()) {
             context.answer_bytes(self.id, waiter.origin, answer);
         }
-        let Some(Forwarded { node, sequence, .. }) = forwarded else { return };
-        let own = node == context.config.node && sequence.life == context.life;
-        if own && !self.is_corrupt() {
-            outbox.complete_write(sequence.number, answer, self.id, context);
+        if let Some(own) = forwarded.filter(|it| it.is_of(context.config.node, context.life))
+            && !self.is_corrupt()
+            && let Some(origin) = outbox.finish_write(own.sequence.number, answer.len(), context)
+        {
+            context.answer_bytes(self.id, origin, answer);
         }
     }
 
@@ -381,8 +399,8 @@ impl Replica {
             let (version, bug) = (version_of(index, place), context.config.bug);
             let visited = &Cell::new(0);
             let applying = command::Applying { now, version, steps: usize::MAX, visited, bug };
-            let reply = &mut Reply::nowhere();
-            let done = command::apply(&half, applying, store, arguments, reply);
+            let (state, reply) = ((store, arguments), &mut Bounded::nowhere());
+            let done = command::apply_within(&half, applying, state, reply, &mut |_, _| ());
             assert!(done.is_ok(), "{READABLE}");
             self.look_up(Position::after(index), context);
         }
@@ -424,21 +442,23 @@ fn reply_for<'a>(
     forwarded: Option<Forwarded>,
     answer: &'a mut Vec<u8>,
     config: &EngineConfig,
-) -> Reply<'a> {
+) -> Bounded<'a> {
     answer.clear();
-    let reply = match forwarded {
-        Some(forwarded) => Reply::new(answer, forwarded.proto),
-        None if matches!(waiter.origin, Origin::None) => Reply::nowhere(),
-        None => Reply::new(answer, waiter.proto),
-    };
-    reply.within(config.limits.result_bytes)
+    match forwarded {
+        Some(forwarded) => Bounded::new(answer, forwarded.proto, config.limits.result_bytes),
+        None if matches!(waiter.origin, Origin::None) => Bounded::nowhere(),
+        None => Bounded::new(answer, waiter.proto, config.limits.result_bytes),
+    }
 }
 
 /// Appends the operations of an entry to those of the parts before it.
 fn add_operations(parts: &mut Vec<u8>, kind: Kind, body: &[u8], pool: &mut BufferPool) {
     let needed = parts.len() + body.len();
     if kind == Kind::Part && needed > parts.capacity() {
-        let mut smaller = core::mem::replace(parts, pool.take(PARTS_GROWTH * needed));
+        // Each step copies the buffer, and a limit of the process counts its unused room too.
+        let announced = entry::announced_len(if parts.is_empty() { body } else { parts });
+        let room = announced.min(MOST_ANNOUNCED).max(needed + needed / 2) + 2 * body.len();
+        let mut smaller = core::mem::replace(parts, pool.take(room));
         parts.append(&mut smaller);
         pool.offer(&mut smaller);
     }
@@ -478,8 +498,7 @@ const NOBODY: Waiter = Waiter {
 const ITEM_BYTES: usize = 8;
 /// Bytes that the buffer for operations may keep.
 const PARTS_KEPT: usize = 64 << 10;
-/// The factor by which it grows for a large batch. Each step copies it, and unused room costs only
-/// addresses.
-const PARTS_GROWTH: usize = 8;
+/// It grows to the length that an operation announces, but at most this far at once.
+const MOST_ANNOUNCED: usize = 128 << 20;
 
 const READABLE: &str = "entries are read before they enter the log";

@@ -190,6 +190,7 @@ impl Replica {
         let mut held = self.reads.holding();
         held.commands += self.submissions.bytes + self.held.bytes + self.channels.memory();
         held.commands += self.recalled.bytes();
+        held.replies += self.participant.result_bytes();
         held
     }
 

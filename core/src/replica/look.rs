@@ -11,7 +11,7 @@ use crate::replica::Replica;
 use crate::replica::closing::refusal;
 use crate::replica::forwarding::OVERTAKEN;
 use crate::replica::reads::Found;
-use crate::resp::Reply;
+use crate::resp::Bounded;
 use crate::ring::Level;
 use crate::time::WallTime;
 
@@ -54,7 +54,7 @@ impl Replica {
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
         let most = room_for_reply(request, self.reads.found_bytes, context);
-        let mut reply = Reply::new(&mut bytes, *proto).within(most);
+        let mut reply = Bounded::new(&mut bytes, *proto, most);
         let error = refusal(request, &self.store).or(is_locked.then_some(command::LOCKED));
         let is_overtaken = request.forwarded.is_some_and(|write| self.answers.has_applied(write))
             && !Flaw::RepeatedReadSeesLaterWrite.active(context.flaw);
@@ -97,7 +97,7 @@ impl Replica {
         &mut self,
         request: &Request<'_>,
         reading: Reading<'_>,
-        reply: &mut Reply<'_>,
+        reply: &mut Bounded<'_>,
         context: &mut Context<'_>,
     ) -> Outcome {
         let (&Request { spec, keyspace, ref args, .. }, store) = (request, &self.store);
@@ -109,7 +109,7 @@ impl Replica {
             return if self.long_commands.holds_store() { Outcome::Overdue } else { Outcome::Long };
         }
         let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
-        match command::read_with_skew(spec, keyspace, args, (reading, skew), store, reply) {
+        match command::read_within(&request.command(), store, (reading, skew), reply) {
             Outcome::Long if spec.runs_script() => {
                 self.try_script(request, reading, reply, context)
             }

@@ -1,9 +1,11 @@
 //! Keeps a replica within its part of the memory: its writes in flight, its log and its snapshots.
 //!
 //! **Invariant: the quotas of all partitions add up to the memory that is free below the hard
-//! limit, plus one result for each engine that leads.**
+//! limit, plus one result for each engine that leads, and one for a transaction across
+//! partitions.**
 
-use crate::command::{self, Built, Quota};
+use crate::command::{self, Built, Ceiling, DraftLimits, Quota, Spec};
+use crate::config::Flaw;
 use crate::context::Context;
 use crate::context::portion::{Footprint, Portion};
 use crate::ids::Index;
@@ -32,7 +34,7 @@ pub(super) struct Memory {
 impl Replica {
     pub(crate) fn footprint(&self) -> Footprint {
         Footprint {
-            log: self.raft.log.bytes() as usize + self.batch.bytes(),
+            log: self.raft.log.bytes() as usize + self.batch.bytes() + self.applying.copied_bytes(),
             kept: self.store.snapshot_memory() + self.store.memory_of_shadows(),
             received: self.snapshot.received().unwrap_or(0),
         }
@@ -79,10 +81,11 @@ impl Replica {
 
     /// The quota of a write that joins the batch now, if it gets one.
     #[inline(never)]
-    pub(super) fn grant_quota(&mut self, context: &mut Context<'_>) -> Option<Quota> {
-        let free = self.free_memory(context)?;
-        let (now, config) = (context.now.mono, context.config);
-        let mut bytes = free.div_ceil(self.memory.portion.replicas);
+    pub(super) fn grant_quota(&mut self, spec: &Spec, context: &mut Context<'_>) -> Option<Quota> {
+        let (now, config, level) = (context.now.mono, context.config, context.ring.level());
+        let is_covered = level >= Level::RELEASE_0_4 || spec.ceiling() != Some(Ceiling::HardLimit);
+        let free = self.free_memory(context).filter(|_| is_covered)?;
+        let mut bytes = self.part_of(free);
         let favoured = &mut context.peers.rooms.favoured;
         if favoured.is_none_or(|(id, until)| id == self.id || until <= now) {
             // The time matters only if this replica is deleted first.
@@ -90,7 +93,22 @@ impl Replica {
             self.memory.favoured_until = Some(self.batch_index());
             bytes = bytes.max(free.min(config.limits.result_bytes as u64));
         }
-        Some(Quota::new(&self.store, bytes))
+        Some(Quota::new(&self.store, bytes, level))
+    }
+
+    /// The limits for the draft of a transaction across partitions.
+    pub(super) fn draft_limits(&self, context: &Context<'_>) -> DraftLimits {
+        let free =
+            self.free_memory(context).filter(|_| !Flaw::DraftWithoutQuota.active(context.flaw));
+        let [own, shared] = free.map_or([u64::MAX; 2], |free| [self.part_of(free), free]);
+        let [own, shared] = [own, shared].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+        DraftLimits { result_bytes: context.config.limits.result_bytes, own, shared }
+    }
+
+    /// The part of the free memory for the writes of this log. Under locks, a draft gets half.
+    fn part_of(&self, free: u64) -> u64 {
+        let is_locked = self.participant.is_active || self.store.has_locks();
+        free.div_ceil(self.memory.portion.replicas << u8::from(is_locked))
     }
 
     /// Lets another partition have the large quota, once the writes here need it no longer.

@@ -16,6 +16,7 @@ pub(crate) mod forwarding;
 mod freshness;
 mod held;
 mod hold;
+mod large_replies;
 mod look;
 mod memory;
 mod moves;

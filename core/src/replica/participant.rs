@@ -119,6 +119,12 @@ impl Participant {
         self.bars(request) && self.is_patient(context) && !is_ignored
     }
 
+    /// Bytes of the results that it keeps for the coordinator.
+    pub(super) fn result_bytes(&self) -> usize {
+        let drafting = self.locked.as_ref().and_then(|locked| locked.drafting.as_ref());
+        drafting.and_then(|it| it.results.as_ref().ok()).map_or(0, Vec::len)
+    }
+
     fn batch(&self) -> Option<BatchId> {
         self.locked.as_ref()?.batch
     }
@@ -305,13 +311,14 @@ pub(super) fn serve(replica: &mut Replica, context: &mut Context<'_>) {
 /// Runs a round whose locks are applied: once, and only after all earlier ones.
 fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
     let (store, now, config) = (&replica.store, context.now.mono, context.config);
+    let limits = replica.draft_limits(context);
     let Participant { locked: Some(locked), round: Some(round), .. } = &mut replica.participant
     else {
         unreachable!("the round is of the locked batch");
     };
     let Round { asker, batch, number, .. } = *round;
     let drafting = locked.drafting.get_or_insert_with(|| {
-        let draft = Draft::new(store, config.limits.result_bytes, config.bug);
+        let draft = Draft::new(store, limits, config.bug);
         Drafting { draft, rounds: 0, results: Ok(Vec::new()), travel_until: now }
     });
     if number > drafting.rounds {
@@ -319,7 +326,7 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
     }
     let calls = core::mem::take(&mut round.calls);
     if number == drafting.rounds && drafting.results.is_ok() {
-        drafting.results = drafting.draft.run(&calls, store);
+        drafting.results = drafting.draft.run(&calls, store, &mut context.peers.rooms.drafted);
         (drafting.rounds, drafting.travel_until) = (number + 1, now);
     }
     let report = match &drafting.results {

@@ -150,7 +150,7 @@ impl Replica {
         }
         let is_dated = command::may_name_moment(spec, args);
         let translated = if is_dated { self.translate(request, context) } else { None };
-        let quota = if command::builds(spec) { self.grant_quota(context) } else { None };
+        let quota = if spec.builds() { self.grant_quota(spec, context) } else { None };
         let entry = &mut self.batch.entry;
         if self.batch.waiters.is_empty() {
             entry::begin(entry, Kind::Batch, Stamp(0));

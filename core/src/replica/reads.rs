@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::spec::flag;
-use crate::command::{self, LongCommand, LongResult, Spec};
+use crate::command::{self, LongCommand, LongResult, Scope, Spec};
 use crate::config::{self, Flaw, planted};
 use crate::context::{Context, Origin, Request};
 use crate::entry::Forwarded;
@@ -386,15 +386,15 @@ impl Replica {
         args: &Args<'_>,
         context: &Context<'_>,
     ) -> Index {
-        if spec.keys.is_empty() || spec.runs_script() || !command::patterns(spec, args).is_empty() {
-            needed = if self.batch.is_empty() { self.raft.log.last() } else { self.batch_index() };
+        let last = if self.batch.is_empty() { self.raft.log.last() } else { self.batch_index() };
+        let names_none = spec.keys.is_empty() && spec.scope != Scope::Exec;
+        if names_none || spec.runs_script() || !command::patterns(spec, args).is_empty() {
+            needed = last;
         }
-        for (at, _) in spec.keys_in(args) {
-            needed = needed.max(self.touched.last_write(args.at(at)));
-            if planted!(false, context.config.bug, FirstKeyDecides => true) {
-                break;
-            }
-        }
+        command::reads_any(spec, args, |name| {
+            needed = needed.max(name.map_or(last, |name| self.touched.last_write(name)));
+            planted!(false, context.config.bug, FirstKeyDecides => true)
+        });
         needed
     }
 
@@ -498,10 +498,13 @@ impl Replica {
             Origin::Engine(..) => !read.spec.has(flag::PUBSUB),
             Origin::None | Origin::Peer { .. } => false,
         };
-        let last = |at| self.touched.last_write(args.at(at)).max(self.touched.last_write_of_all());
         let within = u64::from(read.position.place < u32::MAX);
-        let after = |at| last(at).0 + within > read.position.index.0;
-        written && read.spec.keys_in(args).any(|(at, _)| after(at))
+        written
+            && command::reads_any(read.spec, args, |name| {
+                let last = name
+                    .map(|it| self.touched.last_write(it).max(self.touched.last_write_of_all()));
+                last.is_none_or(|last| last.0 + within > read.position.index.0)
+            })
     }
 
     /// Passes reads on to the next leader, or returns them to the node that forwarded them.

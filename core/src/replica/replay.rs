@@ -16,7 +16,7 @@ use crate::replica::changes::version_of;
 use crate::replica::forwarding::{LARGE_ANSWER, Verdict};
 use crate::replica::state::Snapshot;
 use crate::replica::verify_batch;
-use crate::resp::{ArgsBuffer, Reply};
+use crate::resp::{ArgsBuffer, Bounded};
 
 /// Bytes of answers to forwarded writes that a partition may always keep.
 const KEPT_BYTES: usize = 2 << 20;
@@ -69,11 +69,14 @@ fn apply_batch(
             continue;
         }
         answer.clear();
-        let reply = forwarded.map_or(Reply::nowhere(), |it| Reply::new(&mut answer, it.proto));
-        let reply = &mut reply.within(config.limits.result_bytes);
+        let most = config.limits.result_bytes;
+        let reply = &mut forwarded
+            .map_or(Bounded::nowhere(), |it| Bounded::new(&mut answer, it.proto, most));
         let (now, version, visited) = (stamp.wall(), version_of(index, place), &Cell::new(0));
         let applying = Applying { now, version, steps: usize::MAX, visited, bug: config.bug };
-        let applied = command::apply(bytes, applying, store, &mut buffer, reply).expect(READABLE);
+        let applied =
+            command::apply_within(bytes, applying, (store, &mut buffer), reply, &mut |_, _| ());
+        let applied = applied.expect(READABLE);
         assert!(!matches!(applied, Applied::Later | Applied::Long), "there is no limit of steps");
         if matches!(applied, Applied::Script) {
             let state = (&mut *store, &mut *interpreter);

@@ -22,7 +22,7 @@ use crate::context::{Context, Request};
 use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::changes::index_of;
-use crate::resp::{ArgsBuffer, Reply};
+use crate::resp::{ArgsBuffer, Bounded, Reply};
 use crate::time::{Instant, LogClock};
 
 /// A script with a heap up to this size never holds up other partitions.
@@ -79,7 +79,7 @@ impl Replica {
         op: &[u8],
         applying: Applying<'_>,
         proposed: bool,
-        reply: &mut Reply<'_>,
+        reply: &mut Bounded<'_>,
         context: &mut Context<'_>,
     ) -> Applied {
         if !self.admits_script(self.scripts.write.is_unfinished(), context) {
@@ -114,7 +114,7 @@ impl Replica {
         &mut self,
         &Request { spec, keyspace, args, .. }: &Request<'_>,
         reading: Reading<'_>,
-        reply: &mut Reply<'_>,
+        reply: &mut Bounded<'_>,
         context: &mut Context<'_>,
     ) -> Outcome {
         if !self.admits_script(false, context) {
@@ -162,7 +162,7 @@ impl Replica {
             let args = buffer.decode(&read.args).expect("it was encoded here");
             let (command, limits) =
                 (Queued { spec: read.spec, keyspace: read.keyspace, args }, &context.config.limits);
-            let reply = &mut Reply::new(&mut bytes, read.proto).within(limits.result_bytes);
+            let reply = &mut Bounded::new(&mut bytes, read.proto, limits.result_bytes);
             let outcome =
                 run.resume(&command, limits.write_steps, &self.store, context.interpreter, reply);
             self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use crate::command::{Scope, Step};
 use crate::config::Flaw;
-use crate::context::{Context, Request, StoredRequest};
+use crate::context::{Context, Origin, Request, StoredRequest};
 use crate::ids::{BatchId, PartitionId, Term};
 use crate::message::Fate;
 use crate::replica::Replica;
@@ -31,6 +31,11 @@ pub(crate) struct Submissions {
 impl Submissions {
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
+    }
+
+    /// The receivers of their replies, in order.
+    pub(crate) fn origins(&self) -> impl Iterator<Item = Origin> {
+        self.waiting.iter().map(|command| command.origin)
     }
 
     /// Takes a write of partition 0, if it is a transaction or has to stay behind one.

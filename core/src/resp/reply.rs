@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 use core::fmt::{self, Write as _};
+use core::ops::{Deref, DerefMut};
 
 /// The protocol version of a client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,6 +30,40 @@ pub struct Reply<'a> {
     stop: usize,
     /// The buffer, once the answer has outgrown the bound. The rest of the answer is discarded.
     outgrown: Option<&'a mut Vec<u8>>,
+}
+
+/// A reply that has a bound. The engine can run a command on keys only with such a reply.
+#[derive(Debug)]
+pub(crate) struct Bounded<'a>(Reply<'a>);
+
+impl<'a> Bounded<'a> {
+    /// Appends an answer of about `most` bytes to `out`.
+    #[inline]
+    pub(crate) fn new(out: &'a mut Vec<u8>, proto: Proto, most: usize) -> Self {
+        Self(Reply::new(out, proto).within(most))
+    }
+
+    /// Discards the answer.
+    #[inline]
+    pub(crate) fn nowhere() -> Self {
+        Self(Reply::nowhere())
+    }
+}
+
+impl<'a> Deref for Bounded<'a> {
+    type Target = Reply<'a>;
+
+    #[inline(always)]
+    fn deref(&self) -> &Reply<'a> {
+        &self.0
+    }
+}
+
+impl DerefMut for Bounded<'_> {
+    #[inline(always)]
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
+    }
 }
 
 impl<'a> Reply<'a> {
@@ -90,6 +125,11 @@ impl<'a> Reply<'a> {
     /// Whether an earlier part of the answer has outgrown the bound, and so used it up.
     pub(crate) fn is_spent(&self) -> bool {
         self.end == 0
+    }
+
+    /// Notes that the parts of the answer so far have used up the bound.
+    pub(crate) fn spend(&mut self) {
+        self.end = 0;
     }
 
     /// Announces `bytes` more bytes. Returns whether they are written: the answer is neither

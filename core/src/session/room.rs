@@ -11,7 +11,7 @@ use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::outputs::Buffers;
 use crate::resp::Args;
-use crate::session::{Client, Sessions, Slot, State};
+use crate::session::{Client, Kind, Sessions, Slot, State};
 
 /// Bytes that an open command takes in queues, besides its arguments.
 pub(crate) const COMMAND_BYTES: usize = 256;
@@ -32,6 +32,8 @@ pub(crate) struct ClientShare {
     open: usize,
     /// The last count, and all growth since.
     used: usize,
+    /// The part of the last count that no client frees by reading.
+    lasting: usize,
     small: usize,
     item: usize,
 }
@@ -46,7 +48,7 @@ impl ClientShare {
     /// A share that may be exceeded by one `item`.
     pub(crate) fn new(share: usize, item: usize, used: usize) -> Self {
         let (tight, small) = (share / 4 * 3, (share / 128).clamp(TINY_BYTES, 16 << 10));
-        Self { share, tight, open: tight, used, small, item }
+        Self { share, tight, open: tight, used, lasting: 0, small, item }
     }
 
     /// Whether the share has a limit.
@@ -96,6 +98,16 @@ impl ClientShare {
         self.used >= self.tight
     }
 
+    /// Whether it is tight, and would be less so if clients read their replies.
+    pub(crate) fn is_tight_for_replies(&self) -> bool {
+        self.is_tight() && self.used - self.lasting > self.portion()
+    }
+
+    /// Notes how much of the last count is neither replies nor output.
+    pub(crate) fn note_lasting(&mut self, bytes: usize) {
+        self.lasting = bytes;
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.used >= self.share
     }
@@ -113,14 +125,20 @@ impl ClientShare {
     /// Whether a new read may build a reply of this size, whatever else it competes with.
     #[inline]
     pub(crate) fn has(&self, bytes: usize) -> bool {
-        bytes <= self.open.saturating_sub(self.used)
+        bytes <= self.open.saturating_sub(self.used).min(self.largest_at_once())
     }
 
     /// The size of a reply that a new read may build, for a receiver that takes `window` bytes.
     #[inline]
     pub(crate) fn for_reply(&self, window: usize) -> usize {
         let least = if self.is_full() { TINY_BYTES } else { self.small };
-        self.open.saturating_sub(self.used).min(window).max(least)
+        self.open.saturating_sub(self.used).min(window).min(self.largest_at_once()).max(least)
+    }
+
+    /// A reply that is built within a turn is copied on its way. A larger one waits, and is not.
+    #[inline]
+    fn largest_at_once(&self) -> usize {
+        self.share / 4
     }
 
     /// The size by which a read's reply limits the later commands of all clients. With a share,
@@ -223,12 +241,21 @@ impl Client {
         self.generation
     }
 
-    pub(crate) fn has_open_reads(&self) -> bool {
-        self.reads > 0
+    /// Whether a partition may hold a reply back for it.
+    pub(crate) fn awaits_partition(&self) -> bool {
+        self.reads > 0 || self.slots.iter().rev().any(|it| it.kind == Kind::Write && it.is_open())
     }
 }
 
 impl Sessions {
+    /// Whether all earlier commands of the client have run. Their replies may still wait.
+    pub(crate) fn is_next(&self, ticket: Ticket) -> bool {
+        self.client(ticket.client).is_some_and(|client| {
+            let earlier = client.slots.range(..(ticket.sequence - client.first) as usize);
+            earlier.rev().all(|slot| !slot.is_open() || slot.command.is_none())
+        })
+    }
+
     /// Counts a command that goes to another engine.
     pub(crate) fn note_handed(&mut self, ticket: Ticket, bytes: usize) {
         if bytes > COMMAND_BYTES && self.room.is_limited() && self.is_open(ticket) {

@@ -7,6 +7,7 @@ use crate::store::changes::Changes;
 use crate::store::content::{Body, Content};
 use crate::store::events::EVENTS_SETTING;
 use crate::store::offset::OFFSET;
+use crate::store::record::INLINE_MOST;
 use crate::store::removals::{TRACING, hidden, witnesses};
 use crate::store::retention::RETENTION;
 use crate::store::segment::Entry;
@@ -22,8 +23,15 @@ impl Store {
         let traces = self.traces_removals();
         // The setting decides which writes leave events, and the offset translates Unix times.
         for key in keys.chain([EVENTS_SETTING, OFFSET, TRACING, BUILT, RETENTION]) {
-            if let Some(entry) = self.entry(key) {
-                part.put_entry(key, entry);
+            match self.entry(key) {
+                Some(entry @ Entry { content: Content::Text(Text::Whole(text)), .. })
+                    if text.len() > INLINE_MOST =>
+                {
+                    let content = self.shared_content(key);
+                    part.table_mut(key.keyspace).set(Entry { key: key.name, content, ..entry });
+                }
+                Some(entry) => part.put_entry(key, entry),
+                None => {}
             }
             if traces {
                 part.take_traces(key, self);
@@ -132,11 +140,15 @@ impl Store {
         expires_at: Option<WallTime>,
         version: Version,
     ) {
-        let content = match from.table(key.keyspace).and_then(|table| table.large_body(key.name)) {
+        self.set_content(key, from.shared_content(key), expires_at, version);
+    }
+
+    /// The value of a key, in a form that another store does not copy.
+    fn shared_content(&self, key: Key<'_>) -> Content<'_> {
+        match self.table(key.keyspace).and_then(|table| table.large_body(key.name)) {
             Some(Body::Text(blocks)) => Content::Text(Text::Blocks(blocks)),
-            _ => from.get(key).expect("the other store has the key").content,
-        };
-        self.set_content(key, content, expires_at, version);
+            _ => self.get(key).expect("the store has the key").content,
+        }
     }
 
     /// Takes over what another store knows of the removal of a key.

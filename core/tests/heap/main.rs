@@ -137,14 +137,20 @@ fn clients_that_never_read_make_way_for_one_that_does() {
 }
 
 #[test]
-fn replicas_do_not_keep_all_large_replies_to_forwarded_writes() {
+fn large_replies_to_writes_arrive_at_the_pace_of_their_reader() {
     let (_turn, mut cluster) = start();
-    for place in [0, 2] {
-        cluster.connect((place, FAST), |at| match at {
-            0..300 => Some("GETEX missing".into()),
-            _ => (at < 360).then(|| "GETEX large".into()),
+    for (place, keyspace) in [(0, 0), (1, 0), (3, 0), (4, 0), (0, 1), (1, 1)] {
+        let reader = cluster.connect((place, SLOW), move |at| match at {
+            0 => Some(format!("SELECT {keyspace}")),
+            1..=300 => Some("GETEX missing".into()),
+            _ if keyspace == 1 => (at <= 360).then(|| "GETEX large".into()),
+            // A change would begin a chunk of each replica's history, which is another holder.
+            _ => (at <= 360).then(|| "GETEX large PERSIST".into()),
         });
-        run_within_budget(&mut cluster, 1_500, &format!("engine {place}"));
+        let case = format!("keyspace {keyspace} at engine {place}");
+        run_within_budget(&mut cluster, 3_000, &case);
+        let (client, all) = (&cluster.clients[&reader], OK + 300 * "$-1\r\n".len() + 60 * REPLY);
+        assert_eq!((client.received, client.is_closed), (all, false), "{case}");
     }
 }
 

@@ -91,12 +91,13 @@ pub(super) fn serve() -> io::Result<()> {
         return fast::return_freed();
     }
     driftless::usage::describe_allocator(|| Some(IN_USE.load(Relaxed)));
-    // All threads and sizes share one heap, which reuses its pages without faults.
+    // All threads share one heap, which reuses its pages without faults. Only the buffers of very
+    // large values are mapped apart, because they would leave large gaps there.
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     if limit().is_some() {
         for (option, value) in [
             (libc::M_ARENA_MAX, 1),
-            (libc::M_MMAP_THRESHOLD, 32 << 20),
+            (libc::M_MMAP_THRESHOLD, 4 << 20),
             (libc::M_TRIM_THRESHOLD, 64 << 20),
         ] {
             // SAFETY: the values are valid, and no other thread runs.

@@ -30,6 +30,9 @@ const COPIES: usize = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Greed {
     ReadsMuch,
+    ReadsInTransactions,
+    ReadsAcross,
+    GetsByWrites,
     LeavesRepliesUnread,
     /// It publishes to a channel that all such clients subscribe to.
     LeavesMessagesUnread,
@@ -39,8 +42,11 @@ enum Greed {
     Blocks,
 }
 
-const GREEDS: [Greed; 8] = [
+const GREEDS: [Greed; 11] = [
     Greed::ReadsMuch,
+    Greed::ReadsInTransactions,
+    Greed::ReadsAcross,
+    Greed::GetsByWrites,
     Greed::LeavesRepliesUnread,
     Greed::LeavesMessagesUnread,
     Greed::NeverExecutes,
@@ -150,6 +156,14 @@ impl Greedy {
             let words: &[&[u8]] = match self.greeds[&client] {
                 Greed::ReadsMuch | Greed::LeavesRepliesUnread => &[b"MGET", KEY, KEY, KEY, KEY],
                 Greed::LeavesMessagesUnread => &[b"PUBLISH", KEY, &VALUE.repeat(COPIES)],
+                Greed::ReadsInTransactions => queue(client, &[&[b"GET", KEY][..]; COPIES], clients),
+                Greed::ReadsAcross => {
+                    // Only the first keyspace has keys in all partitions.
+                    let last: [&[&[u8]]; 3] =
+                        [&[b"SELECT", b"0"], &[b"EXISTS", &name[8..12]], &[b"SELECT", KEYSPACE]];
+                    queue(client, &[&[&[b"GET", KEY][..]; COPIES][..], &last].concat(), clients)
+                }
+                Greed::GetsByWrites => queue(client, &[&[b"GETEX", KEY][..]; COPIES], clients),
                 Greed::NeverExecutes => &[b"ECHO", &VALUE.repeat(COPIES)],
                 Greed::Subscribes => &[b"SUBSCRIBE", &name],
                 Greed::Watches => &[b"WATCH", &name],
@@ -182,4 +196,15 @@ impl Greedy {
             clients.report_violation(within_budget::NAME, what);
         }
     }
+}
+
+/// Begins a transaction with these commands. Returns the command that ends it.
+fn queue(
+    client: usize,
+    commands: &[&[&[u8]]],
+    clients: &mut Clients<'_>,
+) -> &'static [&'static [u8]] {
+    clients.send_unchecked(client, &[b"MULTI"], false);
+    commands.iter().for_each(|words| _ = clients.send_unchecked(client, words, false));
+    &[b"EXEC"]
 }

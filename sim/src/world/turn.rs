@@ -191,7 +191,7 @@ impl World {
             self.checkers.after_turn(at, place, engine, changed, out);
         }
         if within_budget::applies(&self.options.limits)
-            && let Some(what) = within_budget::judge(node, within_budget::booked(engine.books()))
+            && let Some(what) = within_budget::judge_books(node, engine.books())
         {
             self.report_violation(within_budget::NAME, what);
         }

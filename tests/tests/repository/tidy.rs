@@ -254,6 +254,10 @@ const PURE: &[&str] = &["core/src", "core/lua/src", "core/recording/src", "sim/s
 /// The checks of commands, and the owners of parked ones.
 const CLIENT_PARTS: &[&str] = &["core/src/engine/clients/admit", "core/src/engine/clients/parked"];
 
+/// The parts of the core that run commands for clients.
+const ENGINE: &[&str] =
+    &["core/src/context", "core/src/engine", "core/src/eventual", "core/src/replica"];
+
 const BANS: &[Ban] = &[
     (CORES, "std::", "the core has no std", &[]),
     (CORES, "extern crate std", "the core has no std", &[]),
@@ -270,6 +274,8 @@ const BANS: &[Ban] = &[
     (PURE, "UdpSocket", "nothing here opens a socket", &[]),
     (&["sim/src/world/faults"], "impl World", "a fault generator is a function", SIM_EFFECTS),
     (CLIENT_PARTS, "impl Clients", "a part owns its fields, and borrows what else it needs", &[]),
+    (ENGINE, "command::apply", "the engine bounds each reply: use `apply_within`", &[]),
+    (ENGINE, "command::read", "the engine bounds each reply: use `read_within`", &[]),
     (CORES, "println!", "the core does no I/O", &[]),
     (CORES, "eprintln!", "the core does no I/O", &[]),
     (&["core", "node", "sim"], "dbg!", "left over", &[]),

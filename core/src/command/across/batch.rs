@@ -38,18 +38,31 @@ pub(crate) enum Next {
 pub(crate) struct Batch {
     transactions: Vec<Execution>,
     rounds: Rounds,
-    /// The most bytes of calls, results and Lua heaps.
-    most: usize,
+    limits: BatchLimits,
+    /// Whether some transactions have had to leave it, or have failed alone.
+    was_bisected: bool,
+}
+
+/// The most bytes of calls, results and Lua heaps in a batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BatchLimits {
+    /// For one transaction, and for several.
+    pub(crate) alone: usize,
+    pub(crate) shared: usize,
+    /// Whether participants can be told the second, so that they stop in time.
+    pub(crate) tells_shared: bool,
 }
 
 impl Batch {
     pub(crate) fn new(
         transactions: Vec<Execution>,
         partitioning: &Partitioning,
-        most: usize,
+        limits: BatchLimits,
     ) -> Self {
-        let rounds = Rounds::new(partitioning, sites_of(&transactions));
-        Self { transactions, rounds, most: most.min(MOST_BYTES) }
+        let rounds = Rounds::new(partitioning, BTreeMap::new());
+        let mut batch = Self { transactions, rounds, limits, was_bisected: false };
+        batch.restart();
+        batch
     }
 
     /// Forgets all calls.
@@ -57,6 +70,21 @@ impl Batch {
         let whole = self.transactions.iter().flat_map(|it| &it.whole).copied().collect();
         self.transactions.iter_mut().for_each(|transaction| transaction.restart(&whole));
         self.rounds = Rounds::new(&self.rounds.partitioning, sites_of(&self.transactions));
+        let most = self.most();
+        if self.limits.tells_shared && most < self.limits.alone.min(MOST_BYTES) {
+            self.rounds.limit(most);
+        }
+    }
+
+    fn most(&self) -> usize {
+        let BatchLimits { alone, shared, .. } = self.limits;
+        alone.min(MOST_BYTES).min(if self.transactions.len() > 1 { shared } else { usize::MAX })
+    }
+
+    /// How many transactions the next batch should have at most, if this one `had` that limit.
+    pub(crate) fn next_len(&self, had: usize) -> usize {
+        let is_heavy = self.rounds.bytes > self.limits.shared.min(MOST_BYTES) / 2;
+        if self.was_bisected || is_heavy { self.transactions.len() } else { had.saturating_mul(2) }
     }
 
     pub(crate) fn sites(&self) -> &BTreeMap<PartitionId, Site> {
@@ -94,6 +122,7 @@ impl Batch {
     /// Some transaction has caused an error, or all of them together. Leaves the later half to the
     /// next batches, until one is alone. The batch has to restart.
     pub(crate) fn bisect(&mut self, error: &str) {
+        self.was_bisected = true;
         match &mut self.transactions[..] {
             [alone] => *alone = Execution::refused(error),
             _ => self.transactions.truncate(self.transactions.len() / 2),
@@ -112,10 +141,11 @@ impl Batch {
     }
 
     fn try_advance(&mut self, host: &mut Host<'_>) -> Result<Next, Setback> {
-        let Self { transactions, rounds, most } = self;
+        let most = self.most();
+        let Self { transactions, rounds, .. } = self;
         let (mut busy, mut heaps) = (BTreeSet::new(), 0);
         let is_too_large =
-            |rounds: &Rounds, heaps| rounds.bytes + heaps > *most || rounds.count > MOST_ROUNDS;
+            |rounds: &Rounds, heaps| rounds.bytes + heaps > most || rounds.count > MOST_ROUNDS;
         for transaction in transactions.iter_mut().filter(|it| it.is_open()) {
             if is_too_large(rounds, heaps) {
                 break;
@@ -147,7 +177,7 @@ impl Batch {
         let mut published = Vec::new();
         let replies = transactions.iter_mut().map(|it| it.conclude(rounds, &mut published));
         let replies: Vec<_> = replies.collect::<Result<_, _>>()?;
-        if replies.iter().map(Vec::len).sum::<usize>() > *most {
+        if replies.iter().map(Vec::len).sum::<usize>() > most {
             self.bisect(TOO_LARGE);
             return Err(Setback);
         }

@@ -39,10 +39,13 @@ pub(super) enum Action {
     CopyRight,
     /// The second word is the member.
     CopyMember,
+    /// Lowers the bytes that the batch may return or build. The words are that number, a u32. It
+    /// needs the level of release 0.4.
+    Limit,
 }
 
 impl Action {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::Run,
         Self::Try,
         Self::Watch,
@@ -52,6 +55,7 @@ impl Action {
         Self::CopyLeft,
         Self::CopyRight,
         Self::CopyMember,
+        Self::Limit,
     ];
 }
 

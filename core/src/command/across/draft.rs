@@ -1,21 +1,25 @@
 //! A draft: the locked keys of a partition, as the calls of a batch have left them so far. Only the
 //! leader has it, and it shares large values with the store.
+//!
+//! **Invariant: a draft meets all bounds and quotas, so its piece needs none.**
 
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::bytes::{Malformed, Reader, put_bytes};
+use crate::bytes::{Malformed, Reader, patch_u32, put_u32};
 use crate::command::across::call::{Action, Call, Runner};
 use crate::command::across::{MOST_BYTES, TOO_LARGE, copies};
 use crate::command::budget::Budget;
 use crate::command::closed::CLOSED;
 use crate::command::long::keys_of;
+use crate::command::quota::{OOM, Room};
 use crate::command::run::Applying;
 use crate::command::scripts::export_texts;
 use crate::command::transaction::Watched;
 use crate::config::Bug;
 use crate::ids::Key;
 use crate::resp::{ArgsBuffer, Reply};
+use crate::room::Drafted;
 use crate::store::{KeySet, Locks, Store};
 
 const MALFORMED: &str = "ERR malformed call of a transaction";
@@ -29,6 +33,17 @@ impl From<Malformed> for Failure {
     }
 }
 
+/// The bytes that a draft may use.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DraftLimits {
+    /// See [`crate::config::Limits::result_bytes`].
+    pub(crate) result_bytes: usize,
+    /// It may store its `own` part of the free memory. Beyond that, the drafts of its engine may
+    /// together store one result, as far as the `shared` memory lasts.
+    pub(crate) own: usize,
+    pub(crate) shared: usize,
+}
+
 /// The draft of one batch.
 #[derive(Debug)]
 pub(crate) struct Draft {
@@ -36,43 +51,61 @@ pub(crate) struct Draft {
     keys: Store,
     fetched: KeySet,
     runner: Runner,
-    /// The bytes that further calls may return or build.
+    /// The bytes that the calls of the batch may return, and those that further calls here may
+    /// return or build.
+    most: usize,
     room: usize,
+    limits: DraftLimits,
     bug: Bug,
 }
 
 impl Draft {
-    /// The draft of a locked store, whose calls may return or build `room` bytes.
-    pub(crate) fn new(store: &Store, room: usize, bug: Bug) -> Self {
+    /// The draft of a locked store.
+    pub(crate) fn new(store: &Store, limits: DraftLimits, bug: Bug) -> Self {
         let runner = Runner::new(locks_of(store).version);
-        let (keys, room) = (store.scratch(), room.min(MOST_BYTES));
-        Self { keys, fetched: KeySet::new(), runner, room, bug }
+        let (keys, most) = (store.scratch(), limits.result_bytes.min(MOST_BYTES));
+        let limits = DraftLimits { shared: limits.shared.min(limits.result_bytes), ..limits };
+        Self { keys, fetched: KeySet::new(), runner, most, room: most, limits, bug }
     }
 
     /// Runs a round of calls. Returns their results, each with its length. After an error, the
     /// draft is of no more use.
-    pub(crate) fn run(&mut self, calls: &[u8], store: &Store) -> Result<Vec<u8>, &'static str> {
-        let (mut results, mut result) = (Vec::new(), Vec::new());
-        let mut buffer = ArgsBuffer::default();
+    pub(crate) fn run(
+        &mut self,
+        calls: &[u8],
+        store: &Store,
+        all: &mut Drafted,
+    ) -> Result<Vec<u8>, &'static str> {
+        let batch = locks_of(store).batch;
+        if all.batch != batch {
+            *all = Drafted { batch, ..Drafted::default() };
+        }
+        let (mut results, mut buffer) = (Vec::new(), ArgsBuffer::default());
         for call in Call::list(calls).map_err(|_| MALFORMED)? {
-            result.clear();
-            let built = self.call(&call, store, &mut buffer, &mut result).map_err(|it| it.0)?;
+            // The coordinator would refuse the results of the other drafts and these together.
+            self.room = self.room.min(self.most.saturating_sub(all.returned));
+            let start = results.len();
+            put_u32(&mut results, 0);
+            let built = self.call(&call, (store, all), &mut buffer, &mut results);
+            let (built, length) = (built.map_err(|it| it.0)?, results.len() - start - 4);
             // A call that runs out of room uses all of it. It would not fail in the piece.
-            self.room = self.room.saturating_sub(built.max(result.len()));
+            self.room = self.room.saturating_sub(built.max(length));
             if self.room == 0 {
                 return Err(TOO_LARGE);
             }
-            put_bytes(&mut results, &result);
+            all.returned += length;
+            patch_u32(&mut results, start, length as u32);
         }
         self.keys.take_events();
+        results.shrink_to_fit();
         Ok(results)
     }
 
-    /// Returns the bytes that the call has built.
+    /// Appends the result of a call. Returns the bytes that it has built.
     fn call(
         &mut self,
         call: &Call<'_>,
-        store: &Store,
+        (store, all): (&Store, &mut Drafted),
         buffer: &mut ArgsBuffer,
         result: &mut Vec<u8>,
     ) -> Result<usize, Failure> {
@@ -82,11 +115,26 @@ impl Draft {
             for key in keys_of(command.spec, &command.args, command.keyspace) {
                 self.fetch(key, store)?;
             }
-            let (budget, visited) = (Budget::new(self.room), &Cell::new(0));
+            let DraftLimits { own, shared, .. } = self.limits;
+            let room = Room::of_node(own.max(shared.saturating_sub(all.stored)));
+            let (budget, visited) = (Budget::new(self.room, room), &Cell::new(0));
+            // A script may have made the arguments, which no node has admitted then.
+            if command.spec.ceiling().is_some() {
+                budget.claim_room(call.words.len()).map_err(|_| Failure(OOM))?;
+            }
             let applying = Applying { now, version, steps: usize::MAX, visited, bug: self.bug };
             let reply = &mut Reply::new(result, call.proto).within(self.room);
             self.runner.run((call, &command), &mut self.keys, (applying, &budget), reply)?;
+            if budget.has_refused() {
+                return Err(Failure(OOM));
+            }
+            self.limits.own = own.saturating_sub(budget.stored());
+            all.stored += budget.stored();
             return Ok(if reply.is_spent() { self.room } else { budget.claimed() });
+        }
+        if call.action == Action::Limit {
+            self.most = self.most.min(Reader::new(call.words).u32()? as usize);
+            return Ok(0);
         }
         let words = buffer.decode(call.words)?;
         let (name, detail) = words.get(0).zip(words.get(1)).ok_or(Malformed)?;

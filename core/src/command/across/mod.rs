@@ -15,10 +15,10 @@ mod operations;
 mod rounds;
 mod spread;
 
-pub(crate) use batch::{Batch, Next};
+pub(crate) use batch::{Batch, BatchLimits, Next};
 pub(super) use call::Command;
 pub(crate) use call::each_command;
-pub(crate) use draft::Draft;
+pub(crate) use draft::{Draft, DraftLimits};
 pub(crate) use execution::{Execution, Host};
 pub(crate) use operations::{LOCKED, Piece, Step, meets_locks, refuses_locked};
 

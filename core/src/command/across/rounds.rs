@@ -9,7 +9,7 @@ use core::ops::Range;
 use crate::bytes::{Malformed, Reader, put_bytes, put_u32};
 use crate::command::across::MOST_BYTES;
 use crate::command::across::call::{Action, Call};
-use crate::ids::{Key, PartitionId};
+use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::Proto;
 use crate::time::Span;
@@ -60,6 +60,16 @@ impl Rounds {
     pub(super) fn new(partitioning: &Partitioning, sites: BTreeMap<PartitionId, Site>) -> Self {
         let (partitioning, results) = (*partitioning, Vec::new());
         Self { partitioning, sites, results, answered: 0, count: 0, bytes: 0, lock_gap: None }
+    }
+
+    /// Tells all participants that the batch may return or build only this many bytes.
+    pub(super) fn limit(&mut self, bytes: usize) {
+        let (words, keyspace) = (&(bytes as u32).to_le_bytes(), Keyspace(0));
+        let call =
+            Call { action: Action::Limit, keyspace, proto: Proto::Resp2, words, copies: &[] };
+        for partition in self.sites.keys().copied().collect::<Vec<_>>() {
+            self.add(partition, &call, false);
+        }
     }
 
     /// Returns the calls that `add` adds.

@@ -8,6 +8,7 @@ mod fields;
 use core::ops::Range;
 
 use crate::command::bitmaps::draft::Draft;
+use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, length, parse_integer};
 use crate::command::run::{Apply, Done, Run, View};
@@ -41,6 +42,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("bitmap", "2.6.0", "Counts the set bits of a string.", LINEAR)
         .arguments(&[KEY, Argument::block("range", &[START, END, UNIT]).optional()]),
     bitmap("bitfield", -2, Run::Write(fields::bitfield), WRITE | DENYOOM)
+        .growing(Growth::Claimed)
         .merges(Merging::Varies(|args| {
             if fields::only_reads(args) { Merging::Nothing } else { WITHIN_A_STRING }
         }))
@@ -84,6 +86,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("bitmap", "2.2.0", "Returns a bit of a string.", "O(1)")
         .arguments(&[KEY, OFFSET]),
     bitmap("setbit", 4, Run::Write(setbit), WRITE | DENYOOM)
+        .growing(Growth::Claimed)
         .merges(WITHIN_A_STRING)
         .keys(CHANGE)
         .docs(

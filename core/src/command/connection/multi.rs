@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::command::budget::Growth;
+use crate::command::budget::Copies;
 use crate::command::connection::{Caller, Connection, selected};
 use crate::command::run::Run;
 use crate::command::scope::Scope;
@@ -36,6 +36,8 @@ pub struct Transaction {
     pub has_new_rights: bool,
     /// Whether one of its commands [replicates](Spec::replicates).
     pub replicates: bool,
+    /// Whether one of its commands changes keys, users or the ring.
+    needs_entry: bool,
     /// Whether one of its commands runs a script, or needs a partition without naming a key.
     pub has_script: bool,
     /// The keyspace of the next command: SELECT counts for what follows it.
@@ -55,7 +57,7 @@ pub struct Transaction {
     /// Their bytes.
     others_bytes: usize,
     /// How far its writes can multiply data.
-    pub(crate) growth: Growth,
+    pub(crate) growth: Copies,
 }
 
 /// A command of a transaction that reads and changes no keys.
@@ -97,9 +99,10 @@ impl Transaction {
             return Err(TOO_LONG);
         }
         self.replicates |= spec.replicates();
+        self.needs_entry |= matches!(spec.run, Run::Write(_));
         self.has_script |= spec.runs_script();
         if may_join(spec) {
-            self.growth = self.growth.and(Growth::of(spec, args));
+            self.growth = self.growth.and(Copies::of(spec, args));
             self.collected.reserve(args.encoded_len());
             self.collected.add_as(Some(spec), self.keyspace, args);
             return Ok(());
@@ -112,6 +115,12 @@ impl Transaction {
         self.others_bytes += bytes.len();
         self.others.push(Other { place: self.commands(), spec: spec.id.spec(), args: bytes });
         Ok(())
+    }
+
+    /// Whether it can run as a read of one partition.
+    pub(crate) fn is_read(&self) -> bool {
+        let is_in_one = self.partition.is_some() && !self.is_across && !self.spread;
+        self.open && is_in_one && !self.needs_entry && !self.has_script
     }
 
     /// Visits all its commands, those on keys first.

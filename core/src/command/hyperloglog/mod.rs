@@ -10,6 +10,7 @@ mod sparse;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::hyperloglog::estimate::{REGISTERS, estimate, register_of};
 use crate::command::hyperloglog::sketch::Sketch;
@@ -50,6 +51,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY.multiple()]),
     row("pfmerge", -2, Run::Write(pfmerge), WRITE | DENYOOM)
+        .growing(Growth::Claimed)
         .merges(Merging::Refused(Reason::Copies))
         .event("pfadd")
         .keys(&[KeySpec::one(1, RW | ACCESS | INSERT), KeySpec::rest(2, 1, RO | ACCESS)])

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use crate::command::across::{Command, MOST_BYTES};
 use crate::command::budget::Budget;
+use crate::command::quota::Room;
 use crate::command::scripts::calls::{Access, Halt, Publication};
 use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::functions::Described;
@@ -77,7 +78,12 @@ impl ScriptAcross {
             Reply::new(&mut bytes, Proto::Resp2).error_bytes(&[&complaint]);
             bytes
         })?;
-        Ok(Self { script, texts, budget: Budget::new(MOST_BYTES), exchange: Exchange::default() })
+        Ok(Self {
+            script,
+            texts,
+            budget: Budget::new(MOST_BYTES, Room::ADMITTED),
+            exchange: Exchange::default(),
+        })
     }
 
     /// Bytes of its Lua heap and its messages.

@@ -18,7 +18,7 @@ use crate::command::connection::{put_denied, selected};
 use crate::command::long::keys_of;
 use crate::command::moments::{may_name_moment, shift_moments};
 use crate::command::quota::OOM;
-use crate::command::run::{self, Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Stop};
+use crate::command::run::{self, Applying, Found, Outcome, Reading, Refusal, Stop};
 use crate::command::scan::work_of_scan;
 use crate::command::scope::Scope;
 use crate::command::scripts::across::Exchange;
@@ -36,7 +36,7 @@ use crate::command::spec::Spec;
 use crate::command::spec::flag::{ADMIN, BLOCKING, DENYOOM, NOSCRIPT};
 use crate::command::table::{Unresolved, resolve};
 use crate::command::transaction::{Queued, may_join};
-use crate::command::{exceeds_level, read_with_skew, refuses_locked};
+use crate::command::{exceeds_level, refuses_locked};
 use crate::ids::Keyspace;
 use crate::resp::{self, Args, ArgsBuffer, Proto, Reply};
 use crate::ring::Level;
@@ -463,7 +463,9 @@ impl Caller {
         let (before, mut steps) = (reading.found.get(), FEW_ITEMS);
         loop {
             let reading = (Reading { chance: self.chance, steps, ..reading }, store.skew());
-            match read_with_skew(spec, self.keyspace, args, reading, store, reply) {
+            match (Queued { spec, keyspace: self.keyspace, args: *args })
+                .read(store, reading, reply)
+            {
                 Outcome::Done => break,
                 Outcome::Overdue => return Err(Halt::Overdue),
                 Outcome::Long => steps = steps.saturating_mul(2),
@@ -480,7 +482,7 @@ impl Caller {
         access: &mut Access<'_>,
         reply: &mut Reply<'_>,
     ) -> Result<usize, Halt> {
-        access.claim_for(args.bytes_len() + args.len() * VALUE_BYTES, spec.has(DENYOOM))?;
+        access.claim_for(args.bytes_len() + args.len() * VALUE_BYTES, Some(spec))?;
         let Access::Write { store, applying, budget, .. } = access else {
             return Err(Halt::Retry(Retry::AsWrite));
         };
@@ -497,10 +499,11 @@ impl Caller {
             places.compose(&mut bytes, &words.iter().map(AsRef::as_ref).collect::<Vec<_>>())
         });
         let spec = if skew == 0 { spec } else { self.resolve(args).unwrap_or(spec) };
-        let run::Run::Write(run) = spec.run else { unreachable!("it reads or writes keys") };
         let applying = Applying { steps: usize::MAX, visited, ..*applying };
-        let keys = Keys { store, keyspace, applying, spec, budget, notes: None };
-        match run(args, Apply::to(keys), reply) {
+        // All claims of such a call need room, even those for its reply.
+        budget.set_stores(spec.has(DENYOOM));
+        let write = Queued { spec, keyspace, args: *args };
+        match write.write(store, (applying, budget), None, reply) {
             Ok(()) => {}
             Err(Stop::OverBudget(most)) => return Err(Halt::Budget(most)),
             Err(Stop::Error(OOM)) => return Err(Halt::Quota),
@@ -530,15 +533,15 @@ impl Access<'_> {
 
     /// Claims bytes that the script has made, if it is a write.
     pub(super) fn claim(&self, bytes: usize) -> Result<(), Halt> {
-        self.claim_for(bytes, false)
+        self.claim_for(bytes, None)
     }
 
-    /// The same for the arguments of a call. If that `stores` data, all its claims need room.
-    fn claim_for(&self, bytes: usize, stores: bool) -> Result<(), Halt> {
+    /// The same for the arguments of a call, which may need room.
+    fn claim_for(&self, bytes: usize, call: Option<&Spec>) -> Result<(), Halt> {
         let (Self::Write { budget, .. } | Self::Across { budget, .. }) = self else {
             return Ok(());
         };
-        budget.set_stores(stores);
+        budget.set_stores(call.is_some_and(|spec| budget.counts_arguments_of(spec)));
         budget.claim(bytes).map_err(|stop| {
             if let Stop::OverBudget(most) = stop { Halt::Budget(most) } else { Halt::Quota }
         })

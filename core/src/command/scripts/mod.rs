@@ -43,6 +43,7 @@ pub(super) use texts::clear_scripts;
 pub(crate) use texts::{MOST_TEXT, NOT_BUSY, Sha, UNKILLABLE, keeps_script};
 pub(crate) use write::{Effects, ScriptWrite};
 
+use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::run::{Apply, Done, Outcome, Reading, Run, Stop, View};
 use crate::command::scope::Scope;
@@ -87,7 +88,10 @@ const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
 }
 
 const fn writing(name: &'static str) -> Spec {
-    row(name, -3, Run::Write(write_script), FLAGS).keys(CHANGED).merges(REFUSED)
+    row(name, -3, Run::Write(write_script), FLAGS)
+        .keys(CHANGED)
+        .merges(REFUSED)
+        .growing(Growth::OfCommands)
 }
 
 const fn reading(name: &'static str) -> Spec {

@@ -10,7 +10,7 @@ use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::steps_of_turn;
 use crate::command::transaction::Queued;
 use crate::config::Bug;
-use crate::resp::Reply;
+use crate::resp::{Bounded, Reply};
 use crate::store::Store;
 use crate::time::WallTime;
 
@@ -51,7 +51,7 @@ impl ScriptRead {
         items: usize,
         store: &Store,
         interpreter: &mut Interpreter,
-        reply: &mut Reply<'_>,
+        reply: &mut Bounded<'_>,
     ) -> Outcome {
         let Self { log, clock, chance, bug, earliest, .. } = *self;
         let script = match &mut self.script {

@@ -20,7 +20,7 @@ use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::{STEPS_AN_ITEM, steps_of_turn};
 use crate::command::transaction::{Queued, Transaction, answers_most, answers_too_long};
 use crate::config::planted;
-use crate::resp::{ArgsBuffer, Reply};
+use crate::resp::{ArgsBuffer, Bounded, Reply};
 use crate::store::Store;
 use crate::time::Stamp;
 
@@ -82,7 +82,7 @@ impl ScriptWrite {
         (applying, stamp): (Applying<'_>, Stamp),
         (store, interpreter): (&mut Store, &mut Interpreter),
         buffer: &mut ArgsBuffer,
-        reply: &mut Reply<'_>,
+        reply: &mut Bounded<'_>,
     ) -> Option<Effects> {
         if !self.is_unfinished() && applying.visited.get() > applying.steps {
             return None;
@@ -91,7 +91,7 @@ impl ScriptWrite {
         let (spec, keyspace, args) = (command.spec, command.keyspace, command.args(buffer));
         let (args, most) = (args.expect(APPLIED), steps_of_turn(applying.steps));
         let budget = self.budget.get_or_insert_with(|| {
-            Budget::with_room(command.budget.min(MOST_BUDGET), command.room(store))
+            Budget::new(command.budget.min(MOST_BUDGET), command.room(store))
         });
         let result_bytes = if budget.has_quota() { command.budget } else { usize::MAX };
         let turn = &mut Turn { applying, stamp, steps: most, result_bytes, store, interpreter };

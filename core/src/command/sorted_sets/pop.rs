@@ -22,7 +22,7 @@ const POP_TIME: &str = "O(log(N)) for each removed member, where N is the size o
 
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
-    row("zmpop", -4, Run::Write(zmpop), WRITE)
+    row("zmpop", -4, Run::Write(zmpop), WRITE).returning()
         .merges(Merging::Refused(Reason::Takes))
         .keys(&[KeySpec::new(Places::Counted(1), POP)])
         .docs(
@@ -37,7 +37,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::one_of("where", MIN_OR_MAX),
             Argument::integer("count").after("COUNT").optional(),
         ]),
-    row("zpopmax", -2, Run::Write(zpopmax), WRITE | FAST)
+    row("zpopmax", -2, Run::Write(zpopmax), WRITE | FAST).returning()
         .merges(Merging::Refused(Reason::Takes))
         .keys(&[KeySpec::one(1, POP)])
         .docs(
@@ -47,7 +47,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             POP_TIME,
         )
         .arguments(&[KEY, Argument::integer("count").optional()]),
-    row("zpopmin", -2, Run::Write(zpopmin), WRITE | FAST)
+    row("zpopmin", -2, Run::Write(zpopmin), WRITE | FAST).returning()
         .merges(Merging::Refused(Reason::Takes))
         .keys(&[KeySpec::one(1, POP)])
         .docs(

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::command::budget::ELEMENT_BYTES;
+use crate::command::cost::Growth;
 use crate::command::numbers::{integer, length, parse_integer};
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::spec::access::{DELETE, RW};
@@ -40,6 +41,8 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, GROUP, ID.multiple()]),
     row("xautoclaim", -6, Run::Write(xautoclaim), WRITE | FAST)
+        .growing(Growth::Arguments)
+        .returning()
         .revised(|_| false)
         .keys(&[KeySpec::one(1, RW | DELETE)])
         .tips(TIMED)
@@ -51,6 +54,8 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, GROUP, CONSUMER, MIN_IDLE, START, COUNT, JUST_ID]),
     row("xclaim", -6, Run::Write(xclaim), WRITE | FAST)
+        .growing(Growth::Arguments)
+        .returning()
         .revised(|_| false)
         .keys(EDIT)
         .tips(TIMED)

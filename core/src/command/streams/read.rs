@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::command::budget::ELEMENT_BYTES;
+use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, parse_integer};
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
@@ -50,6 +51,8 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[COUNT, BLOCK, STREAMS]),
     row("xreadgroup", -7, Run::Write(xreadgroup), WRITE | BLOCKING)
+        .growing(Growth::Claimed)
+        .returning()
         .revised(|_| false)
         .keys(&[KeySpec::new(Places::HalfBehind("STREAMS", 4), RW | ACCESS)])
         .docs(
@@ -239,6 +242,7 @@ fn xreadgroup<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> D
             keys.afford(stream.len() + stream.records_of(group))?;
             keys.budget.claim(2 * ELEMENT_BYTES * stream.records_of(group))?;
             keys.claim_entries(stream.entries(0..usize::MAX))?;
+            request.claim_pending(request.count.min(stream.len()), &keys)?;
         } else {
             request.claim(stream, group, after, &keys)?;
         }
@@ -299,6 +303,7 @@ impl Request<'_> {
         let Some(after) = after else {
             let ranks = self.ranks_after(stream, group.last_id);
             keys.afford(ranks.len())?;
+            self.claim_pending(ranks.len(), keys)?;
             return keys.claim_entries(stream.entries(ranks));
         };
         let Some(consumer) = stream.consumer(group, self.consumer) else { return Ok(()) };
@@ -306,6 +311,13 @@ impl Request<'_> {
         keys.afford(pending.len())?;
         keys.budget.claim(2 * ELEMENT_BYTES * pending.len())?;
         keys.claim_entries(pending.filter_map(|pending| stream.entry(pending.id)))
+    }
+
+    /// Claims the room for the pending entries of a delivery.
+    fn claim_pending(&self, entries: usize, keys: &Keys<'_>) -> Result<(), Stop<'static>> {
+        /// Bytes of the two records of a pending entry.
+        const PENDING_BYTES: usize = 96;
+        keys.budget.claim_room(if self.needs_ack { entries * PENDING_BYTES } else { 0 })
     }
 
     fn pending<'s>(

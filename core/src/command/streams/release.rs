@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::command::cost::Growth;
 use crate::command::numbers::{integer, length, natural};
 use crate::command::run::{Apply, Done, Run};
 use crate::command::spec::flag::{FAST, WRITE};
@@ -21,6 +22,7 @@ const COUNTS: [fn(u64) -> u64; 3] = [|count| count.saturating_sub(1), |count| co
 
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[row("xnack", -7, Run::Write(xnack), WRITE | FAST)
+    .growing(Growth::Arguments)
     .level(Level::RELEASE_0_3)
     .keys(EDIT)
     .docs("stream", "8.8.0", "Releases pending entries, for any consumer to claim.", EACH_ID)

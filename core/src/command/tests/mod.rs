@@ -5,6 +5,7 @@ mod blocking;
 mod bounds;
 mod changes;
 mod conditions;
+mod costs;
 mod dump;
 mod events;
 mod eventual;

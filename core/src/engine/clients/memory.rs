@@ -182,6 +182,7 @@ impl Clients {
         let item = context.config.limits.result_bytes;
         *room =
             ClientShare::new(share, if is_derived { item } else { item.min(share) }, held.total());
+        room.note_lasting(held.commands + held.sessions);
         room.keep_for_waiting(self.memory.waiting.is_some() && context.read_queue.has_waiting());
         if heap.is_critical() {
             room.keep_for_modest();
@@ -242,8 +243,8 @@ impl Memory {
     /// Whether commands have waited too long, while clients have read too little.
     fn has_lost_patience(&mut self, context: &Context<'_>) -> bool {
         let (room, now, unread) = (&context.sessions.room, context.now.mono, self.held.unread);
-        let reads = || context.sessions.iter().any(|(_, client)| client.has_open_reads());
-        let waits = self.has_refused || context.read_queue.has_waiting();
+        let reads = || context.sessions.iter().any(|(_, client)| client.awaits_partition());
+        let waits = self.has_refused || context.read_queue.is_awaited(now);
         if !((room.is_tight() && waits) || (self.wants_pause(room) && reads())) {
             self.waiting = None;
             return false;

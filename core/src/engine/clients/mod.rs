@@ -161,7 +161,7 @@ impl Clients {
         self.leave_channels(client, partitions, context);
         self.parked.client_gone(client, partitions, context);
         let state = context.sessions.client(client).filter(|_| context.sessions.room.is_limited());
-        if let Some(state) = state.filter(|it| it.has_open_reads()) {
+        if let Some(state) = state.filter(|it| it.awaits_partition()) {
             self.departed.add_own(state.generation(), context);
         }
         context.sessions.close(client);

@@ -453,7 +453,7 @@ fn is_full(
             Some(replica) => {
                 replica.busy(config.node, writes(spec), context)
                     || writes(spec)
-                        && command::builds(spec)
+                        && spec.builds()
                         && replica.awaits_quota(&partition.outbox, context)
             }
             None => partition.eventual.as_ref().is_some_and(|it| {

@@ -14,7 +14,7 @@
 use crate::command::connection::{CLIENT_REPLY, Connection, MOST_BYTES, TOO_LONG, Transaction};
 use crate::command::spec::flag::NO_MULTI;
 use crate::command::{
-    Merge, SWAPDB, Scope, Spec, answers_most, answers_too_long, may_cross, may_join,
+    EXEC_RO, Merge, SWAPDB, Scope, Spec, answers_most, answers_too_long, may_cross, may_join,
 };
 use crate::config::Flaw;
 use crate::context::Context;
@@ -164,7 +164,7 @@ impl Clients {
         if has_others {
             context.sessions.park(ticket, Parked::Exec);
         }
-        let (write, mut buffer) = (commands.finish(), ArgsBuffer::default());
+        let (write, mut buffer) = (commands.finish_as(asked.spec), ArgsBuffer::default());
         let args = buffer.decode(&write).expect("it was encoded here");
         self.router.ask(home, &Asked { args, ..*asked }, 0, &args, partitions, context);
     }
@@ -219,6 +219,12 @@ impl Clients {
             );
         }
     }
+}
+
+/// The row by which a client's EXEC runs: that of a read, if its transaction only reads.
+pub(super) fn row_of(exec: &'static Spec, connection: &Connection, ring: &Ring) -> &'static Spec {
+    let is_read = connection.transaction.as_ref().is_some_and(|it| it.is_read());
+    if is_read && ring.level() >= EXEC_RO.level { &EXEC_RO } else { exec }
 }
 
 /// Finds the new partition of a client's transaction. Versions of keys mean nothing there.

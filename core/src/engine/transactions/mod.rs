@@ -6,6 +6,7 @@
 //! run. Commits, aborts and recovery all take this one path.
 
 mod attempt;
+mod pace;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -21,6 +22,7 @@ use crate::message::{Order, Query, Question, Report};
 use crate::replica::{Replica, submissions};
 use crate::time::{Instant, Stamp, WallTime};
 use attempt::{Attempt, UNAVAILABLE};
+use pace::Pace;
 
 const RING: PartitionId = PartitionId::RING;
 
@@ -50,6 +52,7 @@ struct Coordinator {
     last: BatchId,
     heard: BatchId,
     running: Option<Attempt>,
+    pace: Pace,
     /// The messages of scripts, until their decision is committed.
     published: Vec<Publication>,
     /// The participants that have failed. Their transactions fail too, until they answer a probe.
@@ -85,7 +88,8 @@ impl Transactions {
         }
         let is_running = self.coordinator.as_ref().is_some_and(|it| it.running.is_some());
         let own = &replica.submissions;
-        let has_work = !own.locked.is_empty() || !own.is_empty() && !is_running;
+        let waits = self.coordinator.as_ref().is_some_and(|it| it.pace.is_waiting());
+        let has_work = !own.locked.is_empty() || !own.is_empty() && !is_running && !waits;
         if has_work && submissions::is_settled(replica) {
             self.due = Some(context.now.mono);
         }
@@ -176,7 +180,7 @@ impl Coordinator {
         } else if Flaw::AbortPresumedEarly.active(context.flaw) {
             self.announce(partitions, context);
         }
-        self.run(partitions, context)
+        self.run(partitions, context).or(self.pace.wake(context.now.mono))
     }
 
     /// Tells the participants of all batches that have ended.
@@ -198,7 +202,10 @@ impl Coordinator {
     fn begin(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let replica = leader(partitions);
         submissions::release_others(replica, context);
-        if replica.submissions.is_empty() || !submissions::is_settled(replica) {
+        if self.pace.waits(&replica.submissions, context)
+            || replica.submissions.is_empty()
+            || !submissions::is_settled(replica)
+        {
             return;
         }
         self.suspects.retain(|id| context.partitioning.has(*id));
@@ -217,14 +224,14 @@ impl Coordinator {
             });
             missed.extend(suspects);
             let limits = &context.config.limits;
-            all.len() < BATCH_LEN.within(limits)
+            all.len() < BATCH_LEN.within(limits).min(self.pace.len())
                 && bytes < BATCH_BYTES.within(limits)
                 && dependent < BATCH_DEPENDENT.within(limits)
         });
         for id in missed {
             send(id, Order::Probe, partitions, context);
         }
-        self.attempt(Batch::new(all, context.partitioning, context.config.limits.result_bytes));
+        self.attempt(Batch::new(all, context.partitioning, pace::limits(context)));
     }
 
     fn attempt(&mut self, batch: Batch) {
@@ -277,6 +284,7 @@ impl Coordinator {
     fn decide(&mut self, replies: &[Vec<u8>], leader: &mut Replica, context: &mut Context<'_>) {
         let Attempt { id: number, batch, locked_at, .. } = self.end(leader);
         assert_eq!(number.term, leader.raft().term(), "another leader may have aborted the batch");
+        self.pace.note(&batch, replies, context);
         let writers = || batch.sites().iter().filter(|(_, site)| !site.writes.is_empty());
         let is_later = !(0..CLOCK_STEP_MS).contains(&self.batch_time.ahead_of(locked_at));
         if is_later && writers().next().is_some() {

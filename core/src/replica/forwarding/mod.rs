@@ -115,7 +115,7 @@ pub(crate) fn receive(
 ) -> Result<bool, Malformed> {
     let mut buffer = ArgsBuffer::default();
     let args: Args<'_> = buffer.decode(forward.args)?;
-    let spec = command::resolve(&args).map_err(|_| Malformed)?;
+    let spec = command::resolve_sent(&args).map_err(|_| Malformed)?;
     if writes(spec) && forward.write.is_none() || spec.id == command::RING_APPLY {
         return Err(Malformed);
     }
@@ -132,7 +132,7 @@ pub(crate) fn receive(
         || replica.is_held() && writes(spec)
         || !replica.serves()
         // Its node has waited for the level, and this one has not heard of it yet.
-        || command::may_multiply(spec) && context.may_rise_to(Level::BOUNDED) && command::multiplies(spec, &args)
+        || command::may_multiply(spec) && writes(spec) && context.may_rise_to(Level::BOUNDED) && command::multiplies(spec, &args)
     {
         Fate::Busy
     } else {

@@ -13,6 +13,7 @@ use crate::ids::{Keyspace, PartitionId};
 use crate::replica::forwarding::moves_element;
 use crate::replica::read_order::{self, PASSED};
 use crate::resp::{ArgsBuffer, Proto};
+use crate::ring::Level;
 use crate::time::Instant;
 
 pub(super) use repeat::Resend;
@@ -86,7 +87,7 @@ pub(crate) struct Queue {
     reached: u64,
     /// Items before `next` that are not done.
     flying: usize,
-    /// The reads among them whose replies the leader sends only when they have room.
+    /// Those among them whose replies the leader sends only when they have room.
     paced: BTreeSet<u64>,
     /// Bytes of all commands.
     bytes: usize,
@@ -144,7 +145,8 @@ impl Queue {
     #[inline]
     pub(super) fn weight(&self, id: u64, answer: usize, context: &Context<'_>) -> usize {
         let paced = context.paced_reply(answer);
-        if paced < answer && self.item(id).is_some_and(|it| !it.writes) { paced } else { answer }
+        let has_waited = || self.item(id).is_some_and(|it| !it.writes) || self.paced.contains(&id);
+        if paced < answer && has_waited() { paced } else { answer }
     }
 
     /// Whether a command is on its way.
@@ -493,7 +495,8 @@ impl Queue {
         if let Some(item) = at.and_then(|at| self.items.get_mut(at)) {
             item.deadline = item.deadline.max(deadline);
             let is_flying = id < self.next && !item.done && item.attempt == attempt;
-            if is_flying && !item.writes && !item.spec.runs_script() && context.paces_replies() {
+            let may_wait = !item.writes || context.ring.level() >= Level::RELEASE_0_4;
+            if is_flying && may_wait && !item.spec.runs_script() && context.paces_replies() {
                 self.paced.insert(id);
             }
         }

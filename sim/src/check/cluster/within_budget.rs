@@ -3,7 +3,10 @@
 //!
 //! The books may be wrong, so the first also goes by what clients know to be in the node.
 //!
-//! Finds: `TransactionsNotCounted`, `SharedMessagesNotCounted`, `ForwardedReadKeepsRoom`.
+//! Closing clients comes too late for replies that are built already, so their peak counts too.
+//!
+//! Finds: `TransactionsNotCounted`, `SharedMessagesNotCounted`, `ForwardedReadKeepsRoom`,
+//! `WriteReplyNeverWaits`, `BatchIgnoresRoom`.
 
 use driftless_core::Engine;
 use driftless_core::budget::{Books, Budget, Holder};
@@ -45,6 +48,11 @@ pub(crate) fn limit(budget: Budget, limits: &Limits) -> Budget {
 /// What clients hold by the books.
 pub(crate) fn booked(books: &Books) -> usize {
     HOLDERS.into_iter().map(|holder| books.held(holder)).sum()
+}
+
+/// What is wrong with these books, or with the most bytes of replies that they have ever shown.
+pub(crate) fn judge_books(node: usize, books: &Books) -> Option<String> {
+    judge(node, booked(books).max(books.most_held(Holder::Replies)))
 }
 
 /// What is wrong if the clients of an engine hold these bytes.

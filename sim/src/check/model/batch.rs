@@ -34,6 +34,7 @@ pub fn each(
     mut visit: impl FnMut(Option<Forwarded>, &[u8], usize),
 ) -> Result<(), Malformed> {
     const QUOTA: u8 = 34;
+    const QUOTA_FOR_ALL: u8 = 40;
     let mut reader = Reader::new(body);
     while !reader.is_empty() {
         let mut forwarded = None;
@@ -44,7 +45,7 @@ pub fn each(
         }
         let operation = match reader.bytes()? {
             // A quota has megabytes, so it refuses no write that the model follows.
-            [QUOTA, rest @ ..] => rest.get(size_of::<u64>()..).ok_or(Malformed)?,
+            [QUOTA | QUOTA_FOR_ALL, rest @ ..] => rest.get(size_of::<u64>()..).ok_or(Malformed)?,
             operation => operation,
         };
         visit(forwarded, operation, body.len() - reader.len());

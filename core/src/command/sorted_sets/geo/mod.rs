@@ -130,6 +130,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .arguments(&[KEY, MEMBER.optional().multiple()]),
     writing("georadius", -6, Run::Write(|args, to, reply| write(Syntax::Radius, args, to, reply)))
         .amplifying()
+        .returning()
         .merges(Merging::Varies(|args| merging_of(Syntax::Radius, args)))
         .event("georadiusstore")
         .keys(&[SOURCE, stored(|args| Syntax::Radius.destination(args))])
@@ -148,6 +149,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         Run::Write(|args, apply, reply| write(Syntax::RadiusByMember, args, apply, reply)),
     )
     .amplifying()
+    .returning()
     .merges(Merging::Varies(|args| merging_of(Syntax::RadiusByMember, args)))
     .event("georadiusstore")
     .keys(&[SOURCE, stored(|args| Syntax::RadiusByMember.destination(args))])

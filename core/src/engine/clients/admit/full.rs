@@ -3,18 +3,16 @@
 //! The node of the client decides, before the write gets a number or leaves for a leader. So a
 //! refused write is in no log, and a write on several partitions is refused as a whole.
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::command::connection::Connection;
-use crate::command::spec::flag::DENYOOM;
-use crate::command::{self, Scope, Spec};
+use crate::command::{self, Ceiling, Growth, Scope, Spec};
 use crate::context::{Context, writes};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
-use crate::room::{Lack, Resource};
+use crate::room::{Lack, Occupancy, Resource};
 use crate::time::{Instant, Span};
 
 /// A node that has run out of something.
@@ -50,7 +48,7 @@ impl RoomCheck {
         partitions: &Partitions,
         context: &Context<'_>,
     ) -> Verdict {
-        if context.peers.rooms.surely_fits(args.extent()) && !spec.amplifies {
+        if context.peers.rooms.surely_fits(args.extent()) && spec.growth != Growth::Amplified {
             return Ok(());
         }
         match self.judge(client, (spec, args), partitions, context) {
@@ -112,33 +110,39 @@ fn largest_result(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> u64 {
     let most = context.config.limits.command_bytes as u64;
     match spec.name {
         "setrange" => command::parse_integer(args.at(2)).map_or(0, i64::unsigned_abs).min(most),
-        _ if spec.amplifies => most,
+        _ if spec.growth == Growth::Amplified => most,
         _ => 0,
     }
 }
 
-/// The nodes whose keys a command may grow. Those of EXEC are the nodes of its commands.
+/// The nodes whose keys a command may grow, unless it may do so below their hard limits. Those of
+/// EXEC are the nodes of its commands.
 fn holders(
     spec: &Spec,
     args: &Args<'_>,
     connection: &Connection,
     partitions: &Partitions,
     context: &Context<'_>,
-) -> Vec<NodeId> {
-    let (ring, mut nodes) = (context.ring, Vec::new());
+) -> BTreeSet<NodeId> {
+    let (ring, rooms, mut nodes) = (context.ring, &context.peers.rooms, BTreeSet::new());
     let mut add = |spec: &Spec, keyspace: Keyspace, args: &Args<'_>| {
-        let may_grow = spec.has(DENYOOM) || spec.runs_script() && writes(spec);
-        for key in command::keys_of(spec, args, keyspace).filter(|_| may_grow) {
+        let Some(ceiling) = spec.ceiling().or(spec.builds().then_some(Ceiling::Full)) else {
+            return;
+        };
+        let is_reached = |node: &NodeId| {
+            ceiling == Ceiling::Full || rooms.of(*node).is_some_and(Occupancy::is_overfull)
+        };
+        if matches!(spec.scope, Scope::EveryWrite(_)) {
+            let all = ring.partitioning().each_partition().flat_map(|id| ring.row(id).nodes());
+            nodes.extend(all.filter(is_reached));
+        }
+        for key in command::keys_of(spec, args, keyspace) {
             let id = ring.partitioning_for(key.keyspace).home_of(key);
             let copy =
                 ring.reshard().filter(|_| !ring.is_eventual(id)).map(|it| it.to.home_of(key));
             let stands_in = partitions.eventual(id).and_then(|it| it.replica());
             let rows = [id].into_iter().chain(copy).flat_map(|id| ring.row(id).nodes());
-            for node in rows.chain(stands_in.map(|_| context.config.node)) {
-                if !nodes.contains(&node) {
-                    nodes.push(node);
-                }
-            }
+            nodes.extend(rows.chain(stands_in.map(|_| context.config.node)).filter(is_reached));
         }
     };
     match connection.transaction.as_ref().filter(|transaction| transaction.open) {

@@ -11,12 +11,12 @@ mod refusal;
 pub(super) mod removal;
 
 use crate::command::connection::{Connection, Settings};
-use crate::command::{self, Spec, Unresolved};
+use crate::command::{self, Scope, Spec, Unresolved};
 use crate::context::Context;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::tracking::Tracking;
 use crate::engine::clients::users::Users;
-use crate::engine::clients::{eventual, kind_of, router, scripts};
+use crate::engine::clients::{eventual, kind_of, router, scripts, transaction};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::resp::Args;
@@ -78,7 +78,10 @@ impl<'a> Offered<'a> {
         connection: &Connection,
         context: &Context<'_>,
     ) -> Result<Self, Unresolved> {
-        let (spec, keyspace) = (command::resolve(args)?, connection.keyspace);
+        let (mut spec, keyspace) = (command::resolve(args)?, connection.keyspace);
+        if spec.scope == Scope::Exec {
+            spec = transaction::row_of(spec, connection, context.ring);
+        }
         let eventual = eventual::level_of(spec, connection, context.ring);
         let partitioning = router::partitioning_for(eventual, context);
         Ok(Self {

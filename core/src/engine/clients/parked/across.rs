@@ -204,6 +204,12 @@ impl Submitter {
             self.open.insert(ticket.client, submission);
             return;
         }
+        let is_oom = answer.get(1..).is_some_and(|text| text.starts_with(command::OOM.as_bytes()));
+        if is_oom && !submission.is_single {
+            let client = context.sessions.client_mut(ticket.client).expect("its command is open");
+            client.connection.transaction = None;
+            return context.reply(ticket, submission.proto, |reply| reply.error(command::EXEC_OOM));
+        }
         take_applied(
             ticket,
             if submission.is_single { only_reply(answer) } else { answer },

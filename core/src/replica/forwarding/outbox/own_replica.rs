@@ -91,12 +91,14 @@ impl Outbox {
     #[cold]
     pub(crate) fn answer_reads_before(
         &mut self,
-        Forwarded { node, sequence, .. }: Forwarded,
+        write: Forwarded,
         replica: &mut Replica,
         context: &mut Context<'_>,
     ) {
-        let is_own = node == context.config.node && sequence.life == context.life;
-        let Some(id) = is_own.then(|| self.queue.find(sequence.number)).flatten() else { return };
+        let is_own = write.is_of(context.config.node, context.life);
+        let Some(id) = is_own.then(|| self.queue.find(write.sequence.number)).flatten() else {
+            return;
+        };
         let client = self.queue.origin(id).and_then(Origin::client);
         let reader = client.filter(|client| self.early.follows_read(*client, id, &self.queue));
         let Some((attempt, ids)) = reader.and_then(|_| self.queue.reads_before(id)) else { return };

@@ -3,7 +3,6 @@
 use alloc::vec::Vec;
 
 use crate::context::{Context, Origin};
-use crate::ids::PartitionId;
 use crate::message::{Answer, Fate};
 use crate::replica::forwarding::Outbox;
 
@@ -118,18 +117,20 @@ impl Outbox {
         self.queue.origin(id).filter(|_| attempt == self.attempt)
     }
 
-    /// Answers a write of this node that was applied here, whichever leader took it.
-    pub(crate) fn complete_write(
+    /// The origin of a write that has no answer yet.
+    pub(crate) fn origin_of_write(&mut self, number: u64) -> Option<Origin> {
+        self.queue.find(number).and_then(|id| self.queue.origin(id))
+    }
+
+    /// A write of this node was applied here, whichever leader took it. Returns its origin, unless
+    /// that has the answer already.
+    pub(crate) fn finish_write(
         &mut self,
         number: u64,
-        answer: &[u8],
-        partition: PartitionId,
+        length: usize,
         context: &mut Context<'_>,
-    ) {
-        if let Some(id) = self.queue.find(number)
-            && let Some(origin) = self.complete(id, answer.len(), context)
-        {
-            context.answer_bytes(partition, origin, answer);
-        }
+    ) -> Option<Origin> {
+        let id = self.queue.find(number)?;
+        self.complete(id, length, context)
     }
 }

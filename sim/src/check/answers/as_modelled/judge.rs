@@ -61,6 +61,8 @@ pub(super) struct Judge<'a> {
     pub(super) floors: &'a Floors,
     /// The earliest moment at which the command may have taken effect.
     pub(super) since: Moment,
+    /// The keys that its client watches, and a moment at which it has watched all of them.
+    pub(super) watched: (&'a [Place], Moment),
     pub(super) way: Way,
     /// In cluster mode, a node may leave out the partitions that it does not lead.
     pub(super) in_cluster_mode: bool,
@@ -156,6 +158,12 @@ impl Judge<'_> {
         let mut answers: Vec<_> = logged.filter(|(step, _)| *step > first).cloned().collect();
         let spec = work.requests[0].spec;
         let mut waiting = BTreeMap::new();
+        if work.is_reading_transaction() && self.lies_in(home, work) {
+            let end = log.first_change(self.watched.0, self.watched.1).unwrap_or(steps.end);
+            let run =
+                |step: usize| log.steps[step].1.clone().run(work, log.site(self.partitioning));
+            answers.extend((first..end).map(|step| (step, run(step))));
+        }
         for step in (first..steps.end).filter(|_| !work.is_transaction) {
             let (before, mut state) = (&log.steps[step].1, log.steps[step].1.clone());
             let answer = state.run(work, log.site(self.partitioning));
@@ -172,6 +180,17 @@ impl Judge<'_> {
         }
         answers.sort_by_key(|(step, _)| *step);
         answers
+    }
+
+    /// Whether a partition has all keys of a transaction, also the watched ones.
+    fn lies_in(&self, home: PartitionId, work: &Work) -> bool {
+        let mut homes = work.requests.iter().flat_map(|it| it.homes(self.partitioning));
+        let home_of = |(keyspace, name): &Place| {
+            self.partitioning.home_of(Key { keyspace: Keyspace(*keyspace), name })
+        };
+        let is_whole = |it: &Request| self.partitioning.whole(Keyspace(it.keyspace)) == Some(home);
+        (homes.all(|it| it == home) || work.requests.iter().all(is_whole))
+            && self.watched.0.iter().all(|place| home_of(place) == home)
     }
 
     fn allows(&self, home: PartitionId, request: &Request, encoded: &[u8]) -> bool {

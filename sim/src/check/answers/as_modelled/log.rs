@@ -20,7 +20,7 @@ use super::texts::Texts;
 use super::versions::Versions;
 use crate::check::batch::{self, Streams};
 use crate::check::incidents::Pace;
-use crate::check::model::database::{Answer, Bytes, Dumps, Place};
+use crate::check::model::database::{Answer, Bytes, Dumps, Place, Value};
 use crate::check::observe::Moment;
 use crate::excuse::Excuse;
 use crate::generate::KEYSPACES;
@@ -156,6 +156,23 @@ impl Log {
             || Excuse::KeysUnsure.count_if(steps.iter().any(|(_, state)| state.is_unsure))
             || Excuse::LogNotFollowed.count_if(self.is_lost)
             || Excuse::LostWrite.count_if(self.replaced_at >= Some(self.steps_since(since).start))
+    }
+
+    /// The first step after some moment at which one of these keys has surely got a new version.
+    pub(super) fn first_change(&self, places: &[Place], since: Moment) -> Option<usize> {
+        let steps = self.steps_since(since);
+        let before = &self.steps[steps.start].1;
+        // A field that ends changes the version of its hash only later.
+        let is_exact = |place: &&Place| {
+            !matches!(before.database.get(place).map(|it| &it.value), Some(Value::Hash(fields))
+                if fields.values().any(|field| field.deadline.is_some()))
+        };
+        let differs = |step: &usize| {
+            let database = &self.steps[*step].1.database;
+            places.iter().filter(is_exact).any(|it| database.get(it) != before.database.get(it))
+        };
+        let is_followed = self.replaced_at < Some(steps.start);
+        steps.take_while(|step| is_followed && !self.steps[*step].1.is_unsure).find(differs)
     }
 
     /// The site of a command that is not in the log.

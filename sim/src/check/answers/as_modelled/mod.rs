@@ -308,7 +308,8 @@ impl AsModelled {
                     self.check_wait(request, [began, over, at], &partitionings);
                 }
                 let shown = || format!("`{work}` in keyspace {}", work.requests[0].keyspace);
-                let Err(right) = self.judge(client, reader, sent.at, &work, &answer) else {
+                let Err(right) = self.judge(client, reader, sent.at, (&work, &watched), &answer)
+                else {
                     return Ok(());
                 };
                 if !session::spans(work.requests.iter().chain(&watched), &partitionings) {
@@ -387,7 +388,7 @@ impl AsModelled {
         client: u32,
         reader: Reader,
         sent: Moment,
-        work: &Work,
+        (work, watched): (&Work, &[Request]),
         answer: &[u8],
     ) -> Result<(), String> {
         let Ok(Some((got, _))) = decode(answer) else { return Err("RESP".into()) };
@@ -402,10 +403,12 @@ impl AsModelled {
         let since = Moment(sent.0.saturating_sub(if is_stale { reader.stale.0 } else { 0 }));
         let (logs, way, in_cluster_mode) =
             (&self.logs, Way::Direct(session.proto), reader.in_cluster_mode);
+        let watched = Work { requests: watched.to_vec(), is_transaction: false }.places();
+        let watched = (&watched[..], session.watches_all_since);
         let (mut right, mut explained) = (String::new(), None);
         for (partitioning, _) in self.partitionings.iter().filter(|(_, until)| *until >= since) {
             let floors = if is_stale { &no_floors } else { &session.floors };
-            match (Judge { logs, partitioning, floors, since, way, in_cluster_mode })
+            match (Judge { logs, partitioning, floors, since, watched, way, in_cluster_mode })
                 .explain(work, &got)
             {
                 Ok(explanation) => explained = explained.or(Some(explanation)),
@@ -450,7 +453,8 @@ impl AsModelled {
         let (logs, floors, way) = (&self.logs, &Floors::default(), Way::Script);
         let partitionings = self.partitionings.iter().filter(|(_, until)| *until >= since);
         let lasting = partitionings.map(|(partitioning, _)| {
-            Judge { logs, partitioning, floors, since, way, in_cluster_mode: false }
+            let watched = (&[][..], since);
+            Judge { logs, partitioning, floors, since, watched, way, in_cluster_mode: false }
                 .lasting_names(step)
         });
         let lasting = lasting.reduce(|one, other| &one & &other).unwrap_or_default();

@@ -185,6 +185,12 @@ impl Work {
         self.is_transaction || self.requests[0].spec.has(WRITE)
     }
 
+    /// Whether it is a transaction that needs no entry from the level of release 0.4 on.
+    pub(super) fn is_reading_transaction(&self) -> bool {
+        let reads = |it: &Request| !it.spec.has(WRITE) && !it.spec.runs_script();
+        self.is_transaction && self.requests.iter().all(reads)
+    }
+
     /// The keys that it names.
     pub(super) fn places(&self) -> Vec<Place> {
         let own = |it: &Request| -> Vec<Place> {

@@ -65,6 +65,8 @@ pub(super) struct Session {
     pub(super) watched: Vec<Request>,
     /// When it sent the first of these.
     watches_since: Moment,
+    /// When it got the reply to the last of them.
+    pub(super) watches_all_since: Moment,
     transaction: Option<Transaction>,
 }
 
@@ -83,6 +85,7 @@ impl Default for Session {
             connection,
             watched: Vec::new(),
             watches_since: Moment(0),
+            watches_all_since: Moment(0),
             transaction: None,
         }
     }
@@ -105,6 +108,12 @@ impl Session {
     ) -> Option<Abort> {
         if self.watched.is_empty() {
             self.watches_since = sent.at;
+        }
+        if sent.spec?.name == "watch" {
+            // One that fails adds its keys all the same, though the node does not watch them.
+            let has_failed = answer.starts_with(b"-")
+                || !self.watched.is_empty() && self.watches_all_since == Moment(u64::MAX);
+            self.watches_all_since = if has_failed { Moment(u64::MAX) } else { at };
         }
         let is_aborted = sent.spec?.name == "exec" && matches!(answer, b"*-1\r\n" | b"_\r\n");
         (is_aborted && partitionings.len() == 1).then(|| {
@@ -313,6 +322,10 @@ impl Session {
             Ok(Some((Value::Array(answers), _))) if answers.len() == queued.len() => answers,
             Ok(Some((Value::Null, _))) if watches && (has_resharded || !is_modelled) => {
                 Excuse::TransactionResharded.count_if(is_modelled);
+                return Due::Nothing;
+            }
+            // No log has such a transaction, so only its [`Abort`] is judged.
+            Ok(Some((Value::Null, _))) if watches && work.is_reading_transaction() => {
                 return Due::Nothing;
             }
             _ if !is_modelled => {

@@ -191,7 +191,7 @@ impl Decoder {
     fn arguments(&mut self, (name, level): (&str, u8), args: &[&[u8]]) -> Read {
         self.knows(Some(level), format_args!("command {name}"))?;
         match (name, args) {
-            ("exec", [watched, rest @ ..]) => {
+            ("exec" | "exec_ro", [watched, rest @ ..]) => {
                 let (count, partition) = watched.split_at_checked(4).ok_or(Malformed)?;
                 if !partition.is_empty() {
                     self.knows(Some(12), format_args!("a transaction across partitions"))?;

@@ -174,6 +174,7 @@ const OPERATION: Field = OneOf(
         ([34, 34], 12, &[Fixed(9), KEYSPACE, Logged]), // A command with a quota and a budget
         ([35, 35], 12, &[Fixed(4)]),                   // Retention
         ([36, 39], 12, &[Rest]),                       // Lock, Finish, Keep, Reply
+        ([40, 40], 13, &[Fixed(9), KEYSPACE, Logged]), // The same as 34, for all growth
         ([64, 95], 2, &[KEYSPACE, Logged]),            // A command with a budget
     ],
 );

@@ -1,0 +1,64 @@
+//! A transaction that only reads is a read. It needs no entry, and its reply can wait for room.
+//!
+//! It has the arguments of EXEC under the name `exec_ro`. That row is not in the table, so only an
+//! engine can send it. Nodes know it from the level of release 0.4 on.
+
+use crate::command::run::{Done, Reading, Run, Stop, View};
+use crate::command::spec::Spec;
+use crate::command::spec::flag::READONLY;
+use crate::command::table::{CommandId, Unresolved, resolve};
+use crate::command::transaction::{MALFORMED, Transaction, chance_at};
+use crate::resp::{Args, Reply};
+use crate::ring::Level;
+
+/// Its name between engines.
+pub(super) const NAME: &[u8] = b"exec_ro";
+
+const EXEC: &Spec = CommandId::named("exec").spec();
+
+/// The row of such a transaction. Statistics and permissions take it for EXEC.
+pub(crate) static EXEC_RO: Spec = Spec {
+    run: Run::Read(exec_ro),
+    flags: EXEC.flags | READONLY,
+    level: Level::RELEASE_0_4,
+    is_random: true,
+    growth: super::Growth::None,
+    returns_values: false,
+    ..*EXEC
+};
+
+/// The row of a command that another engine or node has sent.
+#[inline(always)]
+pub(crate) fn resolve_sent(args: &Args<'_>) -> Result<&'static Spec, Unresolved> {
+    resolve(args).or_else(|unresolved| {
+        let is_reading =
+            args.get(0) == Some(NAME) && Transaction::parse(args).is_ok_and(|it| it.only_reads());
+        if is_reading { Ok(&EXEC_RO) } else { Err(unresolved) }
+    })
+}
+
+/// All commands on one state of the store, or none if a watched key has changed.
+fn exec_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let transaction = Transaction::parse(args).map_err(|_| MALFORMED)?;
+    let View { store, reading, skew, .. } = *view;
+    // Only a transaction that names its keys can run on another thread.
+    let steps = if transaction.names_its_keys() {
+        view.afford(args.len())?;
+        reading.steps / transaction.commands.len().max(1)
+    } else {
+        usize::MAX
+    };
+    for (key, _) in &transaction.watched {
+        store.get(*key).map(|value| reading.sees(value)).transpose()?;
+    }
+    if !transaction.is_current(store, reading.log) {
+        reply.null_array();
+        return Ok(());
+    }
+    let start = reply.bytes_len();
+    let done = transaction.each(reply, |command, place, reply| {
+        let reading = Reading { chance: chance_at(reading.chance, place), steps, ..reading };
+        command.read(store, (reading, skew), reply).into_done()
+    });
+    done.inspect_err(|_: &Stop<'_>| reply.truncate(start))
+}

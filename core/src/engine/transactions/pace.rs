@@ -1,0 +1,79 @@
+//! Keeps the replies of transactions across partitions within the memory of clients.
+//!
+//! Their size shows only when a batch runs. So a batch of several transactions has a low bound, its
+//! length follows that of the last one, and after large replies it waits until receivers have room.
+
+use alloc::vec::Vec;
+
+use crate::command::{Batch, BatchLimits};
+use crate::config::Flaw;
+use crate::context::Context;
+use crate::context::read_queue::lacks_room;
+use crate::replica::submissions::Submissions;
+use crate::ring::Level;
+use crate::time::{Instant, Span};
+
+/// All transactions wait with a batch. So it waits only until the clients that do not read are
+/// closed, and looks again this often.
+const LONGEST_WAIT: Span = Span::millis(1_200);
+const POLL_EVERY: Span = Span::millis(5);
+
+/// What the last batch tells about the next one.
+#[derive(Debug)]
+pub(super) struct Pace {
+    len: usize,
+    has_large_replies: bool,
+    waits_since: Option<Instant>,
+}
+
+impl Default for Pace {
+    fn default() -> Self {
+        Self { len: usize::MAX, has_large_replies: false, waits_since: None }
+    }
+}
+
+impl Pace {
+    /// The most transactions of the next batch.
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    /// A batch is decided.
+    pub(super) fn note(&mut self, batch: &Batch, replies: &[Vec<u8>], context: &Context<'_>) {
+        if !Flaw::BatchIgnoresRoom.active(context.flaw) {
+            self.len = batch.next_len(self.len);
+            self.has_large_replies =
+                replies.iter().any(|it| it.len() > context.sessions.room.small());
+        }
+    }
+
+    /// Whether the next batch has to wait.
+    pub(super) fn waits(&mut self, submissions: &Submissions, context: &Context<'_>) -> bool {
+        let now = context.now.mono;
+        let since = self.waits_since.take().unwrap_or(now);
+        let waits = self.has_large_replies
+            && now.since(since) < LONGEST_WAIT
+            && submissions.origins().take(self.len).any(|origin| lacks_room(origin, 0, context));
+        self.waits_since = waits.then_some(since);
+        waits
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.waits_since.is_some()
+    }
+
+    /// When a batch that waits should look again.
+    pub(super) fn wake(&self, now: Instant) -> Option<Instant> {
+        self.is_waiting().then(|| now.plus(POLL_EVERY))
+    }
+}
+
+/// The bounds of a batch that begins now.
+pub(super) fn limits(context: &Context<'_>) -> BatchLimits {
+    let is_ignored = Flaw::BatchIgnoresRoom.active(context.flaw);
+    BatchLimits {
+        alone: context.config.limits.result_bytes,
+        shared: if is_ignored { usize::MAX } else { context.sessions.room.portion() },
+        tells_shared: context.ring.level() >= Level::RELEASE_0_4,
+    }
+}
