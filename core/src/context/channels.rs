@@ -45,10 +45,10 @@ impl Context<'_> {
         let is_repeated = planted!(place <= listeners.latest, self.config.bug, OldLifeHeardAgain => {
             published.number <= peer.received
         });
-        if published.term < listeners.term || is_repeated {
+        if published.term < listeners.heard || is_repeated {
             return false;
         }
-        (listeners.term, listeners.latest) = (published.term, place);
+        (listeners.term, listeners.latest) = (listeners.term.max(published.term), place);
         let before = core::mem::replace(&mut peer.received, published.number);
         if published.number <= before {
             // It was overtaken, or the count is from a late message of an earlier life.
@@ -84,6 +84,7 @@ impl Context<'_> {
     pub(crate) fn pass_on(&mut self, published: &Published<'_>) {
         let Published { partition, shard, event, channel, .. } = *published;
         let listeners = self.sessions.channels.listeners(partition);
+        listeners.heard = listeners.heard.max(published.term);
         if event != EventPlace::default() {
             // A new leader may repeat the latest events of the old one.
             let repeats = planted!(EventsRepeated, self.config.bug);

@@ -42,9 +42,11 @@ pub(crate) struct Listeners {
     pub(crate) engines: Subscribers<EngineId>,
     /// Counts the changes.
     pub(crate) number: u64,
-    /// The latest leader that has asked for them. The node takes no messages of earlier ones, since
-    /// other nodes may have heard those before the new leader's.
+    /// The latest leader that has asked for them.
     pub(crate) term: Term,
+    /// The latest leader whose message this node has passed on. It takes no messages of earlier
+    /// ones, since other nodes may have heard those first.
+    pub(crate) heard: Term,
     /// The term and number of the latest message from another node.
     pub(crate) latest: (Term, u64),
     /// The latest event of a key that this node has passed on.
