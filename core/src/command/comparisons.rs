@@ -30,6 +30,7 @@ pub(super) const COMPARISONS: [Argument; 4] = [
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     string("delex", -2, Run::Write(delex), WRITE | FAST)
+        .rereading()
         .level(Level::FURTHER_COMMANDS)
         .merges(Merging::Varies(|args| {
             args.get(2).and_then(Test::named).map_or(Merging::Assign, Test::merging)

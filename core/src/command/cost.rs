@@ -42,7 +42,13 @@ pub(crate) enum Ceiling {
 impl Spec {
     /// Grows keys further than its flags say.
     pub(super) const fn growing(self, growth: Growth) -> Self {
-        Self { growth, ..self }
+        let copies = matches!(growth, Growth::Amplified | Growth::OfCommands);
+        Self { growth, rereads: self.rereads || copies, ..self }
+    }
+
+    /// Is a write that may visit much of a value, and leave it there.
+    pub(super) const fn rereading(self) -> Self {
+        Self { rereads: true, ..self }
     }
 
     /// Is a write whose reply holds values of its keys.

@@ -71,6 +71,7 @@ pub(super) const ROWS: &[Spec] = &[
     ),
     string("getex", -2, Run::Write(getex), WRITE | FAST)
         .returning()
+        .rereading()
         .merges(Merging::Deadline)
         .keys(&[
             KeySpec::one(1, RW | ACCESS | UPDATE).notes("RW and UPDATE because it changes the TTL")

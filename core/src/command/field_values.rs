@@ -33,6 +33,7 @@ pub(super) const ROWS: &[Spec] = &[
     hash("hgetex", -5, Run::Write(hgetex), WRITE | FAST)
         .growing(Growth::Arguments)
         .returning()
+        .rereading()
         .level(Level::FURTHER_COMMANDS)
         .merges(Merging::Deadline)
         .keys(&[

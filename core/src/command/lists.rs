@@ -45,6 +45,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("list", "1.0.0", "Returns the element at an index of a list.", "O(log(N))")
         .arguments(&[KEY, Argument::integer("index")]),
     row("linsert", 5, Run::Write(linsert), WRITE | DENYOOM)
+        .rereading()
         .keys(FILL)
         .docs(
             "list",
@@ -134,6 +135,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("list", "1.0.0", "Returns a range of elements of a list.", EACH_POPPED)
         .arguments(RANGE),
     row("lrem", 4, Run::Write(lrem), WRITE)
+        .rereading()
         .keys(REMOVE)
         .docs(
             "list",

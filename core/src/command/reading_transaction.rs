@@ -24,6 +24,7 @@ pub(crate) static EXEC_RO: Spec = Spec {
     is_random: true,
     growth: super::Growth::None,
     returns_values: false,
+    rereads: false,
     ..*EXEC
 };
 

@@ -38,6 +38,9 @@ pub struct Spec {
     /// How far it can grow keys, and whether it is a write that returns their values.
     pub(crate) growth: Growth,
     pub(super) returns_values: bool,
+    /// Whether it is a write that may visit much of a value and leave it there. So it can cost far
+    /// more than its arguments, each time that it is repeated.
+    pub(crate) rereads: bool,
     /// Whether it is a read that chooses at random, and so needs [`super::Reading::chance`].
     pub is_random: bool,
     /// Bits of [`flag`].
@@ -90,6 +93,7 @@ impl Spec {
             revision: None,
             growth: if flags & flag::DENYOOM == 0 { Growth::None } else { Growth::Arguments },
             returns_values: false,
+            rereads: false,
             is_random: false,
             flags,
             categories: 0,

@@ -144,6 +144,10 @@ pub enum Flaw {
     WriteReplyNeverWaits,
     /// The coordinator runs batches of any size, whatever room their replies have.
     BatchIgnoresRoom,
+    /// A leader takes costly writes into its log however many wait there.
+    CostlyWritesFillTheLog,
+    /// A leader keeps any number of subscriptions and blocked commands for other nodes.
+    LeaderKeepsAllCopies,
 }
 
 impl Flaw {

@@ -8,6 +8,7 @@ mod disk;
 mod eventual;
 mod extra;
 mod finish;
+mod handoffs;
 mod heap;
 mod holdings;
 mod loading;

@@ -3,22 +3,20 @@
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::command;
 use crate::command::connection::{Buffered, LatencyEvent, Measured, NodeAddress, Saves};
-use crate::context::{Done, Origin, Request, open_apart, read_queue::Way};
-use crate::engine::clients::node_wide::NO_PARTITION;
-use crate::engine::clients::{self, Asked, departed};
+use crate::context::{Done, Origin, open_apart, read_queue::Way};
+use crate::engine::clients::{self, crowding, departed};
 use crate::engine::partitions::{Partition, leads};
 use crate::engine::peers::relay;
 use crate::engine::{Engine, ring};
 use crate::event::{Event, Liveness};
-use crate::ids::{ClientId, EngineId, Life, NodeId, PartitionId};
+use crate::ids::{ClientId, Life, NodeId, PartitionId};
 use crate::message::{
-    self, AppendEntries, AppendRefused, AppendReply, Eventual, Handback, Handoff, Heartbeat,
-    InstallSnapshot, InstallSnapshotReply, Message, Piece, RequestVote, RequestVoteReply,
+    self, AppendEntries, AppendRefused, AppendReply, Heartbeat, InstallSnapshot,
+    InstallSnapshotReply, Message, Piece, RequestVote, RequestVoteReply,
 };
 use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
-use crate::resp::{self, Args, ArgsBuffer, ParseError};
+use crate::resp::{self, Args, ParseError};
 use crate::ring::{Change, Level};
 use crate::session::Standing;
 use crate::time::Span;
@@ -244,6 +242,7 @@ impl Turn<'_> {
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
             Message::Room(room) => self.on_room(from, room),
             Message::PauseReplies(on) => context.hear_pause(Way::Node(from), on),
+            Message::Crowded(bar) => clients.memory.evicted += crowding::hear(bar, context),
             Message::Withdrawn(id, reads) => departed::withdraw(from, id, reads, context),
             Message::AskLeads => leads::list(from, partitions, context),
             Message::Leads { life, pairs } => {
@@ -266,8 +265,8 @@ impl Turn<'_> {
                 context.list_subscribers(from, partition, term);
             }
             Message::Subscribers(list) => {
-                partitions.try_replica(list.partition, context, |replica, _| {
-                    replica.on_subscribers(from, &list)
+                partitions.try_replica(list.partition, context, |replica, context| {
+                    replica.on_subscribers(from, &list, context)
                 })?;
             }
             Message::Published(published) => context.on_published(from, &published),
@@ -350,83 +349,6 @@ impl Turn<'_> {
                 context.out.events.push(Event::PeerMalformed { from });
             }
         }
-    }
-}
-
-/// The other engines of this node.
-impl Turn<'_> {
-    /// Takes bytes from another engine of this node, always whole frames.
-    pub fn handoff(&mut self, from: EngineId, bytes: &[u8]) {
-        let mut used = 0;
-        while used < bytes.len() && !self.engine.failed {
-            let frame = message::decode(&bytes[used..]).expect("engines of one node agree");
-            let (message, length) = frame.expect("hand-offs arrive whole");
-            used += length;
-            let Engine { shared, partitions, clients, ring, .. } = &mut *self.engine;
-            match message {
-                Message::Ring(bytes) => {
-                    ring.receive(bytes, &mut shared.context(self.out))
-                        .expect("engines of one node agree");
-                }
-                Message::RingChanges(bytes) => {
-                    ring.reports.extend(Change::decode(bytes).expect("engines of one node agree"));
-                }
-                Message::Query(query) => {
-                    clients.on_query(&query, partitions, &mut shared.context(self.out));
-                }
-                Message::QueryReply(reply) => {
-                    let context = &mut shared.context(self.out);
-                    context.answer_query(context.config.node, &reply);
-                }
-                Message::Handoff(handoff) if ring.will_add(handoff.partition, &shared.ring) => {
-                    ring.early.push((from, bytes[used - length..used].to_vec()));
-                }
-                Message::Handoff(handoff) => self.on_handoff(from, &handoff),
-                Message::Led { partition, leader } => {
-                    clients.router.note(partition, leader, shared.config.node);
-                }
-                Message::Handback(Handback { ticket, bytes: [] }) => {
-                    shared.sessions.lose(ticket, self.out);
-                }
-                Message::Handback(Handback { ticket, bytes }) => {
-                    shared.context(self.out).reply_bytes(ticket, bytes);
-                }
-                Message::Published(published) => shared.context(self.out).deliver(&published),
-                Message::Eventual(id, Eventual::WriterLost) => {
-                    clients.parked.waits.lose_writer(id, &mut shared.context(self.out));
-                }
-                Message::Departed(generation) => clients.departed.add(Some(from), generation),
-                Message::Memo(memo) => clients.on_memo(from, memo, &mut shared.context(self.out)),
-                Message::MessagesLost => shared.context(self.out).close_subscribers(),
-                Message::PauseReplies(on) => {
-                    shared.context(self.out).hear_pause(Way::Engine(from), on);
-                }
-                other => unreachable!("engines of one node do not send {other:?}"),
-            }
-        }
-    }
-
-    /// A command of another engine's client.
-    fn on_handoff(&mut self, from: EngineId, handoff: &Handoff<'_>) {
-        let Engine { shared, partitions, clients, .. } = &mut *self.engine;
-        let context = &mut shared.context(self.out);
-        let mut buffer = ArgsBuffer::default();
-        let args = buffer.decode(handoff.args).expect("engines of one node agree");
-        let Ok(spec) = command::resolve_sent(&args) else {
-            unreachable!("the other engine has resolved it");
-        };
-        let Handoff { partition, ticket, proto, keyspace, agreed, .. } = *handoff;
-        if partition == NO_PARTITION {
-            let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
-            return clients.on_part(from, &asked, partitions, context);
-        }
-        // The engine of a partition that is gone returns the commands of the clients here.
-        let is_returned = partition.engine(context.config.engines) != context.config.engine;
-        let origin =
-            if is_returned { Origin::Client(ticket) } else { Origin::Engine(from, ticket) };
-        let request =
-            Request { origin, spec, keyspace, proto, args, forwarded: None, local: agreed.local };
-        clients.router.dispatch(partition, &request, agreed, partitions, context);
     }
 }
 

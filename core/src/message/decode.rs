@@ -4,9 +4,9 @@ use alloc::vec::Vec;
 
 use super::{
     ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_LEADS, ASK_RING, ASK_SUBSCRIBERS,
-    ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DEPARTED, DIGEST,
-    EVENTUAL, EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback,
-    Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot,
+    ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, CROWDED, DEPARTED,
+    DIGEST, EVENTUAL, EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT,
+    Handback, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot,
     InstallSnapshotReply, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, PAUSE_REPLIES, PIECE,
     PUBLISHED, Piece, Published, QUERY, QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY,
     RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply, STORED_USERS,
@@ -84,6 +84,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         ROOM => Message::Room(room::take(&mut reader)?),
         ASK_LEADS => Message::AskLeads,
         PAUSE_REPLIES => Message::PauseReplies(flag(reader.u8()?)?),
+        CROWDED => Message::Crowded(reader.u64()?),
         WITHDRAWN => Message::Withdrawn(PartitionId(reader.u32()?), reader.take(reader.len())?),
         DEPARTED => Message::Departed(reader.u32()?),
         ASK_USERS => Message::AskUsers,

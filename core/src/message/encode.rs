@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use super::{
     ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_LEADS, ASK_RING, ASK_SUBSCRIBERS,
-    ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DEPARTED, DIGEST,
-    FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat,
+    ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, CROWDED, DEPARTED,
+    DIGEST, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat,
     INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADS, LED,
     MESSAGES_LOST, Message, PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE,
     REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply,
@@ -124,6 +124,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::Room(report) => put_room(buffer, report),
         Message::AskLeads => begin(buffer, ASK_LEADS),
         Message::PauseReplies(is_on) => put_fields(buffer, PAUSE_REPLIES, &[(*is_on).into()], &[]),
+        Message::Crowded(bar) => put_fields(buffer, CROWDED, &bar.to_le_bytes(), &[]),
         Message::Withdrawn(id, reads) => put_fields(buffer, WITHDRAWN, &id.0.to_le_bytes(), reads),
         Message::Departed(number) => put_fields(buffer, DEPARTED, &number.to_le_bytes(), &[]),
         Message::AskUsers => begin(buffer, ASK_USERS),

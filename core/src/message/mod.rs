@@ -72,6 +72,9 @@ pub(crate) enum Message<'a> {
     AskUsers,
     /// Whether the receiver should hold back large replies to the sender's reads for a while.
     PauseReplies(bool),
+    /// The sender lacks memory for subscriptions and blocked commands. The receiver closes some of
+    /// the clients that have more than this many bytes of them.
+    Crowded(u64),
     /// Nobody waits for these forwarded reads any more. Each id has eight bytes.
     Withdrawn(PartitionId, &'a [u8]),
     /// Between engines: the client with this generation has left open reads behind.
@@ -516,6 +519,7 @@ const MEMO: u8 = 35;
 const PAUSE_REPLIES: u8 = 36;
 const WITHDRAWN: u8 = 37;
 const DEPARTED: u8 = 38;
+const CROWDED: u8 = 39;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -65,6 +65,7 @@ fn messages_between_engines_come_back() {
     check(&Message::Departed(7));
     check(&Message::Withdrawn(PartitionId(1), b"12345678"));
     check(&Message::PauseReplies(true));
+    check(&Message::Crowded(70_000));
     check(&Message::Leads { life: Life(1), pairs: b"123456789012" });
     check(&Message::TimeoutNow { partition: PARTITION, term: TERM, last: Index(9) });
     check(&Message::Resigned { partition: PARTITION, term: TERM });

@@ -161,7 +161,7 @@ impl Replica {
             }
             return;
         };
-        self.snapshot.replay_items += result.visited as u64;
+        self.note_work(result.visited);
         let (answer, batch) = result.rejoin(&mut self.store);
         self.applying.resume(batch, running.next);
         let receivers = Receivers { waiter: &running.waiter, forwarded: &running.forwarded };

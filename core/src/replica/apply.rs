@@ -270,7 +270,14 @@ impl Replica {
         self.applying.note_sizes(place);
         self.applying.twin = Twin::default();
         let (bytes, items) = (place.start - from.0.start, context.visited.get() - from.1);
-        self.snapshot.replay_items += items.saturating_sub(bytes / ITEM_BYTES) as u64;
+        self.note_work(items.saturating_sub(bytes / ITEM_BYTES));
+    }
+
+    /// Writes have visited items, beyond what their bytes in the log suggest.
+    #[inline]
+    pub(super) fn note_work(&mut self, items: usize) {
+        self.snapshot.replay_items += items as u64;
+        self.backlog.note_visited(items);
     }
 
     /// Applies one operation. `proposed`: this replica has put it into the log.

@@ -17,19 +17,21 @@
 //!
 //! **Invariant: the queue has no client of a node that is lost or has restarted.**
 
+mod wake;
+
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
-use core::hint::cold_path;
 
-use crate::command::{self, Awaited, Use, awaited_keys, awaited_kind};
+use crate::command::{self, Awaited, awaited_keys, awaited_kind};
 use crate::config::{Flaw, planted};
-use crate::context::{Context, Request};
+use crate::context::Context;
 use crate::ids::{EngineId, Index, Key, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Finding, Query, QueryReply, Question};
 use crate::replica::Replica;
 use crate::replica::claims::{Claims, Names};
 use crate::resp::ArgsBuffer;
-use crate::store::{Content, Kind, LockSet, Stream};
+use crate::session::NAME_BYTES;
+use crate::store::{Kind, LockSet};
 use crate::time::{Instant, Span};
 
 /// Time limit for a client to take an element. After that, the leader offers it to the next client.
@@ -37,6 +39,9 @@ const PATIENCE: Span = Span::millis(100);
 
 /// Clients of one key whose other keys a claim covers, at most.
 const MOST_COVERED: usize = 64;
+
+/// The memory of a queue with one client. Its trees allocate whole nodes.
+const QUEUE_BYTES: usize = 7 * NAME_BYTES;
 
 /// The clients that wait for keys of one partition.
 #[derive(Debug, Default)]
@@ -52,6 +57,8 @@ pub(super) struct Blocked {
     /// The questions of each engine with clients.
     series: BTreeMap<(NodeId, EngineId), Series>,
     pub(super) claims: Claims,
+    /// Bytes for the clients of other nodes.
+    pub(super) for_others: usize,
 }
 
 /// The questions that an engine has asked in a row.
@@ -85,6 +92,8 @@ struct Wait {
     entries: Option<Awaited>,
     /// Whether it has keys in other partitions. Then its write is a transaction, and has no claim.
     is_across: bool,
+    /// Its memory here, or 0 for a client of this node, which pays for that itself.
+    bytes: usize,
 }
 
 /// The clients that wait for one key.
@@ -179,11 +188,13 @@ impl Blocked {
             let queue = queue.entry(wait.keyspace).or_default();
             queue.line_of(&wait).insert((wait.since, waiter));
         }
+        self.for_others += wait.bytes;
         self.waits.insert(waiter, wait);
     }
 
     fn remove(&mut self, waiter: Waiter) {
         let Some(wait) = self.waits.remove(&waiter) else { return };
+        self.for_others -= wait.bytes;
         for name in &wait.names {
             if let Some(queues) = self.queues.get_mut(name) {
                 let queue = queues.get_mut(&wait.keyspace);
@@ -381,7 +392,11 @@ impl Replica {
             return self.blocked.tell(self.id, waiter, context);
         }
 
-        let wait = Wait { since, kind, keyspace, names: names.clone(), target, entries, is_across };
+        let copies = 2 * args.bytes_len() + QUEUE_BYTES * names.len();
+        let bytes = if from == context.config.node { 0 } else { copies };
+        let wait =
+            Wait { since, kind, keyspace, names: names.clone(), target, entries, is_across, bytes };
+        context.sessions.room.take(bytes);
         self.blocked.add(waiter, wait);
         // Entries on their way may bring elements too.
         for name in names {
@@ -410,7 +425,10 @@ impl Replica {
     }
 
     /// A node is lost or has restarted: forgets its clients. If they still wait, it asks again.
-    pub(super) fn forget_clients(&mut self, node: NodeId) {
+    pub(super) fn forget_clients(&mut self, node: NodeId, context: &Context<'_>) {
+        if self.channels.for_others > 0 {
+            self.channels.forget(node, context.config.node);
+        }
         self.blocked.forget(node, None);
         self.blocked.claims.cancel(|waiter| waiter.node == node);
     }
@@ -424,163 +442,5 @@ impl Replica {
     #[inline]
     pub(crate) fn has_claims(&self) -> bool {
         !self.blocked.claims.is_empty()
-    }
-
-    /// Whether a command could see or change an element that a woken client is about to take. A
-    /// push that wakes another client does not count, if it `may_pass`.
-    pub(super) fn meets_claim(
-        &self,
-        request: &Request<'_>,
-        may_pass: bool,
-        context: &Context<'_>,
-    ) -> bool {
-        let (claims, mut meets) = (&self.blocked.claims, false);
-        command::uses(request.spec, request.keyspace, &request.args, |one| {
-            meets |= match one {
-                Use::Adds(key, kind, _) => {
-                    claims.covers(key.name)
-                        && !(may_pass && self.woken(key, kind, context).is_some())
-                }
-                Use::MayAdd(key) | Use::Sees(key) => claims.covers(key.name),
-                Use::SeesAll => !claims.is_empty(),
-            };
-        });
-        meets
-    }
-
-    /// A write has joined the batch. Claims its elements for the clients that wait. The clients of
-    /// a push are told at once, since their writes can only come behind it in the log.
-    #[inline]
-    pub(super) fn wake_clients(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
-        if self.blocked.queues.is_empty() && !self.has_claims() {
-            return;
-        }
-        cold_path();
-        let Request { spec, keyspace, ref args, forwarded, .. } = *request;
-        if spec.waits_for_element() {
-            let node = forwarded.map_or(context.config.node, |forwarded| forwarded.node);
-            self.blocked.claims.take(node, |name| awaited_keys(spec, args).any(|own| own == name));
-        }
-        if planted!(false, context.config.bug, RenameWakesNobody => spec.name == "rename") {
-            return;
-        }
-        command::uses(spec, keyspace, args, |one| match one {
-            Use::Adds(key, kind, count) if self.woken(key, kind, context).is_some() => {
-                for _ in 0..count {
-                    let Some(waiter) = self.next_waiter(key, kind, context) else { break };
-                    self.blocked.offer(key, waiter, true, context.now.mono);
-                    self.blocked.tell(self.id, waiter, context);
-                }
-            }
-            Use::Adds(key, ..) | Use::MayAdd(key) if self.lacks_elements(key, context) => {
-                let waits = self.blocked.waiting(key).take(MOST_COVERED).map(|(_, wait)| wait);
-                let (index, covers) = (self.batch_index(), self.blocked.reach(waits));
-                self.blocked.claims.add_write(index, key.name, covers);
-            }
-            Use::Adds(..) | Use::MayAdd(_) | Use::Sees(_) | Use::SeesAll => {}
-        });
-    }
-
-    /// The value of a key that has not ended.
-    fn content(&self, key: Key<'_>, context: &Context<'_>) -> Option<Content<'_>> {
-        let value = self.store.get(key)?;
-        value.ends_at().is_none_or(|at| at > self.clock(context)).then_some(value.content)
-    }
-
-    /// Whether clients wait for a key that has nothing for them: its elements were offered to
-    /// others, or are of another kind.
-    fn lacks_elements(&self, key: Key<'_>, context: &Context<'_>) -> bool {
-        let queue = self.blocked.queue(key).filter(|queue| !queue.waiters.is_empty());
-        queue.is_some_and(|queue| match self.content(key, context) {
-            Some(Content::Items(items)) if self.blocked.first(key, items.kind()).is_some() => {
-                items.len() <= queue.told
-            }
-            _ => true,
-        })
-    }
-
-    /// The client that is offered the next element.
-    fn next_waiter(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
-        let newest = || self.blocked.waiting(key).last().map(|(waiter, _)| waiter);
-        planted!(self.blocked.first(key, kind), context.config.bug, NewestWaiterFirst => newest())
-    }
-
-    /// The client that a push surely wakes: the key has no other type, and cannot get one first.
-    fn woken(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
-        let waiter = self.blocked.first(key, kind)?;
-        let fits = self.content(key, context).is_none_or(|content| content.kind() == kind);
-        let is_sure = fits && !self.blocked.claims.has_write(key.name);
-        (is_sure && self.lacks_elements(key, context)).then_some(waiter)
-    }
-
-    /// Tells clients of new elements.
-    pub(super) fn serve_blocked(&mut self, context: &mut Context<'_>) {
-        let Blocked { queues, told, series, claims, .. } = &self.blocked;
-        if queues.is_empty() && told.is_empty() && series.is_empty() && claims.is_empty() {
-            return self.blocked.writes.clear();
-        }
-        cold_path();
-        if !self.raft.leads() {
-            // Engines ask the next leader.
-            self.blocked = Blocked::default();
-            return;
-        }
-        let claimed = self.blocked.claims.advance(self.applied, context.now.mono);
-        for name in self.blocked.changed(self.applied, context.now.mono) {
-            let claims = claimed.contains(&name);
-            // Clients that came after the elements wait for those that came before.
-            let is_open = claims || !self.blocked.claims.has_offer(&name);
-            let keyspaces: Vec<Keyspace> = self
-                .blocked
-                .queues
-                .get(&name)
-                .into_iter()
-                .flat_map(BTreeMap::keys)
-                .copied()
-                .collect();
-            for keyspace in keyspaces {
-                let key = Key { keyspace, name: &name };
-                self.serve_readers(key, context);
-                if is_open {
-                    self.serve_key(key, claims, context);
-                }
-            }
-            self.blocked.drop_unused(&name);
-        }
-    }
-
-    /// Tells the readers of a key that would find something.
-    fn serve_readers(&mut self, key: Key<'_>, context: &mut Context<'_>) {
-        let Some(queue) = self.blocked.queue(key).filter(|it| !it.readers.is_empty()) else {
-            return;
-        };
-        let stream = match self.content(key, context) {
-            Some(Content::Items(items)) if items.kind() == Kind::Stream => Some(Stream::of(items)),
-            _ => None,
-        };
-        let awaited =
-            |waiter: &Waiter| Some((*waiter, self.blocked.waits[waiter].entries.as_ref()?));
-        let woken =
-            Awaited::woken(key.name, stream, queue.readers.iter().filter_map(|it| awaited(&it.1)));
-        if !woken.is_empty() && woken.len() < queue.readers.len() {
-            // If a woken consumer does not come, its entries go to the next one.
-            self.blocked.told.push_back((context.now.mono.plus(PATIENCE), key.name.to_vec()));
-        }
-        for waiter in woken {
-            self.blocked.remove(waiter);
-            self.blocked.tell(self.id, waiter, context);
-        }
-    }
-
-    /// Tells as many clients as a key has elements.
-    fn serve_key(&mut self, key: Key<'_>, claims: bool, context: &mut Context<'_>) {
-        let Some(Content::Items(items)) = self.content(key, context) else { return };
-        let told = self.blocked.queue(key).map_or(0, |queue| queue.told);
-        let kind = items.kind();
-        for _ in told..items.len() {
-            let Some(waiter) = self.next_waiter(key, kind, context) else { return };
-            self.blocked.offer(key, waiter, claims, context.now.mono);
-            self.blocked.tell(self.id, waiter, context);
-        }
     }
 }

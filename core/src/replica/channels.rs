@@ -27,6 +27,7 @@ use crate::replica::Replica;
 use crate::replica::forwarding::Outbox;
 use crate::replica::reads::WaitingRead;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
+use crate::session::NAME_BYTES;
 use crate::store::KeyEvent;
 use crate::time::{Instant, Span};
 
@@ -42,6 +43,8 @@ pub(super) struct Channels {
     term: Term,
     nodes: BTreeMap<NodeId, Known>,
     pub(super) subscribers: Subscribers<NodeId>,
+    /// Bytes of the names to which clients of other nodes have subscribed.
+    pub(super) for_others: usize,
     waiting: Vec<WaitingRead>,
     /// Events of keys that are not published yet, oldest first.
     pub(super) events: Vec<(EventPlace, KeyEvent)>,
@@ -118,20 +121,51 @@ impl Channels {
     }
 
     /// Takes all subscribers of a node.
-    fn take_sums(&mut self, node: NodeId, number: u64, sums: &[u8]) -> Result<(), Malformed> {
+    fn take_sums(
+        &mut self,
+        [node, me]: [NodeId; 2],
+        number: u64,
+        sums: &[u8],
+    ) -> Result<(), Malformed> {
         // An older answer may arrive late.
         if let Some(known) = self.nodes.get_mut(&node).filter(|known| number >= known.number) {
-            self.subscribers.take_sums(node, sums)?;
-            (known.listed, known.number) = (true, number);
+            let taken = self.subscribers.take_sums(node, sums);
+            if taken.is_ok() {
+                (known.listed, known.number) = (true, number);
+            }
+            self.count_for_others(me);
+            return taken;
         }
         Ok(())
+    }
+
+    /// Forgets a node and its subscribers. It is asked again before the next command.
+    pub(super) fn forget(&mut self, node: NodeId, me: NodeId) {
+        self.nodes.remove(&node);
+        self.subscribers.remove(node);
+        self.count_for_others(me);
+    }
+
+    fn count_for_others(&mut self, me: NodeId) {
+        let names = ChannelKind::ALL.into_iter().flat_map(|kind| self.subscribers.of(kind));
+        self.for_others = names.map(|(name, counts)| bytes_for_others(name, counts, me)).sum();
+    }
+
+    /// Sets the subscribers of a node to one name.
+    fn set(&mut self, kind: ChannelKind, name: &[u8], [node, me]: [NodeId; 2], count: u32) {
+        let bytes = |all: &Subscribers<NodeId>| {
+            all.of(kind).get(name).map_or(0, |counts| bytes_for_others(name, counts, me))
+        };
+        self.for_others -= bytes(&self.subscribers);
+        self.subscribers.set(kind, name, node, count);
+        self.for_others += bytes(&self.subscribers);
     }
 
     /// Takes a change: its number, then pairs of a sum and a name. Returns false if an earlier
     /// change is missing, so that the node has to be asked.
     fn take_change(
         &mut self,
-        node: NodeId,
+        [node, me]: [NodeId; 2],
         kind: ChannelKind,
         args: &Args<'_>,
         now: Instant,
@@ -149,7 +183,7 @@ impl Channels {
         }
         for at in (2..args.len().saturating_sub(1)).step_by(2) {
             if let Ok(sum) = args.at(at).try_into() {
-                self.subscribers.set(kind, args.at(at + 1), node, u32::from_le_bytes(sum));
+                self.set(kind, args.at(at + 1), [node, me], u32::from_le_bytes(sum));
             }
         }
         true
@@ -172,6 +206,9 @@ impl Replica {
             self.collect_events(context);
         }
         if self.channels.waiting.is_empty() && self.channels.events.is_empty() {
+            if self.channels.for_others > 0 && !self.raft.leads() {
+                self.channels = Channels { held_up: self.channels.held_up, ..Channels::default() };
+            }
             return;
         }
         cold_path();
@@ -228,14 +265,13 @@ impl Replica {
     /// Asks the nodes whose subscribers are unknown.
     fn ask_for_subscribers(&mut self, context: &mut Context<'_>) {
         let (partition, now, channels) = (self.id, context.now.mono, &mut self.channels);
-        let term = channels.term;
+        let (term, me) = (channels.term, context.config.node);
         context.need_all();
         for peer in context.peers.peers() {
             let may_answer = peer.alive || peer.is_being_contacted(now);
             let known = channels.nodes.get(&peer.node);
             if known.is_some_and(|known| !may_answer || known.life != peer.life) {
-                channels.nodes.remove(&peer.node);
-                channels.subscribers.remove(peer.node);
+                channels.forget(peer.node, me);
             }
             if !may_answer {
                 continue;
@@ -254,7 +290,6 @@ impl Replica {
                 message::send(&mut context.out.sends, peer.node.0, &ask);
             }
         }
-        let me = context.config.node;
         if channels.nodes.get(&me).is_none_or(|known| !known.listed) {
             let listeners = context.sessions.channels.listeners(partition);
             listeners.term = term;
@@ -263,7 +298,7 @@ impl Replica {
             let (life, listed, number) = (Life(0), false, 0);
             let known = Known { life, listed, number, wait_until: now, ask_at: now };
             channels.nodes.insert(me, known);
-            let taken = channels.take_sums(me, listeners.number, &sums);
+            let taken = channels.take_sums([me, me], listeners.number, &sums);
             debug_assert!(taken.is_ok(), "they were just encoded");
         }
     }
@@ -273,9 +308,11 @@ impl Replica {
         &mut self,
         from: NodeId,
         list: &SubscriberList<'_>,
+        context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
+        context.sessions.room.take(list.sums.len());
         if self.raft.leading_term() == Some(list.term) && self.channels.term == list.term {
-            self.channels.take_sums(from, list.number, list.sums)?;
+            self.channels.take_sums([from, context.config.node], list.number, list.sums)?;
         }
         Ok(())
     }
@@ -298,7 +335,10 @@ impl Replica {
                 Origin::Peer { node, .. } => node,
                 Origin::None | Origin::Client(_) | Origin::Engine(..) => context.config.node,
             };
-            let counted = self.channels.take_change(node, kind, &args, context.now.mono);
+            let nodes = [node, context.config.node];
+            let before = self.channels.for_others;
+            let counted = self.channels.take_change(nodes, kind, &args, context.now.mono);
+            context.sessions.room.take(self.channels.for_others.saturating_sub(before));
             if counted {
                 context.answer(self.id, origin, proto, |reply| reply.simple("OK"));
             }
@@ -361,6 +401,12 @@ impl Replica {
         }
         reached
     }
+}
+
+/// The memory of a name, unless only clients of this node have subscribed: those pay for it.
+fn bytes_for_others(name: &[u8], counts: &[(NodeId, u32)], me: NodeId) -> usize {
+    let is_for_others = counts.iter().any(|(node, _)| *node != me);
+    if is_for_others { name.len() + NAME_BYTES / 2 + size_of_val(counts) } else { 0 }
 }
 
 /// The subscribers of each node, by channel.

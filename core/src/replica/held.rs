@@ -194,6 +194,11 @@ impl Replica {
         held
     }
 
+    /// The memory for the subscriptions and blocked commands of other nodes' clients.
+    pub(crate) fn held_for_others(&self) -> usize {
+        self.channels.for_others + self.blocked.for_others
+    }
+
     /// Holds a command back if it has to wait for a woken client, or behind an earlier command of
     /// its sender. `is_next`: nothing else keeps this replica from taking it now.
     #[inline]

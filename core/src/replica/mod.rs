@@ -3,6 +3,7 @@
 
 mod apart;
 mod apply;
+mod backlog;
 mod blocking;
 mod changes;
 mod channels;
@@ -100,6 +101,7 @@ pub(crate) struct Replica {
     applied_stamp: Stamp,
     /// Writes accepted in this turn: they become one entry, or several if they are large.
     batch: propose::Batch,
+    backlog: backlog::Backlog,
     /// The commands to answer when their entries are applied, in log order.
     waiters: VecDeque<Waiter>,
     /// Whether some of them wait only for the disk here.
@@ -164,6 +166,7 @@ impl Replica {
             noting: clock::Noting::default(),
             applied_stamp: snapshot.stamp,
             batch: propose::Batch::default(),
+            backlog: backlog::Backlog::default(),
             applying: Applying::default(),
             long_commands: LongCommands::default(),
             scripts: scripts::Scripts::default(),
@@ -342,6 +345,7 @@ impl Replica {
         self.mark_damage(context);
         self.raft.advance_commit(&mut context.raft());
         self.apply(outbox, context);
+        self.backlog.settle(self.applied, context);
         if outbox.awaits_own_log() {
             outbox.flush_into(self, context);
             self.propose_batch(context);

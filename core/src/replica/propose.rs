@@ -13,6 +13,7 @@ use crate::event::{Event, MoveStep};
 use crate::ids::{Index, Keyspace, PartitionId};
 use crate::quorum::Config;
 use crate::raft::Raft;
+use crate::replica::backlog::Backlog;
 use crate::replica::retention::Retention;
 use crate::replica::{Replica, Waiter, participant, recall};
 use crate::resp::{Args, Proto};
@@ -169,6 +170,10 @@ impl Replica {
         command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.store);
         entry::finish_operation(entry, start);
         self.note_touched(spec, args, context.config.bug);
+        if spec.rereads {
+            let node = request.forwarded.map_or(context.config.node, |forwarded| forwarded.node);
+            self.backlog.add(node, self.batch_index());
+        }
         if self.eviction.tracks_accesses() {
             self.note_accesses(request, context);
         }
@@ -313,6 +318,7 @@ impl Replica {
     #[cold]
     fn propose_first(&mut self, context: &mut Context<'_>) {
         assert!(self.batch.is_empty(), "nothing is taken before the term is opened");
+        self.backlog = Backlog::default();
         participant::inherit(self, context.now.mono);
         self.find_last_seal(context.config.bug);
         if self.raft.term().is_unclean() {

@@ -17,7 +17,7 @@ impl Replica {
             self.raft.leader_lost(&mut context.raft());
             self.sender_gone(node, context);
         }
-        self.forget_clients(node);
+        self.forget_clients(node, context);
         // Nothing is sent to the node until it is heard again.
         self.raft.peer_reset(node, context.now.mono);
         self.raft.check_quorum(&mut context.raft());
@@ -34,7 +34,7 @@ impl Replica {
     pub(crate) fn peer_restarted(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
         let lost = self.peer_unfit(node, context);
         self.sender_gone(node, context);
-        self.forget_clients(node);
+        self.forget_clients(node, context);
         self.link_reset(node, context) || lost
     }
 

@@ -93,7 +93,7 @@ impl Replica {
         context.interpreter.calls.is_muted = false;
         self.note_heap(self.scripts.write.heap(), context);
         if self.scripts.write.is_unfinished() {
-            self.snapshot.replay_items += applying.steps as u64;
+            self.note_work(applying.steps);
         }
         let Some(Effects { changed, mut published }) = effects else { return Applied::Later };
         let index = index_of(applying.version);

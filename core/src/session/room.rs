@@ -219,6 +219,12 @@ impl Client {
         ExtraEvent::ClientEvicted { client: ClientId(self.number), address, bytes }
     }
 
+    /// Its subscriptions and its blocked command, of which leaders keep copies.
+    pub(crate) fn held_at_leaders(&self) -> usize {
+        let blocked = if self.connection.blocked { self.elsewhere.blocked } else { 0 };
+        if self.killed { 0 } else { self.elsewhere.subscribed + blocked }
+    }
+
     /// Frees what its answered commands have left. Returns the bytes that other engines still have.
     pub(crate) fn tidy(&mut self) -> usize {
         self.slots.shrink_to(KEPT_SLOTS.max(4 * self.slots.len()));

@@ -100,6 +100,8 @@ const WITNESSES: &[Witness] = &[
     witness!(DraftWithoutQuota, "AsDocumented", "across_writes_keep_the_hard_limit"),
     witness!(WriteReplyNeverWaits, "WithinBudget", "large_replies_to_writes_wait_for_room"),
     witness!(BatchIgnoresRoom, "WithinBudget", "across_replies_stay_within_the_share"),
+    witness!(CostlyWritesFillTheLog, "Prompt", "a_small_write_passes_costly_ones"),
+    witness!(LeaderKeepsAllCopies, "AsDocumented", "a_leader_limits_what_other_nodes_await"),
 ];
 
 thread_local! {

@@ -52,6 +52,7 @@ pub(super) const ROWS: &[Spec] = &[
         .arguments(&[KEY.multiple()]),
     row("pfmerge", -2, Run::Write(pfmerge), WRITE | DENYOOM)
         .growing(Growth::Claimed)
+        .rereading()
         .merges(Merging::Refused(Reason::Copies))
         .event("pfadd")
         .keys(&[KeySpec::one(1, RW | ACCESS | INSERT), KeySpec::rest(2, 1, RO | ACCESS)])

@@ -43,6 +43,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     row("xautoclaim", -6, Run::Write(xautoclaim), WRITE | FAST)
         .growing(Growth::Arguments)
         .returning()
+        .rereading()
         .revised(|_| false)
         .keys(&[KeySpec::one(1, RW | DELETE)])
         .tips(TIMED)

@@ -12,11 +12,13 @@ use crate::command::{self, Scope, can_run_later};
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::context::read_queue::{PAUSE_LASTS, shed_outdated, start_reads};
+use crate::engine::clients::crowding::Crowding;
 use crate::engine::clients::suspects::Suspects;
 use crate::engine::clients::{Clients, kind_of};
 use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;
 use crate::message::{self, Message};
+use crate::replica::Replica;
 use crate::resp::Args;
 use crate::ring::Level;
 use crate::session::{COMMAND_BYTES, Client, ClientShare, Holding, Kind, NAME_BYTES};
@@ -53,6 +55,7 @@ pub(in crate::engine) struct Memory {
     /// Whether another engine has passed a long reply in this turn.
     pub(in crate::engine) owes_receipt: bool,
     shed_at: Instant,
+    crowding: Crowding,
     suspects: Suspects,
     pub(in crate::engine) wake: Option<Instant>,
     /// The clients that were closed for their memory.
@@ -152,11 +155,14 @@ impl Clients {
         if !Flaw::SharedMessagesNotCounted.active(context.flaw) {
             held.output += context.sessions.channels.shared.bytes();
         }
-        let mut kept = context.sessions.room.portion();
+        let (mut kept, mut for_others) = (context.sessions.room.portion(), 0);
         partitions.each(context, |partition, _| {
             held.add(partition.count_for_clients(&mut kept));
+            for_others += partition.replica.as_ref().map_or(0, Replica::held_for_others);
             false
         });
+        held.sessions += for_others;
+        self.memory.crowding.review(for_others, context);
         held.commands += self.parked.memory();
         held.sessions += self.tracking.count_memory(context);
         let counts = [held.commands, held.replies, held.sessions, held.output];

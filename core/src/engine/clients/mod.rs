@@ -7,6 +7,7 @@ mod backup;
 mod change_ring;
 mod channels;
 mod cluster_mode;
+pub(super) mod crowding;
 mod delays;
 pub(super) mod departed;
 mod eventual;

@@ -447,7 +447,7 @@ fn is_full(
     // A short command is not to wait behind a whole share of long ones.
     let is_crowded =
         |bytes| bytes > context.sessions.room.portion() && args.bytes_len() > SHORT_BYTES;
-    partition.outbox.busy(config)
+    partition.outbox.busy(spec, config)
         || is_crowded(partition.outbox.commands().memory())
         || match &partition.replica {
             Some(replica) => {

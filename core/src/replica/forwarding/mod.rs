@@ -74,7 +74,8 @@ pub(crate) fn dispatch(
     // Commands in the outbox came before this one.
     let is_next = accepts
         && outbox.may_be_passed()
-        && !(write && (replica.is_proposing() || replica.is_held()));
+        && !(write && (replica.is_proposing() || replica.is_held()))
+        && replica.backlog.has_room(context.config.node, request.spec, context);
     if write
         && moves_element(request.origin, request.spec)
         && !Flaw::PopWithoutNumber.active(context.flaw)
@@ -128,6 +129,7 @@ pub(crate) fn receive(
     let fate = if !replica.accepts() || replica.raft.term() != forward.term {
         Fate::NotLeader
     } else if replica.busy(from, writes(spec), context) && !replica.awaits(from, spec)
+        || !replica.backlog.has_room(from, spec, context)
         || is_swamped(from, context)
         || replica.is_held() && writes(spec)
         || !replica.serves()

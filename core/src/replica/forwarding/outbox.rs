@@ -6,7 +6,7 @@ mod replies;
 use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
-use crate::command;
+use crate::command::{self, Spec};
 use crate::config::{Bug, EngineConfig, Timing, planted};
 use crate::context::{Context, Request, StoredRequest, writes};
 use crate::entry::Forwarded;
@@ -50,6 +50,8 @@ pub(crate) struct Outbox {
     ask: usize,
     /// The same node gets no command before then.
     pause_until: Option<Instant>,
+    /// No command is given up before then, because the leader works on costly writes of this node.
+    patient_until: Instant,
     /// Whether all its commands have come by [`Outbox::push_unordered`].
     is_unordered: bool,
     awaits_own_log: bool,
@@ -72,6 +74,7 @@ impl Default for Outbox {
             hint: None,
             ask: 0,
             pause_until: None,
+            patient_until: Instant::default(),
             is_unordered: false,
             awaits_own_log: false,
         }
@@ -83,10 +86,11 @@ impl Outbox {
         self.queue.is_empty()
     }
 
-    /// Whether its limits are reached.
-    pub(crate) fn busy(&self, config: &EngineConfig) -> bool {
-        let limits = &config.limits;
-        self.queue.len() >= limits.outbox || self.queue.bytes() >= limits.outbox_bytes
+    /// Whether its limits keep a command out. Costly writes leave half of the places to others.
+    #[inline]
+    pub(crate) fn busy(&self, spec: &Spec, config: &EngineConfig) -> bool {
+        let (limits, weight) = (&config.limits, 1 + usize::from(spec.rereads));
+        self.queue.len() * weight >= limits.outbox || self.queue.bytes() >= limits.outbox_bytes
     }
 
     /// Takes a command of a client. A command that every leader would refuse is answered here, so
@@ -148,7 +152,7 @@ impl Outbox {
         replica: Option<&Replica>,
         context: &mut Context<'_>,
     ) {
-        if !self.queue.is_empty() {
+        if !self.queue.is_empty() && self.patient_until <= context.now.mono {
             self.give_up_overdue(id, replica, context);
         }
         if self.early.bytes() > 0 {
@@ -405,8 +409,8 @@ impl Outbox {
                 if self.queue.take_back(id, attempt) || current {
                     self.begin_attempt();
                 }
-                if current && fate == Fate::Busy && self.queue.advance_woken() {
-                    // The leader may wait for just these writes, so they go without a pause.
+                if current && fate == Fate::Busy && self.reorder(context) {
+                    // The leader may take these commands, or even wait for them. So no pause.
                     return true;
                 }
                 if current && fate != Fate::Gap {
@@ -417,6 +421,20 @@ impl Outbox {
             }
         }
         true
+    }
+
+    /// The leader is busy. Returns whether other commands come first now.
+    fn reorder(&mut self, context: &Context<'_>) -> bool {
+        let is_costly = self.queue.peek().is_some_and(|(next, _)| next.spec.rereads);
+        let has_turns = is_costly && self.queue.has_numbered_write() && self.await_backlog(context);
+        self.queue.advance_woken() || has_turns
+    }
+
+    /// The next write waits for the [backlog](crate::replica::backlog) of a working leader. Returns
+    /// whether other commands come first now.
+    fn await_backlog(&mut self, context: &Context<'_>) -> bool {
+        self.patient_until = context.now.mono.plus(context.config.timing.patience);
+        self.queue.give_turns(context.now.mono)
     }
 
     /// The attempt has ended early: goes on with a newer leader, or with the same node after a

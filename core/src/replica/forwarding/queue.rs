@@ -2,6 +2,7 @@
 //! changed commands, so no turn visits all of them.
 
 mod repeat;
+mod turns;
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -107,6 +108,8 @@ pub(crate) struct Queue {
     refused: u64,
     /// The write of a woken client may be among the unsent items.
     has_woken: bool,
+    /// [`Queue::give_turns`] pauses until then.
+    sorted_until: Instant,
     spare: Vec<Vec<u8>>,
     /// The last buffer that was too large to keep here.
     pub(super) freed: Vec<u8>,
@@ -207,22 +210,6 @@ impl Queue {
     pub(super) fn peek(&self) -> Option<(&Item, Instant)> {
         let mut unsent = self.items.range((self.next - self.first) as usize..);
         unsent.find(|item| !item.done).map(|item| (item, item.deadline))
-    }
-
-    /// Moves the writes of woken clients before all other commands that no leader can have taken.
-    /// Such a client has no earlier command here. Returns whether the order has changed.
-    pub(super) fn advance_woken(&mut self) -> bool {
-        let free = &mut self.items.make_contiguous()[(self.reached - self.first) as usize..];
-        let comes_later = |item: &Item| !item.spec.waits_for_element();
-        // An answer to a command that is done may come twice, so no other one may get its id.
-        if free.is_sorted_by_key(comes_later) || free.iter().any(|item| item.done) {
-            return false;
-        }
-        assert!(free.iter().all(|item| item.number.is_none()), "numbers rise along the queue");
-        free.sort_by_key(comes_later);
-        self.unsettled = self.unsettled.min(self.reached);
-        self.overdue = self.overdue.min(self.reached);
-        true
     }
 
     /// Whether the write of a woken client is the next command to send, or has now become that.

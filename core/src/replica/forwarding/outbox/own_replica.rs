@@ -37,6 +37,12 @@ impl Outbox {
         while !(replica.may_hold() && self.waits_for_claim(replica, context))
             && let Some((next, _)) = self.queue.peek()
         {
+            if !replica.backlog.has_room(node, next.spec, context) {
+                if self.await_backlog(context) {
+                    continue;
+                }
+                return self.awaits_own_log = true;
+            }
             let needs_number = next.number.is_some() || moves_element(next.origin, next.spec);
             if writes(next.spec)
                 && !needs_number

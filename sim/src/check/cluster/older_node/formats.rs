@@ -87,6 +87,7 @@ const MESSAGES: &[Variant] = &[
     ([34, 34], 5, &[OneOf("policy", &[([0, 7], 5, &[])]), Fixed(72)]), // Room
     ([36, 36], 12, &[Fixed(1)]), // PauseReplies
     ([37, 37], 12, &[Fixed(4), Rest]), // Withdrawn
+    ([39, 39], 13, &[Fixed(8)]), // Crowded
 ];
 
 const VERSION: Field = OneOf("version", &[([1, 1], 0, &[])]);

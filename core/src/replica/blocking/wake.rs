@@ -1,0 +1,177 @@
+//! Wakes the clients whose keys have got elements, or are about to.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use super::{Blocked, MOST_COVERED, PATIENCE, Waiter};
+use crate::command::{self, Awaited, Use, awaited_keys};
+use crate::config::planted;
+use crate::context::{Context, Request};
+use crate::ids::{Key, Keyspace};
+use crate::replica::Replica;
+use crate::store::{Content, Kind, Stream};
+
+impl Replica {
+    /// Whether a command could see or change an element that a woken client is about to take. A
+    /// push that wakes another client does not count, if it `may_pass`.
+    pub(in crate::replica) fn meets_claim(
+        &self,
+        request: &Request<'_>,
+        may_pass: bool,
+        context: &Context<'_>,
+    ) -> bool {
+        let (claims, mut meets) = (&self.blocked.claims, false);
+        command::uses(request.spec, request.keyspace, &request.args, |one| {
+            meets |= match one {
+                Use::Adds(key, kind, _) => {
+                    claims.covers(key.name)
+                        && !(may_pass && self.woken(key, kind, context).is_some())
+                }
+                Use::MayAdd(key) | Use::Sees(key) => claims.covers(key.name),
+                Use::SeesAll => !claims.is_empty(),
+            };
+        });
+        meets
+    }
+
+    /// A write has joined the batch. Claims its elements for the clients that wait. The clients of
+    /// a push are told at once, since their writes can only come behind it in the log.
+    #[inline]
+    pub(in crate::replica) fn wake_clients(
+        &mut self,
+        request: &Request<'_>,
+        context: &mut Context<'_>,
+    ) {
+        if self.blocked.queues.is_empty() && !self.has_claims() {
+            return;
+        }
+        cold_path();
+        let Request { spec, keyspace, ref args, forwarded, .. } = *request;
+        if spec.waits_for_element() {
+            let node = forwarded.map_or(context.config.node, |forwarded| forwarded.node);
+            self.blocked.claims.take(node, |name| awaited_keys(spec, args).any(|own| own == name));
+        }
+        if planted!(false, context.config.bug, RenameWakesNobody => spec.name == "rename") {
+            return;
+        }
+        command::uses(spec, keyspace, args, |one| match one {
+            Use::Adds(key, kind, count) if self.woken(key, kind, context).is_some() => {
+                for _ in 0..count {
+                    let Some(waiter) = self.next_waiter(key, kind, context) else { break };
+                    self.blocked.offer(key, waiter, true, context.now.mono);
+                    self.blocked.tell(self.id, waiter, context);
+                }
+            }
+            Use::Adds(key, ..) | Use::MayAdd(key) if self.lacks_elements(key, context) => {
+                let waits = self.blocked.waiting(key).take(MOST_COVERED).map(|(_, wait)| wait);
+                let (index, covers) = (self.batch_index(), self.blocked.reach(waits));
+                self.blocked.claims.add_write(index, key.name, covers);
+            }
+            Use::Adds(..) | Use::MayAdd(_) | Use::Sees(_) | Use::SeesAll => {}
+        });
+    }
+
+    /// The value of a key that has not ended.
+    pub(super) fn content(&self, key: Key<'_>, context: &Context<'_>) -> Option<Content<'_>> {
+        let value = self.store.get(key)?;
+        value.ends_at().is_none_or(|at| at > self.clock(context)).then_some(value.content)
+    }
+
+    /// Whether clients wait for a key that has nothing for them: its elements were offered to
+    /// others, or are of another kind.
+    fn lacks_elements(&self, key: Key<'_>, context: &Context<'_>) -> bool {
+        let queue = self.blocked.queue(key).filter(|queue| !queue.waiters.is_empty());
+        queue.is_some_and(|queue| match self.content(key, context) {
+            Some(Content::Items(items)) if self.blocked.first(key, items.kind()).is_some() => {
+                items.len() <= queue.told
+            }
+            _ => true,
+        })
+    }
+
+    /// The client that is offered the next element.
+    fn next_waiter(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
+        let newest = || self.blocked.waiting(key).last().map(|(waiter, _)| waiter);
+        planted!(self.blocked.first(key, kind), context.config.bug, NewestWaiterFirst => newest())
+    }
+
+    /// The client that a push surely wakes: the key has no other type, and cannot get one first.
+    fn woken(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
+        let waiter = self.blocked.first(key, kind)?;
+        let fits = self.content(key, context).is_none_or(|content| content.kind() == kind);
+        let is_sure = fits && !self.blocked.claims.has_write(key.name);
+        (is_sure && self.lacks_elements(key, context)).then_some(waiter)
+    }
+
+    /// Tells clients of new elements.
+    pub(in crate::replica) fn serve_blocked(&mut self, context: &mut Context<'_>) {
+        let Blocked { queues, told, series, claims, .. } = &self.blocked;
+        if queues.is_empty() && told.is_empty() && series.is_empty() && claims.is_empty() {
+            return self.blocked.writes.clear();
+        }
+        cold_path();
+        if !self.raft.leads() {
+            // Engines ask the next leader.
+            self.blocked = Blocked::default();
+            return;
+        }
+        let claimed = self.blocked.claims.advance(self.applied, context.now.mono);
+        for name in self.blocked.changed(self.applied, context.now.mono) {
+            let claims = claimed.contains(&name);
+            // Clients that came after the elements wait for those that came before.
+            let is_open = claims || !self.blocked.claims.has_offer(&name);
+            let keyspaces: Vec<Keyspace> = self
+                .blocked
+                .queues
+                .get(&name)
+                .into_iter()
+                .flat_map(BTreeMap::keys)
+                .copied()
+                .collect();
+            for keyspace in keyspaces {
+                let key = Key { keyspace, name: &name };
+                self.serve_readers(key, context);
+                if is_open {
+                    self.serve_key(key, claims, context);
+                }
+            }
+            self.blocked.drop_unused(&name);
+        }
+    }
+
+    /// Tells the readers of a key that would find something.
+    fn serve_readers(&mut self, key: Key<'_>, context: &mut Context<'_>) {
+        let Some(queue) = self.blocked.queue(key).filter(|it| !it.readers.is_empty()) else {
+            return;
+        };
+        let stream = match self.content(key, context) {
+            Some(Content::Items(items)) if items.kind() == Kind::Stream => Some(Stream::of(items)),
+            _ => None,
+        };
+        let awaited =
+            |waiter: &Waiter| Some((*waiter, self.blocked.waits[waiter].entries.as_ref()?));
+        let woken =
+            Awaited::woken(key.name, stream, queue.readers.iter().filter_map(|it| awaited(&it.1)));
+        if !woken.is_empty() && woken.len() < queue.readers.len() {
+            // If a woken consumer does not come, its entries go to the next one.
+            self.blocked.told.push_back((context.now.mono.plus(PATIENCE), key.name.to_vec()));
+        }
+        for waiter in woken {
+            self.blocked.remove(waiter);
+            self.blocked.tell(self.id, waiter, context);
+        }
+    }
+
+    /// Tells as many clients as a key has elements.
+    fn serve_key(&mut self, key: Key<'_>, claims: bool, context: &mut Context<'_>) {
+        let Some(Content::Items(items)) = self.content(key, context) else { return };
+        let told = self.blocked.queue(key).map_or(0, |queue| queue.told);
+        let kind = items.kind();
+        for _ in told..items.len() {
+            let Some(waiter) = self.next_waiter(key, kind, context) else { return };
+            self.blocked.offer(key, waiter, claims, context.now.mono);
+            self.blocked.tell(self.id, waiter, context);
+        }
+    }
+}
