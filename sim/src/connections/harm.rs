@@ -46,7 +46,7 @@ impl Clients<'_> {
         }
         if harm.closes.has_broadcast() {
             let all_sync = self.options.fsync == Fsync::Always && !self.options.settings_differ;
-            harm.closes.after_turn(now, engine, all_sync);
+            harm.closes.after_turn(now, (node, engine), all_sync);
         }
         let Some(limits) = limits else { return };
         harm.sizes.measure((now, machines.nodes[node].boot), (node, thread), engine, &limits);

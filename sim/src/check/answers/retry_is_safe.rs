@@ -23,6 +23,8 @@ const RETRIED: [&str; 6] =
 pub(crate) struct RetryIsSafe {
     retried_at: Option<Moment>,
     written_at: Option<Moment>,
+    /// Whether the open transaction has a write.
+    has_queued_write: bool,
 }
 
 impl RetryIsSafe {
@@ -38,11 +40,17 @@ impl RetryIsSafe {
             self.retried_at = Some(now);
             return (Some(sent) < self.written_at).then_some("a write before it is applied");
         }
-        let writes = |it: &Spec| {
-            it.has(flag::WRITE) || matches!(it.scope, Scope::Write | Scope::Exec | Scope::Publish)
-        };
+        let writes = spec.is_some_and(|it| match it.scope {
+            Scope::Exec => self.has_queued_write,
+            scope => it.has(flag::WRITE) || matches!(scope, Scope::Write | Scope::Publish),
+        });
+        if is_any(&["+QUEUED"]) {
+            self.has_queued_write |= writes;
+        } else if spec.is_some_and(|it| it.name == "multi") && is_any(&["+OK"]) {
+            self.has_queued_write = false;
+        }
         let has_run = !is_any(&["-", "+QUEUED"]) || is_any(&["-UNKNOWN", "-PARTIAL"]);
-        if !has_run || !spec.is_some_and(writes) {
+        if !has_run || !writes {
             return None;
         }
         self.written_at = Some(now);
@@ -54,6 +62,20 @@ impl RetryIsSafe {
 mod tests {
     use super::*;
     use crate::generate::spec_of;
+
+    #[test]
+    fn a_transaction_is_a_write_if_it_has_one() {
+        let mut checker = RetryIsSafe::default();
+        let mut answer = |command: &str, reply: &str| {
+            let words: Vec<_> = command.split(' ').map(str::as_bytes).collect();
+            checker.answered((Moment(0), Moment(1)), spec_of(&words), reply.as_bytes()).is_some()
+        };
+        assert!(!answer("GET a", "-TRYAGAIN x"));
+        for (command, writes) in [("INCR a", true), ("GET a", false)] {
+            assert!(!answer("MULTI", "+OK") && !answer(command, "+QUEUED"));
+            assert_eq!(answer("EXEC", "*1"), writes, "{command}");
+        }
+    }
 
     #[test]
     fn a_retried_error_and_an_applied_write_are_never_in_flight_together() {

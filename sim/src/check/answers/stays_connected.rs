@@ -44,6 +44,7 @@ struct Asked {
 
 #[derive(Debug)]
 struct Leader {
+    node: usize,
     term: Term,
     /// Where its history of changes begins.
     history: Version,
@@ -90,24 +91,37 @@ impl StaysConnected {
     }
 
     /// An engine has finished a turn. `all_sync`: whether a new leader surely has all writes.
-    pub(crate) fn after_turn(&mut self, now: Time, engine: &Engine, all_sync: bool) {
+    pub(crate) fn after_turn(
+        &mut self,
+        now: Time,
+        (node, engine): (usize, &Engine),
+        all_sync: bool,
+    ) {
         let mut has_gap = engine.ring().pause().is_some() || engine.ring().closing().is_some();
         self.leaders.retain(|id, _| !engine.ring().has_dropped(*id));
         for view in engine.known_partitions().filter_map(|id| engine.view(id)) {
             if view.role != Role::Leader || !view.serves {
+                // An idle leader that has lost its majority has no late entry to show that.
+                let has_led = |it: &Leader| (it.node, it.term) == (node, view.term);
+                has_gap |= view.role != Role::Leader
+                    && self.leaders.get(&view.partition).is_some_and(has_led);
                 continue;
             }
             let (term, history, awaited) =
                 (view.term, view.store().changes().before(), (view.last, now));
-            let known =
-                self.leaders.entry(view.partition).or_insert(Leader { term, history, awaited });
+            let known = self.leaders.entry(view.partition).or_insert(Leader {
+                node,
+                term,
+                history,
+                awaited,
+            });
             if known.term > term {
                 continue;
             }
             let may_fork =
                 known.term < term && (!all_sync || known.term.generation() < term.generation());
             has_gap |= may_fork || known.history < history || known.awaited.1 + OUTAGE <= now;
-            (known.term, known.history) = (term, history);
+            (known.node, known.term, known.history) = (node, term, history);
             if view.applied >= known.awaited.0.min(view.last) {
                 known.awaited = awaited;
             }
