@@ -356,7 +356,7 @@ impl Replayed {
                     turn.work_done(self.waiting.remove(number).ok_or(Malformed)?.run());
                 }
                 Record::Entry(Entry::Passed(bytes)) => {
-                    turn.work_done(WorkDone::decode_passed(bytes)?)
+                    turn.work_done(WorkDone::decode_passed(bytes)?);
                 }
                 _ => return Err(Malformed),
             }

@@ -366,7 +366,7 @@ fn settings(config: &EngineConfig, clients: Option<ClientSettings>) -> Settings 
         settings.define(name, value);
     }
     if let Some(clients) = clients {
-        settings.set_clients(clients);
+        settings.set_clients(&clients);
     }
     settings
 }

@@ -205,6 +205,8 @@ fn queue(
     clients: &mut Clients<'_>,
 ) -> &'static [&'static [u8]] {
     clients.send_unchecked(client, &[b"MULTI"], false);
-    commands.iter().for_each(|words| _ = clients.send_unchecked(client, words, false));
+    for words in commands {
+        clients.send_unchecked(client, words, false);
+    }
     &[b"EXEC"]
 }

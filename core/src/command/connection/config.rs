@@ -114,12 +114,12 @@ impl Settings {
     }
 
     /// Replaces these settings, and the texts that show them.
-    pub(crate) fn set_clients(&mut self, clients: ClientSettings) {
+    pub(crate) fn set_clients(&mut self, clients: &ClientSettings) {
         for (name, text) in clients.texts() {
             self.further.retain(|(other, _)| *other != name);
             self.define(name, &text);
         }
-        assert_eq!(self.clients, clients, "CONFIG GET shows what the engine acts on");
+        assert_eq!(self.clients, *clients, "CONFIG GET shows what the engine acts on");
     }
 
     /// The value of a setting, if there is one of that name.

@@ -26,7 +26,9 @@ impl Clients {
         replies.drain_shared(|id, own, mut parts| {
             if let Some(messages) = messages {
                 let search = search.get_or_insert_with(|| messages.search());
-                parts.iter_mut().for_each(|part| search.replace(&mut part.bytes));
+                for part in &mut parts {
+                    search.replace(&mut part.bytes);
+                }
             }
             let length = own.len() + parts.iter().map(|part| part.bytes.len()).sum::<usize>();
             self.reply(id, length, engine, |connection| connection.send_shared(own, parts));
