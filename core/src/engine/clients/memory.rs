@@ -294,7 +294,7 @@ impl Memory {
                 break;
             }
             let bytes = context.evict(id);
-            (used, theirs) = (used.saturating_sub(bytes), theirs - bytes);
+            (used, theirs) = (used.saturating_sub(bytes), theirs.saturating_sub(bytes));
             self.evicted += 1;
         }
         self.evicted > before
