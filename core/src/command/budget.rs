@@ -12,7 +12,7 @@ use core::cell::Cell;
 
 use crate::command::cost::Ceiling;
 use crate::command::numbers::parse_integer;
-use crate::command::quota::{Built, OOM, Room};
+use crate::command::quota::{Built, Grant, OOM};
 use crate::command::run::{Keys, Stop};
 use crate::command::scope::Scope;
 use crate::command::sort;
@@ -32,7 +32,7 @@ pub(crate) struct Budget {
     most: usize,
     claimed: Cell<usize>,
     /// What its quota has left for it at the start, and the bytes that it may still store.
-    granted: Room,
+    granted: Grant,
     room: Cell<usize>,
     /// Whether the present claims are for bytes that are stored, not only returned.
     stores: Cell<bool>,
@@ -46,7 +46,7 @@ impl Budget {
 
     /// Lets a write store or return `most` bytes, and store as many as `room` has.
     #[inline]
-    pub(crate) fn new(most: usize, room: Room) -> Self {
+    pub(crate) fn new(most: usize, room: Grant) -> Self {
         Self {
             most,
             claimed: Cell::new(0),
@@ -59,7 +59,7 @@ impl Budget {
 
     /// The same for one command.
     #[inline]
-    pub(super) fn of_write(spec: &Spec, most: usize, room: Room) -> Self {
+    pub(super) fn of_write(spec: &Spec, most: usize, room: Grant) -> Self {
         let stores = room.bytes < usize::MAX && spec.stores_its_claims();
         Self { stores: Cell::new(stores), ..Self::new(most, room) }
     }

@@ -1,6 +1,7 @@
 //! Lists.
 
-use alloc::vec::Vec;
+mod search;
+
 use core::ops::Range;
 
 use crate::command::eventual::{Merging, Reason};
@@ -101,7 +102,7 @@ pub(super) const ROWS: &[Spec] = &[
         .keys(DRAIN)
         .docs("list", "1.0.0", "Removes and returns the first elements of a list.", EACH_POPPED)
         .arguments(POP),
-    row("lpos", -3, Run::Read(lpos), READONLY)
+    row("lpos", -3, Run::Read(search::lpos), READONLY)
         .keys(TAKE)
         .docs(
             "list",
@@ -134,7 +135,7 @@ pub(super) const ROWS: &[Spec] = &[
         .keys(TAKE)
         .docs("list", "1.0.0", "Returns a range of elements of a list.", EACH_POPPED)
         .arguments(RANGE),
-    row("lrem", 4, Run::Write(lrem), WRITE)
+    row("lrem", 4, Run::Write(search::lrem), WRITE)
         .rereading()
         .keys(REMOVE)
         .docs(
@@ -417,86 +418,6 @@ fn pop<'a>(args: &Args<'a>, end: End, apply: Apply<'_>, reply: &mut Reply<'_>) -
     Ok(())
 }
 
-/// A search for equal elements.
-#[derive(Clone, Copy, Debug)]
-struct Search {
-    from_end: bool,
-    /// Elements to compare.
-    compared: usize,
-    /// The first equal ones are left out.
-    skipped: usize,
-    /// The most to find.
-    most: usize,
-}
-
-impl Search {
-    const ALL: Self = Self { from_end: false, compared: usize::MAX, skipped: 0, most: usize::MAX };
-
-    /// The ranks of the elements, as the search finds them.
-    fn run(self, element: &[u8], list: Items<'_>) -> Vec<usize> {
-        let elements = list.iter().enumerate();
-        if self.from_end {
-            self.pick(element, elements.rev())
-        } else {
-            self.pick(element, elements)
-        }
-    }
-
-    fn pick<'l>(
-        self,
-        element: &[u8],
-        elements: impl Iterator<Item = (usize, &'l [u8])>,
-    ) -> Vec<usize> {
-        let equal = elements.take(self.compared).filter(|&(_, other)| other == element);
-        equal.map(|(rank, _)| rank).skip(self.skipped).take(self.most).collect()
-    }
-}
-
-/// LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len].
-fn lpos<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (mut search, mut single) = (Search { most: 1, ..Search::ALL }, true);
-    let mut at = 3;
-    // Zero means no limit.
-    let limit = |text: &[u8], error| match natural(text).ok_or(error)? {
-        0 => Ok::<_, &'static str>(usize::MAX),
-        most => Ok(most),
-    };
-    while let Some(option) = args.get(at) {
-        let value = args.get(at + 1).ok_or(texts::SYNTAX)?;
-        if option.eq_ignore_ascii_case(b"RANK") {
-            let rank = integer(value)?;
-            if rank == 0 {
-                return Err(ZERO_RANK.into());
-            }
-            let distance = rank.checked_abs().ok_or(texts::NOT_NEGATABLE)?;
-            search.from_end = rank < 0;
-            search.skipped = usize::try_from(distance - 1).unwrap_or(usize::MAX);
-        } else if option.eq_ignore_ascii_case(b"COUNT") {
-            search.most = limit(value, "ERR COUNT can't be negative")?;
-            single = false;
-        } else if option.eq_ignore_ascii_case(b"MAXLEN") {
-            search.compared = limit(value, "ERR MAXLEN can't be negative")?;
-        } else {
-            return Err(texts::SYNTAX.into());
-        }
-        at += 2;
-    }
-    let list = view.look_items(args.at(1), Kind::List)?;
-    view.afford(list.map_or(0, Items::len).min(search.compared))?;
-    let found = list.map_or(Vec::new(), |list| search.run(args.at(2), list));
-    if !single {
-        reply.array(found.len());
-    } else if found.is_empty() {
-        reply.null();
-    }
-    for rank in found {
-        reply.integer(length(rank));
-    }
-    Ok(())
-}
-
-const ZERO_RANK: &str = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
-
 /// LPUSH key element [element ...].
 fn lpush<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     push(args, End::Left, apply.keys()?, reply)
@@ -545,24 +466,6 @@ fn lrange<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
     view.afford(ranks.len())?;
     reply.array(ranks.len());
     list.range(ranks).for_each(|element| reply.bulk(element));
-    Ok(())
-}
-
-/// LREM key count element. A count below zero begins at the end.
-fn lrem<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, count, element) = (args.at(1), integer(args.at(2))?, args.at(3));
-    let most = if count == 0 { u64::MAX } else { count.unsigned_abs() };
-    let most = usize::try_from(most).unwrap_or(usize::MAX);
-    let search = Search { from_end: count < 0, most, ..Search::ALL };
-    let mut keys = apply.keys()?;
-    let list = keys.items(name, Kind::List)?;
-    keys.afford(list.map_or(0, Items::len))?;
-    let mut ranks = list.map_or(Vec::new(), |list| search.run(element, list));
-    if !ranks.is_empty() {
-        ranks.sort_unstable();
-        keys.edit(name, Kind::List, |list| list.remove_each(&ranks))?;
-    }
-    reply.integer(length(ranks.len()));
     Ok(())
 }
 

@@ -14,7 +14,7 @@ use crate::command::budget::Budget;
 use crate::command::keys::target_keyspace;
 use crate::command::keyspaces::{MOVE, keyspace_in};
 use crate::command::operation::{Command, command_of, names_its_keys};
-use crate::command::quota::Room;
+use crate::command::quota::Grant;
 use crate::command::run::{Applying, Found, Outcome, Reading, Refusal};
 use crate::command::scope::Scope;
 use crate::command::sort::patterns;
@@ -91,7 +91,7 @@ const STOPPED: &str = "the write was read before it stopped";
 #[derive(Clone, Copy, Debug)]
 enum State {
     Read { log: WallTime, clock: WallTime, chance: u64, bug: Bug },
-    Write { now: WallTime, version: Version, budget: usize, room: Room, bug: Bug },
+    Write { now: WallTime, version: Version, budget: usize, room: Grant, bug: Bug },
 }
 
 /// The result of a [`LongCommand`].

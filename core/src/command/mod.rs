@@ -104,7 +104,7 @@ pub(crate) use operation::{BeforeReturn, apply_within, encode_quota, reads_any};
 pub(crate) use operation::{consulted, encode_offset, encode_trace_removals, offset_in};
 pub(crate) use operation::{encode_retention, first_key, is_seal, is_transaction, words_of};
 pub use planted::{half_of, spoil};
-pub(crate) use quota::{Built, EXEC_OOM, OOM, Quota, Room};
+pub(crate) use quota::{Built, EXEC_OOM, Grant, OOM, Quota};
 pub(crate) use reading_transaction::{EXEC_RO, resolve_sent};
 pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};
 pub(crate) use run::read_within;

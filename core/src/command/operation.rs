@@ -27,7 +27,7 @@ use crate::command::across::{LOCKED, Step, refuses_locked};
 use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::evict;
-use crate::command::quota::{Quota, Room};
+use crate::command::quota::{Grant, Quota};
 use crate::command::run::{Apply, Applying, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::scripts::has_script;
@@ -491,8 +491,8 @@ impl<'a> Command<'a> {
 
     /// See [`Quota::room`].
     #[inline]
-    pub(super) fn room(&self, store: &Store) -> Room {
-        self.quota.map_or(Room::ADMITTED, |quota| quota.room(self.bytes.len(), store))
+    pub(super) fn room(&self, store: &Store) -> Grant {
+        self.quota.map_or(Grant::ADMITTED, |quota| quota.room(self.bytes.len(), store))
     }
 
     /// The arguments, the first of them empty.

@@ -40,16 +40,16 @@ impl Quota {
     }
 
     /// What it leaves for an operation of this length.
-    pub(super) fn room(self, length: usize, store: &Store) -> Room {
+    pub(super) fn room(self, length: usize, store: &Store) -> Grant {
         let counted = self.count.saturating_sub(Built::of(store).total).min(1 << 30) as usize;
         let bytes = if self.count == 0 { 0 } else { counted + length + UNCOUNTED };
-        Room { bytes, counted, covers_all: self.covers_all }
+        Grant { bytes, counted, covers_all: self.covers_all }
     }
 }
 
 /// The bytes that one write may store. No write runs without it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Room {
+pub(crate) struct Grant {
     pub(super) bytes: usize,
     /// The last of these bytes add to [`Built`].
     pub(super) counted: usize,
@@ -57,7 +57,7 @@ pub(crate) struct Room {
     pub(super) covers_all: bool,
 }
 
-impl Room {
+impl Grant {
     /// For a write whose growth was admitted before it got here: by the node of its client, or in
     /// the draft of its transaction.
     pub(crate) const ADMITTED: Self = Self { bytes: usize::MAX, counted: 0, covers_all: false };

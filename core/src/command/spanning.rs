@@ -13,7 +13,7 @@ use core::cell::Cell;
 use crate::command::budget::Budget;
 use crate::command::numbers::decimal;
 use crate::command::operation::check;
-use crate::command::quota::Room;
+use crate::command::quota::Grant;
 use crate::command::run::{Applying, Found, Outcome, Reading, read};
 use crate::command::scope::Scope;
 use crate::command::sort::{formed_keys, patterns};
@@ -149,7 +149,7 @@ impl Spanning {
     /// Makes copies of the dumps. `Err` is the error to reply with.
     fn load(&mut self) -> Result<(), Vec<u8>> {
         let (dumps, budget) =
-            (core::mem::take(&mut self.dumps), Budget::new(self.most, Room::of_node(self.most)));
+            (core::mem::take(&mut self.dumps), Budget::new(self.most, Grant::of_node(self.most)));
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
         for (name, dump) in core::mem::take(&mut self.wanted).iter().zip(each_reply(&dumps)) {
             let Ok(Some((Value::Bulk(payload), _))) = decode(dump) else { continue };

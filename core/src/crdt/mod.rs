@@ -86,7 +86,7 @@ pub(crate) use sweep::Keeps;
 pub use sweep::{Sweep, Swept};
 
 use crate::bytes::Malformed;
-use crate::command::{Applying, Budget, Merging, Notes, Queued, Room, Spec, items_for};
+use crate::command::{Applying, Budget, Grant, Merging, Notes, Queued, Spec, items_for};
 use crate::config::{EngineConfig, Flaw};
 use crate::crdt::entry::OpenBatch;
 use crate::crdt::history::History;
@@ -300,7 +300,7 @@ impl Crdt {
         at: Writing<'_>,
         reply: &mut Reply<'_>,
     ) {
-        self.write_with(&Queued { spec, keyspace, args: *args }, at, Room::ADMITTED, reply);
+        self.write_with(&Queued { spec, keyspace, args: *args }, at, Grant::ADMITTED, reply);
     }
 
     /// The same for the engine, which has to bound the reply and the growth.
@@ -309,7 +309,7 @@ impl Crdt {
         &mut self,
         write: &Queued<'_>,
         at: Writing<'_>,
-        room: Room,
+        room: Grant,
         reply: &mut Bounded<'_>,
     ) {
         self.write_with(write, at, room, reply);
@@ -319,7 +319,7 @@ impl Crdt {
         &mut self,
         write: &Queued<'_>,
         at: Writing<'_>,
-        room: Room,
+        room: Grant,
         reply: &mut Reply<'_>,
     ) {
         self.finish_change();

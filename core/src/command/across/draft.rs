@@ -12,7 +12,7 @@ use crate::command::across::{MOST_BYTES, TOO_LARGE, copies};
 use crate::command::budget::Budget;
 use crate::command::closed::CLOSED;
 use crate::command::long::keys_of;
-use crate::command::quota::{OOM, Room};
+use crate::command::quota::{Grant, OOM};
 use crate::command::run::Applying;
 use crate::command::scripts::export_texts;
 use crate::command::transaction::Watched;
@@ -116,7 +116,7 @@ impl Draft {
                 self.fetch(key, store)?;
             }
             let DraftLimits { own, shared, .. } = self.limits;
-            let room = Room::of_node(own.max(shared.saturating_sub(all.stored)));
+            let room = Grant::of_node(own.max(shared.saturating_sub(all.stored)));
             let (budget, visited) = (Budget::new(self.room, room), &Cell::new(0));
             // A script may have made the arguments, which no node has admitted then.
             if command.spec.ceiling().is_some() {

@@ -14,7 +14,7 @@ use crate::command::across::MOST_BYTES;
 use crate::command::across::call::{Call, Runner};
 use crate::command::budget::Budget;
 use crate::command::operation::{items_for, names_its_keys};
-use crate::command::quota::Room;
+use crate::command::quota::Grant;
 use crate::command::run::Applying;
 use crate::command::scope::Scope;
 use crate::command::spec::Spec;
@@ -148,7 +148,7 @@ fn finish(batch: BatchId, piece: Piece<'_>, applying: Applying<'_>, store: &mut 
     // A draft has run these calls. If one is malformed all the same, all replicas stop there.
     _ = calls.iter().try_for_each(|call| {
         let (command, budget) =
-            (call.command(&mut buffer)?, Budget::new(MOST_BYTES, Room::ADMITTED));
+            (call.command(&mut buffer)?, Budget::new(MOST_BYTES, Grant::ADMITTED));
         runner.run((call, &command), store, (applying, &budget), &mut Reply::nowhere())
     });
     applying.visited.update(|visited| visited + calls.len() + items_for(piece.0.len()));

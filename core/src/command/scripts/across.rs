@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::command::across::{Command, MOST_BYTES};
 use crate::command::budget::Budget;
-use crate::command::quota::Room;
+use crate::command::quota::Grant;
 use crate::command::scripts::calls::{Access, Halt, Publication};
 use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::functions::Described;
@@ -81,7 +81,7 @@ impl ScriptAcross {
         Ok(Self {
             script,
             texts,
-            budget: Budget::new(MOST_BYTES, Room::ADMITTED),
+            budget: Budget::new(MOST_BYTES, Grant::ADMITTED),
             exchange: Exchange::default(),
         })
     }

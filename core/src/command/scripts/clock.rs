@@ -87,7 +87,7 @@ mod tests {
     use core::cell::Cell;
 
     use super::*;
-    use crate::command::{Applying, Budget, Room};
+    use crate::command::{Applying, Budget, Grant};
     use crate::config::Bug;
     use crate::store::Version;
 
@@ -95,7 +95,7 @@ mod tests {
     fn scripts_in_entries_of_earlier_levels_see_milliseconds_and_store_nothing() {
         for (level, times) in [(Level::BACKUPS, [7_000; 2]), (Level::RELEASE_0_3, [7_500, 7_501])] {
             let (store, budget, visited) =
-                (&mut Store::new(1), &Budget::new(1, Room::ADMITTED), &Cell::new(0));
+                (&mut Store::new(1), &Budget::new(1, Grant::ADMITTED), &Cell::new(0));
             let (now, version) = (WallTime(7), Version(1));
             let applying = Applying { now, version, steps: 1, visited, bug: Bug::None };
             let access = &mut Access::Write { store, applying, budget, published: &mut Vec::new() };

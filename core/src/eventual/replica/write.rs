@@ -1,7 +1,7 @@
 //! Runs a write on the records, if the node has memory for it and for its reply.
 
 use super::{EventualReplica, steps_of};
-use crate::command::{self, Room};
+use crate::command::{self, Grant};
 use crate::context::read_queue::lacks_room;
 use crate::context::{Context, Request};
 use crate::crdt::Writing;
@@ -33,7 +33,7 @@ impl EventualReplica {
         let steps = steps_of(context.config);
         let writing = Writing { now, keyspaces, visited: &self.visited, steps };
         let room = context.peers.rooms.storable.and_then(|free| usize::try_from(free).ok());
-        let room = room.map_or(Room::ADMITTED, Room::of_node);
+        let room = room.map_or(Grant::ADMITTED, Grant::of_node);
         let most = context.config.limits.result_bytes;
         let reply = &mut Bounded::new(self.waiters.answers(), proto, most);
         self.crdt.write_within(&request.command(), writing, room, reply);
