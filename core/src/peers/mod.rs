@@ -429,7 +429,7 @@ mod tests {
 
     #[test]
     fn an_early_time_counts_once_heartbeats_have_kept_to_it() {
-        let (node, timing) = (NodeId(2), Timing::default());
+        let (node, timing) = (NodeId(2), Timing { clock_error_ms: 500, ..Timing::default() });
         let mut peers = Peers::new([node].into_iter(), Instant(0));
         let mut hear = |after: Span, lag: u64| {
             let wall = WallTime(NOW.wall.0 + after.as_millis());

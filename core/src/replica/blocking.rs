@@ -41,7 +41,7 @@ const PATIENCE: Span = Span::millis(100);
 const MOST_COVERED: usize = 64;
 
 /// The memory of a queue with one client. Its trees allocate whole nodes.
-const QUEUE_BYTES: usize = 7 * NAME_BYTES;
+const QUEUE_BYTES: usize = 6 * NAME_BYTES;
 
 /// The clients that wait for keys of one partition.
 #[derive(Debug, Default)]

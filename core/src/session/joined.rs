@@ -1,5 +1,5 @@
-//! Bounds the answers to those commands of a transaction that run one by one. They pass no checks, so
-//! no limit of open commands holds them back.
+//! Bounds the answers to those commands of a transaction that run one by one. They pass no checks,
+//! so no limit of open commands holds them back.
 
 use alloc::vec::Vec;
 

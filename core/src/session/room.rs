@@ -274,7 +274,7 @@ impl Sessions {
 
     /// Counts a command that blocks its client. The leader keeps a queue for each key.
     pub(crate) fn note_blocked(&mut self, ticket: Ticket, args: &Args<'_>) {
-        let bytes = 3 * args.bytes_len() + 8 * NAME_BYTES * args.len().saturating_sub(2);
+        let bytes = 3 * args.bytes_len() + 7 * NAME_BYTES * args.len().saturating_sub(2);
         self.room.take(bytes);
         self.client_mut(ticket.client).expect("it has just asked").elsewhere.blocked = bytes;
     }
