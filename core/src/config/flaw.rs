@@ -148,6 +148,8 @@ pub enum Flaw {
     CostlyWritesFillTheLog,
     /// A leader keeps any number of subscriptions and blocked commands for other nodes.
     LeaderKeepsAllCopies,
+    /// Messages that were lost before a SUBSCRIBE was answered close its client.
+    LossClosesNewSubscriber,
 }
 
 impl Flaw {

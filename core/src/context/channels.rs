@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::command::connection::is_of_sentinel;
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::Context;
 use crate::context::read_queue::is_swamped;
 use crate::event::Event;
@@ -68,10 +68,21 @@ impl Context<'_> {
         for engine in others.filter(|engine| *engine != self.config.engine) {
             message::send(&mut self.out.handoffs, engine.0.into(), &Message::MessagesLost);
         }
-        self.close_subscribers();
+        self.close_listeners();
     }
 
-    /// Closes all subscribers of this engine, because some may have missed a message.
+    /// Closes the subscribers of this engine that may have missed a message. A client is owed none
+    /// before its SUBSCRIBE is answered.
+    pub(crate) fn close_listeners(&mut self) {
+        let closes_all = Flaw::LossClosesNewSubscriber.active(self.flaw);
+        for (_, client) in self.sessions.iter_mut() {
+            if client.is_listening() || closes_all && client.connection.is_subscriber() {
+                client.hang_up(self.out);
+            }
+        }
+    }
+
+    /// Closes all subscribers of this engine, because some may miss later messages.
     pub(crate) fn close_subscribers(&mut self) {
         for (_, client) in self.sessions.iter_mut() {
             if client.connection.is_subscriber() {

@@ -58,7 +58,7 @@ impl Turn<'_> {
                     let context = &mut shared.context(self.out);
                     clients.memory.evicted += crowding::close_above(bar, context);
                 }
-                Message::MessagesLost => shared.context(self.out).close_subscribers(),
+                Message::MessagesLost => shared.context(self.out).close_listeners(),
                 Message::PauseReplies(on) => {
                     shared.context(self.out).hear_pause(Way::Engine(from), on);
                 }

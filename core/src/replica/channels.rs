@@ -313,6 +313,10 @@ impl Replica {
         context.sessions.room.take(list.sums.len());
         if self.raft.leading_term() == Some(list.term) && self.channels.term == list.term {
             self.channels.take_sums([from, context.config.node], list.number, list.sums)?;
+            // The node learns of skipped messages before it has new subscribers to close for them.
+            if context.peers.peer(from).is_some_and(|peer| peer.published_told < peer.published) {
+                context.peers.beat_now(from);
+            }
         }
         Ok(())
     }

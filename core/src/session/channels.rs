@@ -111,6 +111,12 @@ impl Channels {
 }
 
 impl Client {
+    /// Whether it has a subscription that has been answered.
+    pub(crate) fn is_listening(&self) -> bool {
+        let of = |kind| self.connection.subscriptions.of(kind).values();
+        ChannelKind::ALL.into_iter().flat_map(of).any(|asked| *asked < self.first)
+    }
+
     /// Whether its next answer is to PUBLISH. As in Redis, that comes before the message itself.
     fn is_publishing(&self) -> bool {
         self.slots

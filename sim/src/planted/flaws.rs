@@ -102,6 +102,7 @@ const WITNESSES: &[Witness] = &[
     witness!(BatchIgnoresRoom, "WithinBudget", "across_replies_stay_within_the_share"),
     witness!(CostlyWritesFillTheLog, "Prompt", "a_small_write_passes_costly_ones"),
     witness!(LeaderKeepsAllCopies, "AsDocumented", "a_leader_limits_what_other_nodes_await"),
+    witness!(LossClosesNewSubscriber, "AsDocumented", "skipped_messages_close_no_later_subscriber"),
 ];
 
 thread_local! {

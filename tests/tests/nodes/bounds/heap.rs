@@ -55,7 +55,8 @@ fn a_node_with_wrong_books_survives_with_the_shipped_allocator() {
 #[test]
 fn a_smaller_node_names_the_memory_that_its_log_demands() {
     let mut cluster = Cluster::start(3, &["--fsync", "never"]);
-    (0..3).for_each(|at| serves(&cluster, at));
+    // The founding needs all nodes, and scripts wait for it.
+    (0..3).for_each(|at| Client::to(cluster.address(at)).run(&["EVAL", FILL, "1", "0"]));
     cluster.stop(2);
     let mut client = Client::to(cluster.address(0));
     (0..300).for_each(|key| client.run(&["EVAL", FILL, "1", &key.to_string()]));

@@ -107,6 +107,7 @@ impl Raising {
         let obstacle = match (Rise::for_command(level, spec, connection, context.flaw), obstacle) {
             (None, _) => Obstacle::NotUpgraded,
             (_, Some(obstacle)) => obstacle,
+            _ if stuck && context.ring.epoch().0 == 0 => return Err(Stop::Refuse(Bar::Unfounded)),
             _ if stuck => Obstacle::RingStuck,
             (Some(rise), None) => {
                 self.note(rise);
