@@ -316,6 +316,7 @@ impl LongCommand {
                 Outcome::Done
             }
         };
+        assert_ne!(outcome, Outcome::Long, "it has no limit of steps");
         store.end_loan();
         bytes.shrink_to(bytes.len() + bytes.len() / 8);
         let reply = (outcome == Outcome::Done).then_some(bytes);
@@ -406,7 +407,7 @@ fn needed_by<'a>(spec: &Spec, args: &Args<'a>, keyspace: Keyspace) -> Vec<Key<'a
     if spec.scope != Scope::Exec {
         return keys_of(spec, args, keyspace).collect();
     }
-    let transaction = Transaction::parse(args).expect("it was applied before");
+    let transaction = Transaction::parse(args).expect("it has begun to run");
     transaction.keys().expect("only a transaction that names its keys takes long")
 }
 

@@ -42,16 +42,17 @@ pub(crate) fn resolve_sent(args: &Args<'_>) -> Result<&'static Spec, Unresolved>
 fn exec_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let transaction = Transaction::parse(args).map_err(|_| MALFORMED)?;
     let View { store, reading, skew, .. } = *view;
+    let watched = || transaction.watched.iter().map(|(key, _)| *key).collect();
+    let keys = transaction.keys();
     // Only a transaction that names its keys can run on another thread.
-    let steps = if transaction.names_its_keys() {
+    let may_leave = keys.is_some() && reading.steps < usize::MAX;
+    reading.settle(keys.unwrap_or_else(watched), store)?;
+    let steps = if may_leave {
         view.afford(args.len())?;
         reading.steps / transaction.commands.len().max(1)
     } else {
         usize::MAX
     };
-    for (key, _) in &transaction.watched {
-        store.get(*key).map(|value| reading.sees(value)).transpose()?;
-    }
     if !transaction.is_current(store, reading.log) {
         reply.null_array();
         return Ok(());

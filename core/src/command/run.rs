@@ -449,6 +449,25 @@ impl Reading<'_> {
         }
     }
 
+    /// Stops a read of several commands if a key or a field is overdue. Otherwise one of them
+    /// could leave for another thread, and a later one send all back to a newer state.
+    pub(super) fn settle<'k>(
+        &self,
+        keys: impl IntoIterator<Item = Key<'k>>,
+        store: &Store,
+    ) -> Result<(), Stop<'static>> {
+        let values = keys.into_iter().filter(|_| self.log < self.clock);
+        for value in values.filter_map(|key| store.get(key)) {
+            if self.sees(value)?
+                && let Ok(hash) = value.items(Kind::Hash)
+                && hash.len_ended(self.clock) > hash.len_ended(self.log)
+            {
+                return Err(Stop::Overdue);
+            }
+        }
+        Ok(())
+    }
+
     /// Milliseconds until a deadline.
     pub(super) fn left_of(&self, deadline: WallTime) -> u64 {
         deadline.0.saturating_sub(self.clock.0)

@@ -26,6 +26,8 @@ pub(super) struct Sent {
     count: u64,
     /// The bytes of all of them.
     total: u64,
+    /// The part of their traffic that is no longer recent.
+    aged: usize,
     /// The number of those that the driver has handed over.
     handed_over: u64,
     batches: VecDeque<Batch>,
@@ -102,6 +104,16 @@ impl Client {
     pub(crate) fn traffic(&self) -> usize {
         let bytes = self.sent.total + self.sent.count * NAME_BYTES as u64;
         if self.killed { 0 } else { usize::try_from(bytes).unwrap_or(usize::MAX) }
+    }
+
+    /// The same for its recent requests.
+    pub(crate) fn recent_traffic(&self) -> usize {
+        self.traffic().saturating_sub(self.sent.aged)
+    }
+
+    /// Halves its recent traffic.
+    pub(crate) fn age_traffic(&mut self) {
+        self.sent.aged += self.recent_traffic() / 2;
     }
 
     /// The encoded arguments of a request for the slow log, if the driver has handed it over.

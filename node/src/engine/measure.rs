@@ -22,6 +22,25 @@ const FRESH_FOR: Span = Span::millis(5);
 /// A turn with more processor time than this is logged, at the level `debug`.
 const LONG_TURN: Duration = Duration::from_millis(1);
 
+/// The memory that the logs demand. A node that has had room for it need not stop, even if a lower
+/// `maxmemory` makes it too much: closing clients brings that room back.
+#[derive(Debug, Default)]
+pub(super) struct Demand {
+    /// Its bytes when the heap last had room.
+    fitted: usize,
+    /// Whether it is larger now, and the heap is short.
+    has_grown: bool,
+}
+
+impl Demand {
+    fn note(&mut self, bytes: usize, is_short: bool) {
+        if !is_short {
+            self.fitted = bytes;
+        }
+        self.has_grown = bytes > self.fitted + self.fitted / 64;
+    }
+}
+
 impl Driver {
     /// Reads the processor time of this thread, and logs a long turn since `before`. Does so only
     /// if the log has such messages.
@@ -61,13 +80,15 @@ impl Driver {
         let data = self.engine.room().map_or(0, |room| room.used.data as usize);
         let booked = held.with(Holder::Keys, held.by(Holder::Keys).max(data));
         let heap = settings.capacities.bound().and_then(|it| self.heap.measure(now, it, booked));
+        let demanded = booked.by(Holder::Keys) + booked.by(Holder::Snapshots);
+        self.demand.note(demanded, self.heap.is_short());
         [report, heap.map(|heap| ExtraInput::Heap(Box::new(heap)))]
     }
 
     /// Fails if the node cannot hold the keys that its logs demand.
     #[inline]
     pub(super) fn check_memory(&self) -> Result<(), NodeError> {
-        let outgrown = self.heap.is_short().then(|| self.engine.outgrown_by()).flatten();
+        let outgrown = self.demand.has_grown.then(|| self.engine.outgrown_by()).flatten();
         let Some(keys) = outgrown else { return Ok(()) };
         let problem = too_large(keys, self.engine.books().heap().limit);
         Err(NodeError::system("out of memory")(io::Error::new(ErrorKind::OutOfMemory, problem)))

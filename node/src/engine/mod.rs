@@ -208,6 +208,7 @@ struct Driver {
     /// The memory of the node, as the engine knows it.
     memory: Report,
     heap: HeapWatch,
+    demand: measure::Demand,
 }
 
 impl Driver {
@@ -260,6 +261,7 @@ impl Driver {
             capacity_due: Moment(0),
             memory: Report::default(),
             heap: HeapWatch::default(),
+            demand: measure::Demand::default(),
         }
     }
 

@@ -5,6 +5,7 @@
 //! clients, and lowers the bar until the copies fit.
 //!
 //! **Invariant: the copies exceed half of the clients' share only while the leader asks for that.**
+//! Nodes understand the request from the level of release 0.4 on.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -29,15 +30,16 @@ pub(super) struct Crowding {
 }
 
 impl Crowding {
-    /// The leaders here hold `bytes` for the clients of other nodes.
-    pub(super) fn review(&mut self, bytes: usize, context: &mut Context<'_>) {
+    /// The leaders here hold `bytes` for the clients of other nodes. The `share` of the clients is
+    /// the usual one, so that a short peak of the heap here closes none elsewhere.
+    pub(super) fn review(&mut self, bytes: usize, share: usize, context: &mut Context<'_>) {
         let (room, now) = (&context.sessions.room, context.now.mono);
-        if bytes <= room.share() / 2 || Flaw::LeaderKeepsAllCopies.active(context.flaw) {
+        if bytes <= share / 2 || Flaw::LeaderKeepsAllCopies.active(context.flaw) {
             self.bar = None;
         } else if self.ask_at <= now && context.ring.level() >= Level::RELEASE_0_4 {
             // Modest clients stay as long as the whole share has room for their copies.
-            let least = if bytes <= room.share() { room.small() } else { 0 };
-            let bar = (self.bar.unwrap_or(room.share()) / 4).max(least);
+            let least = if bytes <= share { room.small() } else { 0 };
+            let bar = (self.bar.unwrap_or(share) / 4).max(least);
             (self.bar, self.ask_at) = (Some(bar), now.plus(ASK_EVERY));
             for peer in context.peers.peers().iter().filter(|peer| peer.alive) {
                 message::send(&mut context.out.sends, peer.node.0, &Message::Crowded(bar as u64));

@@ -161,11 +161,9 @@ impl Clients {
             for_others += partition.replica.as_ref().map_or(0, Replica::held_for_others);
             false
         });
-        held.sessions += for_others;
-        self.memory.crowding.review(for_others, context);
         held.commands += self.parked.memory();
         held.sessions += self.tracking.count_memory(context);
-        let counts = [held.commands, held.replies, held.sessions, held.output];
+        let counts = [held.commands, held.replies, held.sessions + for_others, held.output];
         let mut share = 0_usize;
         for (holder, bytes) in HOLDERS.into_iter().zip(counts) {
             context.books.set(holder, bytes);
@@ -181,8 +179,11 @@ impl Clients {
             // Clients with NO-EVICT may exceed the setting, but not the memory of the node.
             share = setting.saturating_add(2 * spared).min(share.max(setting));
         }
+        self.memory.crowding.review(for_others, share, context);
         let heap = context.books.heap();
         let (room, now, share) = (&mut context.sessions.room, context.now.mono, heap.shrink(share));
+        // No client here can free these copies, so they must not fill the share.
+        held.sessions += for_others.min(share / 2);
         // Only the budget of a whole process has room for an item that is larger than the share.
         let is_derived = setting == 0 && context.books.budget().process().is_some();
         let item = context.config.limits.result_bytes;

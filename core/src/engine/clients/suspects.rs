@@ -1,7 +1,8 @@
 //! Finds the clients behind memory that the books miss, once the heap is critical.
 //!
 //! No list says what such memory is. But a client can only make a node hold it by sending commands.
-//! So the *weight* of a client is all that it has sent, plus what the books know of it.
+//! So the *weight* of a client is what it has sent, plus what the books know of it. Recent commands
+//! count first, or the busy connections of a pool would always be the heaviest.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -17,6 +18,8 @@ const RETRY_AFTER: Span = Span::millis(500);
 const GROWTH_PART: usize = 16;
 /// All clients that are no suspects together weigh less than this part of the missed memory.
 const INNOCENT_PART: usize = 8;
+/// The half-life of recent commands, while the books explain the heap.
+const HALF_LIFE: Span = Span::millis(10_000);
 
 /// The suspects among the clients of an engine.
 #[derive(Debug, Default)]
@@ -25,19 +28,21 @@ pub(super) struct Suspects {
     floor: Option<usize>,
     /// The next ones are closed at this time, or at this size of the heap.
     due: (Instant, usize),
+    ages_at: Instant,
 }
 
 impl Suspects {
     /// Whether the commands of a client have to wait.
     pub(super) fn include(&self, client: &Client, context: &Context<'_>) -> bool {
-        self.floor.is_some_and(|floor| weight(client, context) > floor)
+        self.floor.is_some_and(|floor| weights(client, context)[0] > floor)
     }
 
     /// Closes the heaviest ones, if that is due. Returns their number.
     pub(super) fn close(&mut self, context: &mut Context<'_>) -> u64 {
         let (heap, now) = (context.books.heap(), context.now.mono);
         if !heap.is_critical() || heap.unbooked() <= heap.reserve() {
-            *self = Self::default();
+            (self.floor, self.due) = Default::default();
+            self.age(context);
             return 0;
         } else if now < self.due.0 && heap.held < self.due.1 {
             return 0;
@@ -45,25 +50,35 @@ impl Suspects {
         self.due = (now.plus(RETRY_AFTER), heap.held + heap.reserve() / GROWTH_PART);
         let closable = context.sessions.iter().filter(|(_, it)| !it.connection.is_of_node);
         let mut clients: Vec<_> = closable
-            .map(|(id, it)| (it.connection.no_evict, Reverse(weight(it, context)), id))
+            .map(|(id, it)| (it.connection.no_evict, Reverse(weights(it, context)), id))
             .collect();
         let engines = usize::from(context.config.engines);
         let floor = heap.unbooked() / INNOCENT_PART / engines / clients.len().max(1);
         self.floor = Some(floor);
-        clients.retain(|(_, weight, _)| weight.0 > floor);
+        clients.retain(|(_, Reverse([_, whole]), _)| *whole > floor);
         clients.sort_unstable();
         let (mut wanted, mut closed) = (heap.overdraft() / engines, 0);
-        for (_, Reverse(weight), id) in clients {
+        for (_, Reverse([recent, whole]), id) in clients {
             if wanted == 0 {
                 break;
             }
             context.evict(id);
+            let weight = if recent > floor { recent } else { whole };
             (wanted, closed) = (wanted.saturating_sub(weight), closed + 1);
         }
         closed
     }
+
+    fn age(&mut self, context: &mut Context<'_>) {
+        if self.ages_at <= context.now.mono {
+            self.ages_at = context.now.mono.plus(HALF_LIFE);
+            context.sessions.iter_mut().for_each(|(_, client)| client.age_traffic());
+        }
+    }
 }
 
-fn weight(client: &Client, context: &Context<'_>) -> usize {
-    holding(client, context).total().saturating_add(client.traffic())
+/// The weight of a client by its recent commands, and by all.
+fn weights(client: &Client, context: &Context<'_>) -> [usize; 2] {
+    let held = holding(client, context).total();
+    [client.recent_traffic(), client.traffic()].map(|traffic| held.saturating_add(traffic))
 }

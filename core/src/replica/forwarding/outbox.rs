@@ -89,8 +89,10 @@ impl Outbox {
     /// Whether its limits keep a command out. Costly writes leave half of the places to others.
     #[inline]
     pub(crate) fn busy(&self, spec: &Spec, config: &EngineConfig) -> bool {
-        let (limits, weight) = (&config.limits, 1 + usize::from(spec.rereads));
-        self.queue.len() * weight >= limits.outbox || self.queue.bytes() >= limits.outbox_bytes
+        let (limits, queue) = (&config.limits, &self.queue);
+        queue.len() >= limits.outbox
+            || queue.bytes() >= limits.outbox_bytes
+            || spec.rereads && 2 * queue.costly() >= limits.outbox
     }
 
     /// Takes a command of a client. A command that every leader would refuse is answered here, so

@@ -92,6 +92,8 @@ pub(crate) struct Queue {
     paced: BTreeSet<u64>,
     /// Bytes of all commands.
     bytes: usize,
+    /// The number of writes that [reread](Spec::rereads).
+    costly: usize,
     /// The last number given to a write.
     numbered: u64,
     /// All writes with smaller ids are done.
@@ -131,6 +133,10 @@ impl Queue {
 
     pub(super) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub(super) fn costly(&self) -> usize {
+        self.costly
     }
 
     /// Visits the id and origin of each read that is not done.
@@ -184,6 +190,7 @@ impl Queue {
         args.clear();
         request.args.put(&mut args);
         self.bytes += args.len();
+        self.costly += usize::from(request.spec.rereads);
         self.has_woken |= request.spec.waits_for_element();
         self.items.push_back(Item {
             origin: request.origin,
@@ -349,8 +356,9 @@ impl Queue {
             self.flying -= 1;
             self.paced.remove(&id);
         }
-        while let Some(Item { args, .. }) = self.items.pop_front_if(|item| item.done) {
+        while let Some(Item { args, spec, .. }) = self.items.pop_front_if(|item| item.done) {
             self.first += 1;
+            self.costly -= usize::from(spec.rereads);
             self.bytes -= args.len();
             if args.capacity() > SPARE_BYTES {
                 self.freed = args;

@@ -59,7 +59,7 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(OverdueReadSkipsWrites, "a_read_stays_before_the_next_write_of_its_client"),
     in_scenario!(ReadPassesLongBatch, "a_read_stays_behind_a_large_batch"),
     in_scenario!(LeftoverAsked, "a_replica_that_stays_for_a_backup_holds_up_no_command"),
-    in_scenario!(LeavingUnreported, "a_subscriber_leaves_while_its_node_is_cut_off"),
+    in_scenario!(LeavingUnreported, "a_subscriber_leaves_while_its_commands_are_lost"),
     in_scenario!(RefusersRotate, "unfilled_replicas_refuse_one_after_the_other"),
     in_scenario!(SnapshotEndsBackup, "a_backup_outlasts_a_snapshot_from_the_leader"),
     in_scenario!(OldLifeHeardAgain, "a_message_of_an_earlier_life_comes_again"),

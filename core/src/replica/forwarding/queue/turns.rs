@@ -1,7 +1,7 @@
 //! Lets clients take turns while their costly writes wait for room in the log.
 //!
-//! **Invariant: the commands of a client keep their order, and so do all changes of subscribers.
-//! No command passes one of the engine itself.**
+//! **Invariant: the commands of a client keep their order, and so do the subscriptions of all
+//! clients. No command passes one of the engine itself.**
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
