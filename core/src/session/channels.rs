@@ -24,6 +24,8 @@ use crate::session::{Client, NAME_BYTES, Sessions};
 pub(crate) struct Channels {
     /// Bytes of the messages that this turn has delivered.
     pub(super) delivered: usize,
+    /// The clients that were ever closed because that was too much.
+    pub(crate) evicted: u64,
     pub(crate) shared: SharedMessages,
     /// The number of partitions that the sizes of subscriptions go by. It is fixed while any exist.
     spread: usize,
@@ -201,6 +203,7 @@ impl Sessions {
             extra.events.push(client.eviction(&out.replies));
             (client.killed, client.messages) = (true, <_>::default());
             client.hang_up(out);
+            self.channels.evicted += 1;
         }
     }
 
@@ -228,7 +231,12 @@ impl Sessions {
                 if client.closing || asked[pattern.unwrap_or(channel)] >= client.first {
                     continue;
                 }
-                if self.channels.delivered > most {
+                // One short message is no more than a modest client may get.
+                let is_modest = channel.len() + message.len() <= self.room.small()
+                    && out.replies.len(id.0) == 0
+                    && client.messages.is_empty();
+                if self.channels.delivered > most && !is_modest {
+                    self.channels.evicted += 1;
                     extra.events.push(client.eviction(&out.replies));
                     client.hang_up(out);
                     continue;

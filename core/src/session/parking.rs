@@ -24,6 +24,8 @@ pub(crate) enum Parked {
     Replicas,
     /// A password is being hashed, or the users are being fetched.
     Login,
+    /// ACL SETUSER or DELUSER waits for its write, since later commands depend on the users.
+    Users,
     /// The driver writes the backup of SAVE.
     Save,
     /// BACKUP waits for its moment, or for a page.
@@ -47,7 +49,10 @@ pub(crate) enum Parked {
 impl Parked {
     /// Whether the reply of the partitions goes to the owner of the command instead of the client.
     fn catches_reply(self) -> bool {
-        matches!(self, Self::Watch | Self::Exec | Self::Trial | Self::Across | Self::Stage)
+        matches!(
+            self,
+            Self::Watch | Self::Exec | Self::Trial | Self::Across | Self::Stage | Self::Users
+        )
     }
 
     /// Whether the command begins only once all earlier replies of its client are out. Its owner

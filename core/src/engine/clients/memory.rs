@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use crate::budget::Holder;
-use crate::command::{self, Scope, can_run_later};
+use crate::command::{self, Ceiling, Scope, Spec, can_run_later};
 use crate::config::Flaw;
-use crate::context::Context;
 use crate::context::read_queue::{PAUSE_LASTS, shed_outdated, start_reads};
+use crate::context::{Context, writes};
 use crate::engine::clients::crowding::Crowding;
 use crate::engine::clients::suspects::Suspects;
 use crate::engine::clients::{Clients, kind_of};
@@ -21,6 +21,7 @@ use crate::message::{self, Message};
 use crate::replica::Replica;
 use crate::resp::Args;
 use crate::ring::Level;
+use crate::room::Lack;
 use crate::session::{COMMAND_BYTES, Client, ClientShare, Holding, Kind, NAME_BYTES};
 use crate::time::{Instant, Span};
 
@@ -207,6 +208,20 @@ pub(super) fn holding(client: &Client, context: &Context<'_>) -> Holding {
     Holding { commands: own.commands * usize::from(counts_commands(context.flaw)), ..own }
 }
 
+/// Whether a write of this size would wait only because keys have filled the heap. No client can
+/// make room then. So a deletion has to run, and a growing write has to get its error.
+fn would_wait_in_vain(spec: &Spec, bytes: usize, context: &Context<'_>) -> bool {
+    let (room, config) = (&context.sessions.room, context.config);
+    let lack = || context.peers.rooms.lack(config.node, context.now.mono, config.timing.patience);
+    let is_write = writes(spec) && spec.scope != Scope::Exec && !spec.runs_script();
+    let is_refused =
+        || spec.ceiling() == Some(Ceiling::Full) && matches!(lack(), Some(Lack::Full(_)));
+    is_write
+        && context.books.heap().is_critical()
+        && !room.is_full()
+        && (bytes <= room.share() / 2 || is_refused())
+}
+
 fn counts_commands(flaw: Flaw) -> bool {
     !Flaw::TransactionsNotCounted.active(flaw)
 }
@@ -232,8 +247,10 @@ impl Memory {
             spec.is_some_and(|spec| kind_of(spec) == Kind::Read && !can_run_later(spec, args));
         let own = holding(client, context);
         let holds = if frees { own.unread } else { own.total() };
+        let bytes = args.bytes_len() + args.len() * NAME_BYTES;
+        let is_stuck = || spec.is_some_and(|spec| would_wait_in_vain(spec, bytes, context));
         let is_modest = client.pending() == 0
-            && holds + args.bytes_len() + args.len() * NAME_BYTES <= room.small()
+            && (holds + bytes <= room.small() || holds <= room.small() && is_stuck())
             && !(is_unbounded && (room.is_full() || context.books.heap().is_critical()))
             && (frees || !self.suspects.include(client, context));
         // Small commands can have large replies, so each turn takes only so much beyond the share.

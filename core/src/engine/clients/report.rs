@@ -28,7 +28,7 @@ impl Engine {
 
     /// The clients that this engine has ever closed for their memory.
     pub fn evicted_clients(&self) -> u64 {
-        self.clients.memory.evicted
+        self.clients.memory.evicted + self.shared.sessions.channels.evicted
     }
 }
 

@@ -13,6 +13,7 @@ use crate::context::{
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::clients::eventual::{FLUSHALL, level_of_flush};
 use crate::engine::clients::notices::Notices;
+use crate::engine::clients::parked::login;
 use crate::engine::clients::{Asked, channels};
 use crate::engine::partitions::Partitions;
 use crate::ids::{Key, Keyspace, NodeId, PartitionId};
@@ -107,6 +108,9 @@ impl Router {
         let partitioning = partitioning_for(asked.agreed.eventual, context);
         match partition_of(asked.spec, args, asked.keyspace, partitioning) {
             Ok(id) => {
+                if asked.spec.scope == Scope::WriteUsers {
+                    login::await_users_write(asked, context);
+                }
                 self.ask(id.unwrap_or(partitioning.first()), asked, 0, args, partitions, context);
             }
             Err(text) => context.reply(asked.ticket, asked.proto, |reply| reply.error(text)),

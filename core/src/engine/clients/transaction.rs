@@ -11,8 +11,10 @@
 //! **Invariant: such a command begins only while no earlier one is parked.** It does not pass the
 //! checks again: some of them wait for all open commands, and so would wait for its own EXEC.
 
-use crate::command::connection::{CLIENT_REPLY, Connection, MOST_BYTES, TOO_LONG, Transaction};
-use crate::command::spec::flag::NO_MULTI;
+use crate::command::connection::{
+    CLIENT_REPLY, Connection, MOST_BYTES, TOO_LONG, Transaction, put_denied,
+};
+use crate::command::spec::flag::{NO_AUTH, NO_MULTI};
 use crate::command::{
     EXEC_RO, Merge, SWAPDB, Scope, Spec, answers_most, answers_too_long, may_cross, may_join,
 };
@@ -191,6 +193,26 @@ impl Clients {
         allows
     }
 
+    /// The same for one command that an EXEC has left. An earlier one may have changed the user or
+    /// its rights. Replies with the error if not.
+    fn allows_now(
+        &mut self,
+        spec: &'static Spec,
+        args: &Args<'_>,
+        ticket: Ticket,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let (now, default) = (context.now, self.users.accounts.default_account());
+        let connection = &*connection(ticket, context);
+        let user = &connection.account.as_ref().unwrap_or(default).user;
+        let is_free = spec.has(NO_AUTH) || connection.is_of_node;
+        let Some(denied) = user.check(spec, args).err().filter(|_| !is_free) else { return true };
+        self.refusals.note_within("multi", spec, args, denied, connection, now);
+        let (name, proto) = (connection.user().to_vec(), connection.proto);
+        context.reply(ticket, proto, |reply| put_denied(spec, denied, &name, reply));
+        false
+    }
+
     /// Begins the commands that an EXEC has left, in their order, up to one that parks.
     pub(super) fn run_rest(
         &mut self,
@@ -202,13 +224,16 @@ impl Clients {
         while let Some((other, ticket)) = context.sessions.next_in_exec(id, context.flaw) {
             let running = context.counts.long.saturating_sub(long) as usize;
             let is_full = client(ticket, context).joined.is_full() || running > most / LONG_BYTES;
-            if is_full && other.spec.only_answers() {
+            if is_full && may_be_left_out(other.spec) {
                 context.reply(ticket, Proto::Resp2, |reply| answers_too_long(most, reply));
                 continue;
             }
             let mut buffer = ArgsBuffer::default();
             let args = buffer.decode(&other.args).expect("it was encoded here");
             let Connection { keyspace, proto, .. } = *connection(ticket, context);
+            if !self.allows_now(other.spec, &args, ticket, context) {
+                continue;
+            }
             let (spec, ring) = (other.spec, context.ring);
             let eventual = level_of(spec, connection(ticket, context), ring);
             let agreed = Agreed { eventual, ..Agreed::default() };
@@ -219,6 +244,13 @@ impl Clients {
             );
         }
     }
+}
+
+/// Whether a command changes nothing, not even its connection.
+fn may_be_left_out(spec: &Spec) -> bool {
+    let is_setting = matches!(spec.name, "select" | "readonly" | "readwrite" | "unwatch")
+        || spec.name.starts_with("client|") && spec.name != "client|list";
+    spec.only_answers() && !is_setting
 }
 
 /// The row by which a client's EXEC runs: that of a read, if its transaction only reads.

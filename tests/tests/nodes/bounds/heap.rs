@@ -73,6 +73,23 @@ fn a_smaller_node_names_the_memory_that_its_log_demands() {
 }
 
 #[test]
+fn a_node_whose_keys_fill_its_process_refuses_large_writes_and_deletes_many_keys() {
+    let cluster =
+        Cluster::start_program(capped(), 1, &["--maxmemory", "230mb", "--fsync", "never"]);
+    serves(&cluster, 0);
+    let (mut client, value) = (Client::to(cluster.address(0)), "x".repeat(1 << 20));
+    let mut replies = (0..300).map(|key| client.call(&["SET", &key.to_string(), &value]));
+    let refusal = replies.find(|reply| *reply != Answer::Simple("OK".into()));
+    assert!(
+        matches!(&refusal, Some(Answer::Error(text)) if text.starts_with("OOM")),
+        "{refusal:?}"
+    );
+    let keys = (0..100).map(|key| key.to_string());
+    let deletion: Vec<_> = ["DEL".to_owned()].into_iter().chain(keys).collect();
+    assert_eq!(client.call(&deletion), Answer::Integer(100));
+}
+
+#[test]
 fn a_failed_allocation_names_the_memory_that_is_missing() {
     // These settings promise more than the process has.
     let settings = ["--max-result-bytes", "536870912", "--maxmemory", "8gb"];

@@ -8,6 +8,7 @@ mod heap;
 mod messages;
 mod requests;
 mod restart;
+mod transactions;
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};

@@ -108,6 +108,16 @@ impl Held {
     }
 }
 
+/// Lets the later commands of a client wait for its change of the users. A change that may close
+/// the connection is not parked, because its reply has to leave in the turn that applies it.
+pub(in crate::engine::clients) fn await_users_write(asked: &Asked<'_>, context: &mut Context<'_>) {
+    let Some(client) = context.sessions.client(asked.ticket.client) else { return };
+    let names_own = asked.args.iter().skip(2).any(|name| name == client.connection.user());
+    if !(client.connection.within || names_own && asked.spec.name == "acl|deluser") {
+        context.sessions.park(asked.ticket, Parked::Users);
+    }
+}
+
 impl Logins {
     /// Drops the waiting commands of a disconnected client.
     pub(super) fn client_gone(&mut self, client: ClientId) {

@@ -68,6 +68,7 @@ impl ParkedCommands {
         let reason = context.sessions.parked(ticket.client).expect("only then is a reply caught");
         context.sessions.resume(ticket, reason);
         match reason {
+            Parked::Users => context.reply_bytes(ticket, reply),
             Parked::Watch => exec::take_watched(ticket, reply, context),
             Parked::Exec => exec::take_applied(ticket, reply, context),
             Parked::Trial => self.trials.take(ticket, reply, parts, partitions, context),
@@ -99,6 +100,7 @@ impl ParkedCommands {
             Parked::Backup => backups.start(client, context),
             Parked::Across => self.submitter.start(client),
             Parked::Login
+            | Parked::Users
             | Parked::Tracking
             | Parked::Census
             | Parked::Watch
@@ -142,8 +144,12 @@ impl ParkedCommands {
             Parked::Across => self.submitter.client_gone(client),
             Parked::Stage => self.spans.client_gone(client),
             // Their state ends with the session, or their owner looks after all its clients.
-            Parked::Watch | Parked::Exec | Parked::Replicas | Parked::Backup | Parked::Tracking => {
-            }
+            Parked::Watch
+            | Parked::Exec
+            | Parked::Users
+            | Parked::Replicas
+            | Parked::Backup
+            | Parked::Tracking => {}
         }
     }
 

@@ -1,0 +1,75 @@
+//! A command meets the same checks and limits in a transaction as outside of one.
+
+use driftless::answer::Answer;
+use driftless_tests::cluster::until;
+
+use crate::bounds::{Client, encoded, small_node};
+
+/// Sends commands at once, and returns the reply to the last one.
+fn last_reply(client: &mut Client, commands: &[&str]) -> Answer {
+    let each = commands.iter().map(|line| encoded(&line.split(' ').collect::<Vec<_>>()));
+    client.send(&each.collect::<Vec<_>>().concat());
+    commands.iter().fold(Answer::Null, |_, _| client.answer().0)
+}
+
+/// The replies to some commands between MULTI and EXEC.
+fn executed(client: &mut Client, commands: &[&str]) -> Vec<Answer> {
+    match last_reply(client, &[&["MULTI"], commands, &["EXEC"]].concat()) {
+        Answer::Array(replies) => replies,
+        other => panic!("EXEC gets {other:?}"),
+    }
+}
+
+fn ok() -> Answer {
+    Answer::Simple("OK".into())
+}
+
+fn is_denied(reply: &Answer) -> bool {
+    matches!(reply, Answer::Error(text) if text.starts_with("NOPERM"))
+}
+
+#[test]
+fn the_next_command_sees_a_change_of_the_users() {
+    let cluster = small_node(&[]);
+    let mut client = Client::to(cluster.address(0));
+    assert_eq!(last_reply(&mut client, &["ACL SETUSER ann on >p ~* +@all", "AUTH ann p"]), ok());
+    assert!(is_denied(&last_reply(&mut client, &["ACL SETUSER ann -set", "SET k v"])));
+    let create = "ACL SETUSER bob on nopass +ping +exec";
+    assert_eq!(executed(&mut client, &[create, "ACL DRYRUN bob PING"]), [ok(), ok()]);
+    let replies = executed(&mut client, &["AUTH bob any", "ACL SETUSER bob +@all", "PING"]);
+    assert!(is_denied(&replies[1]), "{replies:?}");
+    assert_eq!(replies[2], Answer::Simple("PONG".into()));
+}
+
+#[test]
+fn a_transaction_with_too_many_replies_still_changes_its_connection() {
+    let cluster = small_node(&[]);
+    let mut client = Client::to(cluster.address(0));
+    let echo = format!("ECHO {}", "x".repeat(600_000));
+    let replies = executed(&mut client, &[&echo, &echo, &echo, "SELECT 1", "SET k v"]);
+    assert!(matches!(replies[2], Answer::Error(_)), "the replies have reached their limit");
+    assert_eq!(replies[3..], [ok(), ok()]);
+    assert_eq!(client.call(&["GET", "k"]), Answer::Bulk("v".into()));
+}
+
+#[test]
+fn a_burst_of_messages_closes_no_subscriber_of_another_channel() {
+    let cluster = small_node(&[]);
+    let subscriber = |channel| {
+        let mut client = Client::to(cluster.address(0));
+        client.run(&["SUBSCRIBE", channel]);
+        client
+    };
+    let (busy, mut quiet) = ([(); 40].map(|()| subscriber("busy")), subscriber("quiet"));
+    let burst = "for _ = 1, 100 do redis.call('PUBLISH', 'busy', string.rep('x', 900)) end \
+                 redis.call('PUBLISH', 'quiet', 'hi')";
+    let mut client = Client::to(cluster.address(0));
+    client.run(&["EVAL", burst, "0"]);
+    let message = ["message", "quiet", "hi"].map(|word| Answer::Bulk(word.into()));
+    assert_eq!(quiet.answer().0, Answer::Array(message.into()));
+    let count = format!("evicted_clients:{}\r", busy.len());
+    until("the others are counted", || {
+        let Answer::Bulk(stats) = client.call(&["INFO", "stats"]) else { return None };
+        String::from_utf8_lossy(&stats).contains(&count).then_some(())
+    });
+}
