@@ -182,6 +182,10 @@ impl Outbox {
         };
         let Some(target) = target.filter(|(node, _)| *node != context.config.node) else { return };
         self.aim(target, context);
+        // That node has refused the earlier commands of this attempt, and ignores the rest.
+        if target.1 == Term(0) && self.place > 0 && self.queue.flying() == 0 {
+            self.begin_attempt();
+        }
         // A node that may not lead gets one command; its refusal names the leader.
         let most = if target.1 == Term(0) || self.alone { 1 } else { usize::MAX };
         if !self.resolve_unrepeatable(id, replica, context) {

@@ -147,7 +147,9 @@ impl Session {
         }
         let is_queued = self.transaction.is_some() && !ends_or_nests(&request);
         match request.spec.name {
-            "exec" if self.transaction.is_some() => self.executed(answer, partitionings, rows),
+            "exec" if self.transaction.is_some() => {
+                self.executed(answer, (partitionings, users), rows)
+            }
             // A script may find that out in the log.
             _ if request.spec.runs_script() && is_error(answer, &["OOM"]) => {
                 excused(Excuse::ScriptNearLimit)
@@ -285,7 +287,7 @@ impl Session {
     fn executed(
         &mut self,
         answer: &[u8],
-        partitionings: &[Partitioning],
+        (partitionings, users): (&[Partitioning], &Users),
         rows: &mut RowCounts,
     ) -> Due {
         let Transaction { queued, has_failed } = self.transaction.take().unwrap_or_default();
@@ -334,7 +336,7 @@ impl Session {
             _ => return Due::Answer(work, answer.to_vec()),
         };
         let answers = std::iter::from_fn(|| answers.next_encoded());
-        match self.run_keyless(queued.into_iter().zip(answers), rows) {
+        match self.run_keyless(queued.into_iter().zip(answers), users, rows) {
             Err(right) => Due::Wrong(right),
             Ok(of_keys) if is_modelled => Due::Answer(work, array_of(&of_keys)),
             Ok(_) => Due::Nothing,
@@ -346,14 +348,22 @@ impl Session {
     fn run_keyless<'a>(
         &mut self,
         answered: impl Iterator<Item = (Request, &'a [u8])>,
+        users: &Users,
         rows: &mut RowCounts,
     ) -> Result<Vec<Bytes>, Answer> {
         let (mut of_keys, mut created) = (Vec::new(), None);
-        for (request, answer) in answered {
+        for (mut request, answer) in answered {
             rows.answered(request.spec, answer);
             if may_join(request.spec) {
                 of_keys.push(answer.to_vec());
                 continue;
+            }
+            // An earlier command may have changed the user.
+            match self.authorize(&mut request, users, answer) {
+                Some(Due::Wrong(right)) => return Err(right),
+                Some(Due::Permitted) => return Err(Answer::Status("no NOPERM by its rules")),
+                Some(_) => continue,
+                None => {}
             }
             let user = request.args().first();
             match (request.spec.name, answer) {
