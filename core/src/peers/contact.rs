@@ -95,12 +95,12 @@ impl Peers {
     /// Makes the next heartbeat to a node urgent, if commands may wait for it.
     pub(crate) fn hasten(&mut self, node: NodeId) {
         if self.peer(node).is_some_and(|peer| !peer.contact.neighbour) {
-            self.beat_now(node);
+            self.heartbeat_now(node);
         }
     }
 
     /// Sends a node a heartbeat in this turn, ahead of the answers to its commands.
-    pub(crate) fn beat_now(&mut self, node: NodeId) {
+    pub(crate) fn heartbeat_now(&mut self, node: NodeId) {
         if let Some(Peer { contact, .. }) = self.peer_mut(node)
             && contact.is_open()
             && !core::mem::replace(&mut contact.urgent, true)

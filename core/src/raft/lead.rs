@@ -551,7 +551,7 @@ impl Raft {
         // Once this leader has committed an entry of its term, earlier leases are over.
         let settled = leading.lease_from.is_some() && self.commit == self.log.last();
         let settled =
-            planted!(settled, context.config.bug, TransfersUnsettled => true) && !self.has_readers;
+            planted!(settled, context.config.bug, TransfersUnsettled => true) && !self.has_duties;
         let Some(transfer) = leading.transfer.filter(|transfer| settled && !transfer.ordered)
         else {
             return;

@@ -132,8 +132,8 @@ pub(crate) struct Raft {
     pub(crate) installing: bool,
     /// The keys of this replica are wrong: it should not lead while another one can.
     pub(crate) barred: bool,
-    /// Reads wait for this leader, so a transfer of its leadership waits for them.
-    pub(crate) has_readers: bool,
+    /// This leader owes replies to reads, or the events of entries. A transfer waits for that.
+    pub(crate) has_duties: bool,
     /// When the election timeout ends; `None` while a leader is heard.
     campaign_at: Option<Instant>,
     /// When the newest entry of another leader arrived here, or this process began.
@@ -188,7 +188,7 @@ impl Raft {
             vote_floor,
             installing: false,
             barred: false,
-            has_readers: false,
+            has_duties: false,
             campaign_at: None,
             foreign_at: now,
             proposed_at: now,

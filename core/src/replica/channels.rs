@@ -315,7 +315,7 @@ impl Replica {
             self.channels.take_sums([from, context.config.node], list.number, list.sums)?;
             // The node learns of skipped messages before it has new subscribers to close for them.
             if context.peers.peer(from).is_some_and(|peer| peer.published_told < peer.published) {
-                context.peers.beat_now(from);
+                context.peers.heartbeat_now(from);
             }
         }
         Ok(())

@@ -16,6 +16,7 @@
 
 use alloc::format;
 
+use crate::command::ChannelKind;
 use crate::config::{Flaw, planted};
 use crate::context::Context;
 use crate::entry;
@@ -55,6 +56,13 @@ impl Replica {
             let place = EventPlace { term, version: event.version.0, place };
             self.channels.events.push((place, event));
         }
+    }
+
+    /// Whether committed entries may have events that only this leader would publish.
+    #[inline]
+    pub(super) fn owes_events(&self) -> bool {
+        let has_subscribers = |kind| !self.channels.subscribers.of(kind).is_empty();
+        self.applied < self.raft.commit() && ChannelKind::ALL.into_iter().any(has_subscribers)
     }
 
     /// This replica no longer leads, or must not because its keys are wrong. The next leader may

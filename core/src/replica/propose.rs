@@ -491,6 +491,12 @@ impl Replica {
                 self.has_local_writes = true;
                 return;
             }
+            // Such a read may have to be repeated, and must not see the write then. The client
+            // gets its replies in order, so this delays nothing.
+            if self.reads.has_unfinished(waiter.origin) {
+                self.has_local_writes = true;
+                continue;
+            }
             let origin = core::mem::replace(&mut waiter.origin, Origin::None);
             context.answer_early(self.id, origin, (waiter.term, waiter.index));
         }

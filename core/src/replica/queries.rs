@@ -40,6 +40,12 @@ enum AwaitedPiece {
 }
 
 impl WaitingQuery {
+    /// Whether it asks for changes from a place that its feed has left, so no answer would count.
+    fn is_behind(&self, (from, query): (NodeId, &Query<'_>), place: Option<u64>) -> bool {
+        (self.from, self.query.engine, self.query.life) == (from, query.engine, query.life)
+            && matches!(self.query.question, Question::Changes { after, .. } if after < place)
+    }
+
     pub(super) fn note_unlock(&mut self) {
         self.piece = self.piece.and(Some(AwaitedPiece::Taken));
     }
@@ -58,6 +64,9 @@ impl Replica {
             planted!(self.is_within_entry(), context.config.bug, UsersReadWithinEntry => false);
         if !question.needs_leader() && !self.is_corrupt() && !within {
             return self.list_users(from, query, context);
+        }
+        if let Question::Changes { after, .. } = question {
+            self.queries.retain(|waiting| !waiting.is_behind((from, query), after));
         }
         let waits = !matches!(question, Question::Elements { .. } | Question::Received { .. });
         let full = waits && !self.has_room_for(from, query, context.config.limits.waiting_reads);

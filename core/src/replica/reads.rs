@@ -192,6 +192,15 @@ impl Reads {
         self.waiting.iter().any(WaitingRead::needs_leader)
     }
 
+    /// Whether the client of a command has an earlier read that needs this replica to lead.
+    pub(super) fn has_unfinished(&self, origin: Origin) -> bool {
+        let place = |origin: Origin| origin.ticket().map(|ticket| ticket.sequence);
+        let is_earlier = |read: &&WaitingRead| {
+            read.origin.client() == origin.client() && place(read.origin) < place(origin)
+        };
+        self.waiting.iter().filter(is_earlier).any(WaitingRead::needs_leader)
+    }
+
     /// Whether a read has asked for a new lease since the last call.
     pub(super) fn take_renewal(&mut self) -> bool {
         core::mem::take(&mut self.renew)

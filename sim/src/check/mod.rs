@@ -269,7 +269,7 @@ impl Checkers {
                 let new = &Observed::of(view);
                 self.look(node, id, new, false);
                 let is_astray = self.setup.may_lose_writes && self.note_astray(node, new);
-                if !is_astray {
+                if !is_astray && !self.keeps_wrong_keys(partition) {
                     self.exports.past.applied(view);
                 }
                 self.replies.follow_seal(partition, view.store());

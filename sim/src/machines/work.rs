@@ -15,12 +15,16 @@ impl Context<'_> {
     pub(crate) fn begin_work(&mut self, node: usize, thread: usize, work: Work) {
         let machine = &mut self.machines.nodes[node];
         machine.threads[thread].work.push_back(work);
+        // Work runs in order, so one slow command from before would delay each later one.
+        let events = if self.machines.settling { machine.threads[thread].work.len() } else { 1 };
         // The final checks have time limits, which no fault may use up.
         let may_be_slow = !self.options.is_calm() && !self.machines.settling;
         let chance = self.machines.streams.of(Concern::Work(node));
         let slow = if chance.chance(1, SLOW) && may_be_slow { 250 } else { 1 };
         let at = self.machines.now + chance.up_to(self.options.work_takes) * slow;
         let (node, thread, boot) = (node as u8, thread as u8, machine.boot);
-        self.machines.queue.push(at, SimEvent::Worked { node, thread, boot });
+        for _ in 0..events {
+            self.machines.queue.push(at, SimEvent::Worked { node, thread, boot });
+        }
     }
 }

@@ -126,6 +126,8 @@ impl Partitions {
             self.ask(&Query { partition: id, engine, life, question }, context);
             // The other engines of this node learn of the leader.
             self.touch(id);
+        } else if matches!(question, Question::Replicas { .. }) {
+            context.answer_query(context.config.node, reply);
         }
     }
 }
@@ -179,6 +181,9 @@ impl Clients {
                 Finding::Backup(answer) => self.backups.take(reply.partition, &answer, context),
                 Finding::Transaction(report) => {
                     self.transactions.take(reply.partition, report, context.now.mono);
+                }
+                Finding::NotLeader { question: Question::Replicas { ticket, .. }, .. } => {
+                    self.parked.waits.ask_soon(ticket, reply.partition, context);
                 }
                 // The part will ask again.
                 Finding::NotLeader { .. } => {}

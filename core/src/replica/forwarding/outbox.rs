@@ -50,7 +50,7 @@ pub(crate) struct Outbox {
     ask: usize,
     /// The same node gets no command before then.
     pause_until: Option<Instant>,
-    /// No command is given up before then, because the leader works on costly writes of this node.
+    /// No command is given up before then, because the leader works on earlier ones of this node.
     patient_until: Instant,
     /// Whether all its commands have come by [`Outbox::push_unordered`].
     is_unordered: bool,
@@ -227,7 +227,7 @@ impl Outbox {
         let budget = context.config.limits.forwarded_bytes;
         let (flying, answers) = (self.queue.unpaced(), self.answer_budget);
         (answers.fits(flying, 0, budget) && !self.queue.awaits_long_write(context))
-            || (answers.fits(flying - 1, 0, budget) && self.queue.is_woken_next())
+            || (answers.fits(flying.saturating_sub(1), 0, budget) && self.queue.is_woken_next())
     }
 
     /// Refuses commands that were sent and cannot be repeated. Returns false instead while their

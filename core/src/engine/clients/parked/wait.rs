@@ -232,6 +232,21 @@ impl Waits {
         }
     }
 
+    /// The node that was asked does not lead, or has no room for the question.
+    pub(in crate::engine::clients) fn ask_soon(
+        &mut self,
+        ticket: Ticket,
+        partition: PartitionId,
+        context: &Context<'_>,
+    ) {
+        let soon = context.now.mono.plus(Span(context.config.timing.resend_every.0 / 4));
+        let wait = self.counting.iter_mut().filter(|wait| wait.ticket == ticket);
+        for written in wait.flat_map(|it| &mut it.written).filter(|it| it.partition == partition) {
+            written.ask_at = written.ask_at.min(soon);
+            self.due = self.due.into_iter().chain([soon]).min();
+        }
+    }
+
     /// Takes the fate of writes of level `local`, as in [`message::Finding::Kept`].
     pub(in crate::engine::clients) fn settle(
         &mut self,

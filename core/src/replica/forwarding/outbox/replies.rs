@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::context::{Context, Origin};
 use crate::message::{Answer, Fate};
-use crate::replica::forwarding::Outbox;
+use crate::replica::forwarding::outbox::{Outbox, usual_silence};
 
 /// Commands that may always be on their way, whatever the expected size of their answers.
 const LEAST_FLYING: usize = 16;
@@ -101,6 +101,8 @@ impl Outbox {
         self.alone = false;
         if self.queue.first() != oldest {
             self.heard(context);
+            let next = context.now.mono.plus(usual_silence(&context.config.timing));
+            self.patient_until = self.patient_until.max(next);
         }
         // After a long answer, a few commands may still be on their way at a time. Otherwise all
         // would wait behind the next long one.

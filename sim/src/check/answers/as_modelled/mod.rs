@@ -126,6 +126,8 @@ pub struct AsModelled {
     may_be_full: bool,
     /// Whether the cluster has to accept transactions across partitions.
     pub(crate) must_cross: bool,
+    /// Whether its feature level lets WATCH notice a key that comes and goes.
+    pub(crate) traces_removals: bool,
 }
 
 impl AsModelled {
@@ -147,6 +149,7 @@ impl AsModelled {
             drift_ppm: 1_000_000,
             may_be_full: true,
             must_cross: false,
+            traces_removals: false,
         }
     }
 
@@ -286,6 +289,9 @@ impl AsModelled {
         let (user, way) = (session.user.clone(), Way::Direct(session.proto));
         let watched = session.watched.clone();
         self.aborts.extend(session.abort((at, client), sent, answer, &partitionings));
+        if !self.traces_removals {
+            session.watches_all_since = Moment(u64::MAX);
+        }
         session.must_cross = self.must_cross && !reader.in_cluster_mode;
         let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {
@@ -320,22 +326,33 @@ impl AsModelled {
                 Ok(())
             }
             Due::Timeout(request, millis) => {
-                let least = self.shortest(millis);
                 let shown = format!("`{request}` after {} ms", (at.0 - sent.at.0) / 1_000_000);
-                let is_unblocked = self.unblocked_at >= Some(sent.at);
-                if (millis == 0 || at.plus_ms(1) < sent.at.plus_ms(least)) && !is_unblocked {
-                    return Err(wrong(shown, "no nil before its timeout".into()));
-                }
-                let over = sent.at.plus_ms(least).minus_ms(1).max(began);
-                let missed = self.look_back(&request, [began, at, at], &partitionings);
-                if let Some(it) = missed.filter(|it| it.ready <= over && !is_unblocked) {
-                    let right = format!("`{}`, which is there all the time", it.right);
-                    return Err(wrong(shown, right));
-                }
-                self.check_wait(&request, [began, over, at], &partitionings);
+                self.check_timeout((&request, millis), [sent.at, began, at], &partitionings)
+                    .map_err(|right| wrong(shown, right))?;
                 self.writes.refused(&request)
             }
         }
+    }
+
+    /// A blocking command has got nil. `Err` describes the right answer.
+    fn check_timeout(
+        &mut self,
+        (request, millis): (&Request, u64),
+        [sent, began, at]: [Moment; 3],
+        partitionings: &[Partitioning],
+    ) -> Result<(), String> {
+        let least = self.shortest(millis);
+        let is_unblocked = self.unblocked_at >= Some(sent);
+        if (millis == 0 || at.plus_ms(1) < sent.plus_ms(least)) && !is_unblocked {
+            return Err("no nil before its timeout".into());
+        }
+        let over = sent.plus_ms(least).minus_ms(1).max(began);
+        let missed = self.look_back(request, [began, at, at], partitionings);
+        if let Some(it) = missed.filter(|it| it.ready <= over && !is_unblocked) {
+            return Err(format!("`{}`, which is there all the time", it.right));
+        }
+        self.check_wait(request, [began, over, at], partitionings);
+        Ok(())
     }
 
     /// How many milliseconds a timeout lasts by the fastest clock.
