@@ -101,7 +101,8 @@ impl Outbox {
         self.alone = false;
         if self.queue.first() != oldest {
             self.heard(context);
-            let next = context.now.mono.plus(usual_silence(&context.config.timing));
+            let timing = &context.config.timing;
+            let next = context.now.mono.plus(usual_silence(timing).min(timing.patience));
             self.patient_until = self.patient_until.max(next);
         }
         // After a long answer, a few commands may still be on their way at a time. Otherwise all
