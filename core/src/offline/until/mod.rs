@@ -198,9 +198,13 @@ impl History {
             .collect()
     }
 
-    /// Only the newest log counts beyond its commit index: the end of another may be outdated.
     fn cut(&self, partition: PartitionId) -> Option<Cut> {
-        self.logs_of(partition).into_iter().find_map(|(log, timeline, is_newest)| {
+        self.cuts(partition).next()
+    }
+
+    /// Only the newest log counts beyond its commit index: the end of another may be outdated.
+    fn cuts(&self, partition: PartitionId) -> impl Iterator<Item = Cut> {
+        self.logs_of(partition).into_iter().filter_map(move |(log, timeline, is_newest)| {
             let Timeline { begins, cut: last, avoids_flush, .. } = *timeline;
             let is_certain = last < self.logs[log].stretch.committed;
             let covers = begins? <= self.until && (is_certain || is_newest);
@@ -227,9 +231,13 @@ impl History {
         let Some(limit) = limit else { return Ok(cuts) };
         let earliest = Some(self.until.shifted(UNCERTAIN_MS));
         for cut in &mut cuts {
-            let last = self.batches(cut).cut_before(limit, cut.last);
-            cut.last = last.ok_or(OutOfReach { partition: cut.partition, earliest })?;
-            cut.limit = Some(limit);
+            // The log of a replica that has just moved does not go back far.
+            let agrees = |it: &Cut| self.batches(it).limit().is_none_or(|own| own >= limit);
+            let moved = self.cuts(cut.partition).filter(agrees).find_map(|it| {
+                let last = self.batches(&it).cut_before(limit, it.last)?;
+                Some(Cut { last, limit: Some(limit), ..it })
+            });
+            *cut = moved.ok_or(OutOfReach { partition: cut.partition, earliest })?;
         }
         Ok(cuts)
     }
