@@ -103,6 +103,14 @@ const WITNESSES: &[Witness] = &[
     witness!(CostlyWritesFillTheLog, "Prompt", "a_small_write_passes_costly_ones"),
     witness!(LeaderKeepsAllCopies, "AsDocumented", "a_leader_limits_what_other_nodes_await"),
     witness!(LossClosesNewSubscriber, "AsDocumented", "skipped_messages_close_no_later_subscriber"),
+    witness!(GuardHolds, "AsDocumented", "across_handed_back_script_keeps_its_place"),
+    witness!(HandedBackTransactionKept, "AsDocumented", "across_handed_back_transaction_runs_once"),
+    witness!(ScriptPassesLock, "AsDocumented", "across_script_waits_for_its_locked_key"),
+    witness!(ReadNotValidated, "StrictlySerializable", "across_read_compares_two_passes"),
+    witness!(MissingKeyNotValidated, "AsDocumented", "across_read_notices_a_key_that_is_gone"),
+    witness!(FlushSplitsTransactions, "AsDocumented", "across_flush_splits_no_transaction"),
+    witness!(DraftMissesWrites, "AsDocumented", "across_draft_gets_the_writes_it_has_missed"),
+    witness!(CommandsPassEachOther, "AsDocumented", "across_commands_on_one_key_keep_their_order"),
 ];
 
 thread_local! {
