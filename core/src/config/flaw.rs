@@ -150,6 +150,22 @@ pub enum Flaw {
     LeaderKeepsAllCopies,
     /// Messages that were lost before a SUBSCRIBE was answered close its client.
     LossClosesNewSubscriber,
+    /// After a refusal, the next command is sent within the same attempt.
+    RefusedAttemptGoesOn,
+    /// A write of level `local` is answered while an earlier read of its client needs the leader.
+    LocalWritePassesRead,
+    /// A wait for replicas takes a refused question for a lost one.
+    RefusedWaitAsksLate,
+    /// An outbox gives commands up while its leader answers the earlier ones.
+    AdvancingQueueGivenUp,
+    /// A leader transfers its leadership before it has published its events.
+    LeaderMovesBeforeEvents,
+    /// An outdated question for changes keeps its place at the leader.
+    OutdatedQuestionStays,
+    /// The patience for inherited locks begins before the leader has applied them.
+    InheritedLocksAgeEarly,
+    /// A point-in-time export moves a cut back only within the newest log.
+    UntilUsesNewestLog,
 }
 
 impl Flaw {

@@ -60,9 +60,11 @@ impl Replica {
 
     /// Whether committed entries may have events that only this leader would publish.
     #[inline]
-    pub(super) fn owes_events(&self) -> bool {
+    pub(super) fn owes_events(&self, flaw: Flaw) -> bool {
         let has_subscribers = |kind| !self.channels.subscribers.of(kind).is_empty();
-        self.applied < self.raft.commit() && ChannelKind::ALL.into_iter().any(has_subscribers)
+        self.applied < self.raft.commit()
+            && ChannelKind::ALL.into_iter().any(has_subscribers)
+            && !Flaw::LeaderMovesBeforeEvents.active(flaw)
     }
 
     /// This replica no longer leads, or must not because its keys are wrong. The next leader may

@@ -370,7 +370,7 @@ impl Replica {
             self.note_offset(context);
         }
         self.raft.acknowledge(&mut context.raft());
-        self.raft.has_duties = self.reads.needs_leader() || self.owes_events();
+        self.raft.has_duties = self.reads.needs_leader() || self.owes_events(context.flaw);
         self.raft.send_appends(&mut context.raft());
         self.work_on_snapshot(context);
         self.follow_catch_up();

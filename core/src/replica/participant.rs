@@ -106,10 +106,11 @@ impl Participant {
         self.locks().is_some_and(|keys| command::meets_locks(request.spec, &request.args, keys))
     }
 
-    /// Whether commands still wait for the locks. After the patience, they get their error. It
-    /// begins once a new leader has applied the locks that it has inherited.
+    /// Whether commands still wait for the locks. After the patience, they get their error. For
+    /// inherited locks, the patience begins once the new leader has applied them.
     pub(super) fn is_patient(&self, context: &Context<'_>) -> bool {
-        let known = self.locked.as_ref().filter(|locked| locked.batch.is_some());
+        let is_planted = Flaw::InheritedLocksAgeEarly.active(context.flaw);
+        let known = self.locked.as_ref().filter(|locked| locked.batch.is_some() || is_planted);
         let age = known.map(|locked| context.now.mono.since(locked.since));
         age < Some(context.config.timing.patience)
     }

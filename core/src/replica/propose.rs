@@ -491,9 +491,11 @@ impl Replica {
                 self.has_local_writes = true;
                 return;
             }
-            // Such a read may have to be repeated, and must not see the write then. The client
-            // gets its replies in order, so this delays nothing.
-            if self.reads.has_unfinished(waiter.origin) {
+            // An earlier read of its client may have to be repeated, and must not see the write
+            // then. The client gets its replies in order, so waiting delays nothing.
+            if self.reads.has_unfinished(waiter.origin)
+                && !Flaw::LocalWritePassesRead.active(context.flaw)
+            {
                 self.has_local_writes = true;
                 continue;
             }

@@ -65,7 +65,9 @@ impl Replica {
         if !question.needs_leader() && !self.is_corrupt() && !within {
             return self.list_users(from, query, context);
         }
-        if let Question::Changes { after, .. } = question {
+        if let Question::Changes { after, .. } = question
+            && !Flaw::OutdatedQuestionStays.active(context.flaw)
+        {
             self.queries.retain(|waiting| !waiting.is_behind((from, query), after));
         }
         let waits = !matches!(question, Question::Elements { .. } | Question::Received { .. });

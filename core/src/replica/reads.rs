@@ -194,9 +194,10 @@ impl Reads {
 
     /// Whether the client of a command has an earlier read that needs this replica to lead.
     pub(super) fn has_unfinished(&self, origin: Origin) -> bool {
-        let place = |origin: Origin| origin.ticket().map(|ticket| ticket.sequence);
+        let Some(own) = origin.ticket() else { return false };
         let is_earlier = |read: &&WaitingRead| {
-            read.origin.client() == origin.client() && place(read.origin) < place(origin)
+            read.origin.client() == origin.client()
+                && read.origin.ticket().is_some_and(|it| it.sequence < own.sequence)
         };
         self.waiting.iter().filter(is_earlier).any(WaitingRead::needs_leader)
     }

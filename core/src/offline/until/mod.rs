@@ -232,7 +232,10 @@ impl History {
         let earliest = Some(self.until.shifted(UNCERTAIN_MS));
         for cut in &mut cuts {
             // The log of a replica that has just moved does not go back far.
-            let agrees = |it: &Cut| self.batches(it).limit().is_none_or(|own| own >= limit);
+            let agrees = |it: &Cut| {
+                self.batches(it).limit().is_none_or(|own| own >= limit)
+                    && (it.log == cut.log || !Flaw::UntilUsesNewestLog.active(self.flaw))
+            };
             let moved = self.cuts(cut.partition).filter(agrees).find_map(|it| {
                 let last = self.batches(&it).cut_before(limit, it.last)?;
                 Some(Cut { last, limit: Some(limit), ..it })

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::{self, Spec};
-use crate::config::{Bug, EngineConfig, Timing, planted};
+use crate::config::{Bug, EngineConfig, Flaw, Timing, planted};
 use crate::context::{Context, Request, StoredRequest, writes};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
@@ -183,7 +183,8 @@ impl Outbox {
         let Some(target) = target.filter(|(node, _)| *node != context.config.node) else { return };
         self.aim(target, context);
         // That node has refused the earlier commands of this attempt, and ignores the rest.
-        if target.1 == Term(0) && self.place > 0 && self.queue.flying() == 0 {
+        let is_refused = target.1 == Term(0) && self.place > 0 && self.queue.flying() == 0;
+        if is_refused && !Flaw::RefusedAttemptGoesOn.active(context.flaw) {
             self.begin_attempt();
         }
         // A node that may not lead gets one command; its refusal names the leader.

@@ -239,6 +239,9 @@ impl Waits {
         partition: PartitionId,
         context: &Context<'_>,
     ) {
+        if Flaw::RefusedWaitAsksLate.active(context.flaw) {
+            return;
+        }
         let soon = context.now.mono.plus(Span(context.config.timing.resend_every.0 / 4));
         let wait = self.counting.iter_mut().filter(|wait| wait.ticket == ticket);
         for written in wait.flat_map(|it| &mut it.written).filter(|it| it.partition == partition) {

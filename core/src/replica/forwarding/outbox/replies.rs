@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::config::Flaw;
 use crate::context::{Context, Origin};
 use crate::message::{Answer, Fate};
 use crate::replica::forwarding::outbox::{Outbox, usual_silence};
@@ -103,7 +104,9 @@ impl Outbox {
             self.heard(context);
             let timing = &context.config.timing;
             let next = context.now.mono.plus(usual_silence(timing).min(timing.patience));
-            self.patient_until = self.patient_until.max(next);
+            if !Flaw::AdvancingQueueGivenUp.active(context.flaw) {
+                self.patient_until = self.patient_until.max(next);
+            }
         }
         // After a long answer, a few commands may still be on their way at a time. Otherwise all
         // would wait behind the next long one.
