@@ -3,6 +3,7 @@
 
 mod apart;
 mod backups;
+mod crossings;
 mod eventual;
 mod health;
 mod names;
@@ -56,6 +57,7 @@ pub struct NodeStatus {
     /// The backups that it writes.
     pub backups: Backups,
     pub(crate) apart: apart::FoundedApart,
+    pub(crate) crossings: crossings::Crossings,
     ring: Mutex<Arc<Ring>>,
     engines: Vec<Mutex<EngineFacts>>,
     /// See [`Engine::commands_by_partition`].
@@ -234,6 +236,7 @@ impl NodeStatus {
             node,
             backups: Backups::default(),
             apart: apart::FoundedApart::default(),
+            crossings: crossings::Crossings::default(),
             ring: Mutex::new(Arc::new(ring)),
             engines,
             commands: Mutex::default(),
@@ -309,6 +312,7 @@ impl NodeStatus {
     pub fn update_engine(&self, id: EngineId, engine: &Engine, syncs: Histogram) {
         lock(&self.commands).insert(id, engine.commands_by_partition().collect());
         lock(&self.across).insert(id, engine.across_counts());
+        self.crossings.update(id, engine);
         let partitions: Vec<_> = engine
             .known_partitions()
             .map(|partition| facts_of(engine, partition, self.node))

@@ -29,7 +29,7 @@ pub fn meets_closed(spec: &Spec, keyspace: Keyspace, args: &Args<'_>, store: &St
 #[cold]
 fn uses_any(spec: &Spec, keyspace: Keyspace, args: &Args<'_>, closed: KeyspaceSet) -> bool {
     if spec.scope == Scope::Exec {
-        return Transaction::parse(args).is_ok_and(|Transaction { watched, commands }| {
+        return Transaction::parse(args).is_ok_and(|Transaction { watched, commands, .. }| {
             watched.iter().any(|(key, _)| closed.has(key.keyspace))
                 || commands.iter().any(|it| uses_any(it.spec, it.keyspace, &it.args, closed))
         });

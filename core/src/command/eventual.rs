@@ -107,7 +107,7 @@ pub fn refusal_in_eventual(spec: &'static Spec, args: &Args<'_>) -> Option<Unmer
 }
 
 fn refusal_within(args: &Args<'_>) -> Option<Unmergeable> {
-    let Transaction { watched, commands } = Transaction::parse(args).ok()?;
+    let Transaction { watched, commands, .. } = Transaction::parse(args).ok()?;
     if !watched.is_empty() {
         return Some(Unmergeable { name: "watch", option: None, reason: Reason::Watches });
     }

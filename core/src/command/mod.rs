@@ -28,6 +28,7 @@ mod field_values;
 mod first_of;
 mod flush;
 pub mod glob;
+mod guard;
 mod hashes;
 mod hyperloglog;
 mod import;
@@ -38,6 +39,7 @@ mod lists;
 mod long;
 mod merge;
 mod moments;
+mod named_keys;
 mod notes;
 mod numbers;
 mod operation;
@@ -70,8 +72,9 @@ mod users;
 mod uses;
 
 pub(crate) use across::{
-    Batch, BatchLimits, Draft, DraftLimits, Execution, Host, LOCKED, MOST_BYTES as MOST_ACROSS,
-    Next, Piece, Step, TOO_LARGE, each_command, may_cross, meets_locks, refuses_locked,
+    Batch, BatchLimits, Draft, DraftLimits, Execution, Host, LOCKED, LongPiece, Next, Pass, Piece,
+    Ran, ReadAcross, Site, Step, TOO_LARGE, UNAVAILABLE, each_command, may_cross, meets_locks,
+    most_across, refuses_locked,
 };
 pub use blocking::{awaited_keys, awaited_kind, put_back, timeout};
 pub(crate) use budget::{Budget, may_multiply, multiplies};
@@ -86,6 +89,7 @@ pub(crate) use cost::{Ceiling, Growth, largest_reply, needs_memory};
 pub use eventual::{Merging, Reason, Unmergeable, refusal_in_eventual};
 pub use evict::encode_evict;
 pub(crate) use flush::{has_flush, is_flush};
+pub(crate) use guard::{Guard, broken_guard};
 pub use import::{Import, Imported, RING_IMPORT};
 pub(crate) use keyspaces::{
     MOVE, MOVE_APART, SWAP_APART, SWAPDB, crosses_keyspaces, keyspaces_of, swaps_apart,
@@ -116,12 +120,13 @@ pub(crate) use scripts::{
     Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Retry,
     ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts, steps_of_turn,
 };
+pub(crate) use scripts::{FUNCTION_VIA, via_node};
 pub use sort::{patterns, strays};
 pub(crate) use spanning::{Spanning, Stage, each_reply, may_span};
 pub use spec::Spec;
 pub(crate) use streams::waiting::{Awaited, first_try, later_try};
 pub use table::{CommandId, Unresolved, all, every, lookup, resolve, subcommand};
 pub use transaction::{Collected, may_join};
-pub(crate) use transaction::{Queued, answers_most, answers_too_long, queued_in};
+pub(crate) use transaction::{EXEC, Queued, answers_most, answers_too_long, queued_in};
 pub use users::kept_users;
 pub(crate) use uses::{Use, uses};

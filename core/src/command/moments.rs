@@ -11,7 +11,7 @@ use crate::command::numbers::parse_integer;
 use crate::command::restore::has_absolute_time;
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
-use crate::command::transaction::Transaction;
+use crate::command::transaction::{EXEC, Transaction};
 use crate::resp::Args;
 
 const SET: CommandId = CommandId::named("set");
@@ -19,7 +19,6 @@ const GETEX: CommandId = CommandId::named("getex");
 const MSETEX: CommandId = CommandId::named("msetex");
 const HGETEX: CommandId = CommandId::named("hgetex");
 const HSETEX: CommandId = CommandId::named("hsetex");
-const EXEC: CommandId = CommandId::named("exec");
 const RESTORE: CommandId = CommandId::named("restore");
 const EXPIREAT: CommandId = CommandId::named("expireat");
 const PEXPIREAT: CommandId = CommandId::named("pexpireat");
@@ -54,7 +53,7 @@ pub(crate) fn shift_moments<'a>(
 ) -> Option<Vec<Cow<'a, [u8]>>> {
     let mut words: Vec<Cow<'a, [u8]>> = args.iter().map(Cow::Borrowed).collect();
     if spec.id == EXEC {
-        let Transaction { watched, commands } = Transaction::parse(args).ok()?;
+        let Transaction { watched, commands, .. } = Transaction::parse(args).ok()?;
         let mut rest = &mut words[2 + 2 * watched.len()..];
         for command in commands {
             // One word of the transaction stands before each command.

@@ -27,6 +27,7 @@ use crate::command::across::{LOCKED, Step, refuses_locked};
 use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::evict;
+use crate::command::guard::broken_guard;
 use crate::command::quota::{Grant, Quota};
 use crate::command::run::{Apply, Applying, Refusal, Run, Stop};
 use crate::command::scope::Scope;
@@ -210,7 +211,7 @@ fn written_by_one(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u
 /// Visits the names of the keys that a write only reads. `None` stands for every key.
 pub(crate) fn consulted(spec: &Spec, args: &Args<'_>, visit: &mut impl FnMut(Option<&[u8]>)) {
     if spec.scope == Scope::Exec {
-        let Ok(Transaction { watched, commands }) = Transaction::parse(args) else { return };
+        let Ok(Transaction { watched, commands, .. }) = Transaction::parse(args) else { return };
         for (key, _) in watched {
             visit(Some(key.name));
         }
@@ -367,6 +368,10 @@ fn apply_to(
         reply.error(CLOSED);
         return Ok(Applied::Whole(0));
     }
+    if let Some(retry) = broken_guard(spec, args, store) {
+        retry.put(reply);
+        return Ok(Applied::Whole(0));
+    }
     if refuses_locked(spec, args, store) {
         reply.error(LOCKED);
         return Ok(Applied::Whole(0));
@@ -414,7 +419,7 @@ impl<'a> Operation<'a> {
                 reply.integer(removed.into());
                 return Ok(Applied::Whole(removed));
             }
-            Self::Across(op) => Step::take(op)?.apply(applying, store, reply),
+            Self::Across(op) => return Ok(Step::take(op)?.apply(applying, store, reply)),
             Self::Offset(offset) => store.set_offset(offset, version),
             Self::TraceRemovals => store.begin_tracing_removals(version),
             Self::Retention(cache_bytes) => store.set_retention(cache_bytes, version),

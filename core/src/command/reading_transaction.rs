@@ -3,38 +3,41 @@
 //! It has the arguments of EXEC under the name `exec_ro`. That row is not in the table, so only an
 //! engine can send it. Nodes know it from the level of release 0.4 on.
 
+use crate::command::across::CALLS_RO;
 use crate::command::run::{Done, Reading, Run, Stop, View};
+use crate::command::scripts::{FUNCTION_VIA, is_via};
 use crate::command::spec::Spec;
 use crate::command::spec::flag::READONLY;
-use crate::command::table::{CommandId, Unresolved, resolve};
-use crate::command::transaction::{MALFORMED, Transaction, chance_at};
+use crate::command::table::{Unresolved, resolve};
+use crate::command::transaction::{EXEC, MALFORMED, Transaction, chance_at};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
 
 /// Its name between engines.
 pub(super) const NAME: &[u8] = b"exec_ro";
 
-const EXEC: &Spec = CommandId::named("exec").spec();
-
 /// The row of such a transaction. Statistics and permissions take it for EXEC.
 pub(crate) static EXEC_RO: Spec = Spec {
     run: Run::Read(exec_ro),
-    flags: EXEC.flags | READONLY,
+    flags: EXEC.spec().flags | READONLY,
     level: Level::RELEASE_0_4,
     is_random: true,
     growth: super::Growth::None,
     returns_values: false,
     rereads: false,
-    ..*EXEC
+    ..*EXEC.spec()
 };
 
 /// The row of a command that another engine or node has sent.
 #[inline(always)]
 pub(crate) fn resolve_sent(args: &Args<'_>) -> Result<&'static Spec, Unresolved> {
-    resolve(args).or_else(|unresolved| {
-        let is_reading =
-            args.get(0) == Some(NAME) && Transaction::parse(args).is_ok_and(|it| it.only_reads());
-        if is_reading { Ok(&EXEC_RO) } else { Err(unresolved) }
+    resolve(args).or_else(|unresolved| match args.get(0) {
+        Some(NAME) if Transaction::parse(args).is_ok_and(|it| it.only_reads()) => Ok(&EXEC_RO),
+        Some(name) if name == CALLS_RO.name.as_bytes() && CALLS_RO.accepts(args.len()) => {
+            Ok(&CALLS_RO)
+        }
+        _ if is_via(args) => Ok(&FUNCTION_VIA),
+        _ => Err(unresolved),
     })
 }
 

@@ -88,7 +88,7 @@ impl<'a> ScanOptions<'a> {
         Ok(Self { pattern, count, kind })
     }
 
-    fn wants(&self, name: &[u8], value: Value<'_>) -> bool {
+    pub(super) fn wants(&self, name: &[u8], value: Value<'_>) -> bool {
         let kind = value.content.kind().name().as_bytes();
         self.kind.is_none_or(|wanted| wanted.eq_ignore_ascii_case(kind))
             && self.pattern.is_none_or(|glob| glob::matches(glob, name, false))

@@ -329,17 +329,17 @@ fn form<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(Vec<u8>, Option<&'p [u
     Some((name, arrow.map(|arrow| &behind[arrow + 2..])))
 }
 
-/// The other keys that the patterns of `SORT_RO` name for the elements of its `source`. `None` if
+/// The other keys that the patterns of SORT name for the elements of its `source`. `None` if
 /// they take more than `most` bytes.
 pub(super) fn formed_keys(
-    args: &Args<'_>,
+    (spec, args): (&Spec, &Args<'_>),
     source: Option<Value<'_>>,
     mut most: usize,
 ) -> Option<BTreeSet<Vec<u8>>> {
     let mut names = BTreeSet::new();
     let Some(Value { content: Content::Items(items), .. }) = source else { return Some(names) };
     let member = |item| if items.kind() == Kind::SortedSet { score_of(item).1 } else { item };
-    for (_, pattern) in patterns(SORT_RO.spec(), args) {
+    for (_, pattern) in patterns(spec, args) {
         for (name, _) in items.iter().filter_map(|item| form(pattern, member(item))) {
             most = most.checked_sub(name.len() + ELEMENT_BYTES)?;
             names.insert(name);

@@ -136,7 +136,7 @@ impl Spanning {
                 return Stage::Reply(error);
             }
             let source = self.copies.get(Key { keyspace: self.keyspace, name: args.at(1) });
-            let Some(formed) = formed_keys(args, source, self.most) else {
+            let Some(formed) = formed_keys((self.spec, args), source, self.most) else {
                 return Stage::Reply(Self::too_large());
             };
             self.wanted = formed;

@@ -360,7 +360,7 @@ pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
 
 /// Stands for a name in the log: the FNV-1a hash of the name. New rows do not change it, as they
 /// would change a position. So other versions can read the log.
-const fn code_of(name: &str) -> u32 {
+pub(super) const fn code_of(name: &str) -> u32 {
     let name = name.as_bytes();
     let (mut code, mut at) = (0x811C_9DC5_u32, 0);
     while at < name.len() {
@@ -399,7 +399,7 @@ pub(super) fn write_of(code: u32) -> Option<&'static Spec> {
     loop {
         let (there, id) = CODES[place];
         if there == 0 {
-            return None;
+            return Some(&scripts::FUNCTION_VIA).filter(|spec| spec.code == code);
         }
         if there == code {
             let spec = &TABLE[id.at()];

@@ -6,7 +6,7 @@
 //!
 //! | arguments | content |
 //! |---|---|
-//! | 1 | the number of watched keys, u32; for the coordinator, the first partition then, u32 |
+//! | 1 | the number of watched keys, u32; then a [`Guard`], or the first partition, u32, if any |
 //! | 2 for each of them | its state: keyspace u8, then [`Watched`]; its name |
 //! | 1 for each command | keyspace u8, the number of its arguments u32; `1` u8 before SET with a comparison |
 //! | ... | these arguments, the name first |
@@ -19,6 +19,7 @@ use crate::command::budget::Budget;
 use crate::command::comparisons::{SET_WITHOUT_COMPARISONS, is_comparing_set};
 use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
+use crate::command::guard::Guard;
 use crate::command::long::keys_of;
 use crate::command::notes::Notes;
 use crate::command::operation::names_its_keys;
@@ -32,7 +33,7 @@ use crate::command::spec::flag::{
     ALLOW_BUSY, FAST, LOADING, NOSCRIPT, PUBSUB, SKIP_SLOWLOG, STALE,
 };
 use crate::command::spec::{KEY, KeySpec, Spec};
-use crate::command::table::resolve;
+use crate::command::table::{CommandId, resolve};
 use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Reply, Size};
 use crate::ring::Level;
@@ -42,6 +43,8 @@ use crate::time::WallTime;
 /// Bytes of the answers after which a transaction reads nothing more. Each replica keeps them until
 /// the client has them.
 const MOST_ANSWERED: usize = 64 << 20;
+
+pub(crate) const EXEC: CommandId = CommandId::named("exec");
 
 pub(super) const MALFORMED: &str = "ERR malformed transaction";
 
@@ -160,11 +163,19 @@ impl Collected {
         }
     }
 
+    /// Whether it can be rolled back and run again. The journal cannot undo a write of all keys, and
+    /// a rollback gives watched keys new versions.
+    pub(crate) fn may_be_undone(&self) -> bool {
+        let mut may = self.watched == 0;
+        self.each(|spec, _, _| may &= spec.only_answers() || !spec.keys.is_empty());
+        may
+    }
+
     /// Gives each script one more argument: its envelope.
     pub(crate) fn add_envelopes(&mut self, envelope: impl Fn(&Spec, &Args<'_>) -> Vec<u8>) {
         let (bytes, mut buffer) = (core::mem::take(self).finish(), ArgsBuffer::default());
         let args = buffer.decode(&bytes).expect("it was encoded here");
-        let Transaction { watched, commands } = Transaction::parse(&args).expect("it is whole");
+        let Transaction { watched, commands, .. } = Transaction::parse(&args).expect("it is whole");
         for at in 1..=watched.len() {
             self.watch(args.at(2 * at), args.at(2 * at + 1));
         }
@@ -189,8 +200,10 @@ impl Collected {
     }
 
     /// The complete arguments under the name of its row, which may be that of a read.
-    pub(crate) fn finish_as(self, spec: &Spec) -> Vec<u8> {
-        let mut bytes = self.finish();
+    pub(crate) fn finish_as(self, spec: &Spec, guard: Option<Guard>) -> Vec<u8> {
+        let mut detail = Vec::new();
+        guard.inspect(|guard| guard.put(&mut detail));
+        let mut bytes = self.finish_with(&detail);
         if spec.only_answers() {
             let mut name = Vec::new();
             put_bytes(&mut name, reading_transaction::NAME);
@@ -208,9 +221,14 @@ impl Collected {
 
     /// The complete arguments for the coordinator, by the partitions from `first` on.
     pub(crate) fn submit_under(self, first: PartitionId) -> Vec<u8> {
+        self.finish_with(&first.0.to_le_bytes())
+    }
+
+    /// The complete arguments, with some bytes behind the number of watched keys.
+    fn finish_with(self, detail: &[u8]) -> Vec<u8> {
         let mut bytes = self.finish();
-        patch_u32(&mut bytes, WATCHED_AT - 4, 8);
-        bytes.splice(WATCHED_AT + 4..WATCHED_AT + 4, first.0.to_le_bytes());
+        patch_u32(&mut bytes, WATCHED_AT - 4, 4 + detail.len() as u32);
+        bytes.splice(WATCHED_AT + 4..WATCHED_AT + 4, detail.iter().copied());
         bytes
     }
 }
@@ -256,6 +274,8 @@ pub(super) struct Transaction<'a> {
     /// Keys that must not have changed.
     pub(super) watched: Vec<(Key<'a>, Watched)>,
     pub(super) commands: Vec<Queued<'a>>,
+    /// See [`Guard::is_single`].
+    is_single: bool,
 }
 
 /// A command of a transaction.
@@ -300,7 +320,8 @@ impl<'a> Transaction<'a> {
         if keyspaces.any(|keyspace| keyspace.0 >= KEYSPACES) {
             return Err(Malformed);
         }
-        Ok(Self { watched, commands })
+        let is_single = guard_bytes(args).and_then(Guard::decode).is_some_and(|it| it.is_single);
+        Ok(Self { watched, commands, is_single })
     }
 
     /// Whether one of its commands runs a script.
@@ -368,7 +389,9 @@ impl<'a> Transaction<'a> {
         reply: &mut Reply<'_>,
         mut run: impl FnMut(&Queued<'_>, usize, &mut Reply<'_>) -> Done<'static>,
     ) -> Done<'static> {
-        reply.array(self.commands.len());
+        if !self.is_single {
+            reply.array(self.commands.len());
+        }
         let (start, most) = (reply.bytes_len(), answers_most(reply.most()));
         for (place, command) in self.commands.iter().enumerate() {
             let reads = matches!(command.spec.run, Run::Read(_));
@@ -399,6 +422,11 @@ pub(crate) fn answers_too_long(most: usize, reply: &mut Reply<'_>) {
 /// The partition that [`Collected::submit_under`] has named.
 pub(super) fn submitted_under(args: &Args<'_>) -> Option<PartitionId> {
     Reader::new(args.get(1)?.get(4..)?).u32().ok().map(PartitionId)
+}
+
+/// The guard that [`Collected::finish_as`] has added.
+pub(super) fn guard_bytes<'a>(args: &Args<'a>) -> Option<&'a [u8]> {
+    args.get(1)?.get(4..).filter(|bytes| bytes.len() == Guard::BYTES)
 }
 
 /// The commands in the arguments of EXEC.

@@ -166,6 +166,22 @@ pub enum Flaw {
     InheritedLocksAgeEarly,
     /// A point-in-time export moves a cut back only within the newest log.
     UntilUsesNewestLog,
+    /// A script that is handed back lets the later commands of its connection pass.
+    GuardHolds,
+    /// A transaction that is handed back keeps the writes of its commands outside of scripts.
+    HandedBackTransactionKept,
+    /// A script may use a locked key that it has not declared.
+    ScriptPassesLock,
+    /// A read across partitions does not read the versions again.
+    ReadNotValidated,
+    /// For that read, a key that was created and removed again counts as unchanged.
+    MissingKeyNotValidated,
+    /// A flush empties each partition by itself.
+    FlushSplitsTransactions,
+    /// A draft does not get the writes that another replica has run.
+    DraftMissesWrites,
+    /// Commands of a transaction share a round although they share a key.
+    CommandsPassEachOther,
 }
 
 impl Flaw {

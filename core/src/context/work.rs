@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u16, put_u32, put_u64};
-use crate::command::{LongCommand, LongResult};
+use crate::command::{Draft, LongCommand, LongPiece, LongResult};
 use crate::context::{Context, Origin, read_queue};
 use crate::ids::{ClientId, NodeId, PartitionId};
 use crate::message::{Answer, Piece, Ticket, open_answer};
@@ -19,6 +19,10 @@ const FREED_AT_ONCE: usize = 4 << 20;
 pub(crate) enum Done {
     /// A command of a partition has run.
     Command { partition: PartitionId, number: u64, result: Box<LongResult> },
+    /// A piece of a transaction across partitions has run, and has visited this many items.
+    Piece { partition: PartitionId, number: u64, piece: Box<LongPiece>, visited: usize },
+    /// Calls of a draft have run.
+    Draft { partition: PartitionId, number: u64, draft: Box<Draft> },
     /// The twin of a write has built its reply.
     Twin { name: (PartitionId, u64), origin: Origin, bytes: Vec<u8> },
     /// Another engine of this node has the answer for a client here.

@@ -334,6 +334,18 @@ impl Turn<'_> {
                     partitions.touch(id);
                 }
             }
+            Done::Piece { partition, number, piece, visited } => {
+                if let Some(replica) = partitions.replica_mut(partition) {
+                    replica.on_piece_done(number, *piece, visited);
+                    partitions.touch(partition);
+                }
+            }
+            Done::Draft { partition, number, draft } => {
+                if let Some(replica) = partitions.replica_mut(partition) {
+                    replica.on_draft_done(number, draft);
+                    partitions.touch(partition);
+                }
+            }
             Done::Answer { ticket, bytes } => {
                 clients.memory.owes_receipt = context.sessions.room.is_limited();
                 context.answer_long(Origin::Client(ticket), bytes);

@@ -298,6 +298,18 @@ impl Engine {
         &self.clients.measured
     }
 
+    /// The key prefixes that have lately caused most transactions across partitions here, each
+    /// with a lower bound of their number in a minute. See [`crate::ring::Ring::advice_on_prefixes`].
+    pub fn crossing_prefixes(&self) -> Vec<(String, u64)> {
+        self.shared.sessions.crossings.per_minute(self.shared.now.mono)
+    }
+
+    /// The partitions that it leads, and whose locks wait for a silent coordinator.
+    pub fn stuck_locks(&self) -> impl Iterator<Item = PartitionId> {
+        let is_stuck = |replica: &Replica| replica.has_stuck_locks(self.shared.now.mono);
+        self.partitions().filter(move |id| self.partitions.replica(*id).is_some_and(is_stuck))
+    }
+
     /// The number of errors sent to clients, by code.
     pub fn errors(&self) -> &[(String, u64)] {
         self.shared.sessions.tally.errors()

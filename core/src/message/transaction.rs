@@ -20,6 +20,8 @@ pub(crate) enum Order<'a> {
     Probe,
     /// To the coordinator: a participant waits for [`Order::Finish`].
     Remind { batch: BatchId, participant: PartitionId },
+    /// Answers that: the batch still runs. It needs the level of release 0.4.
+    Continue { batch: BatchId },
 }
 
 /// What the leader of a participant says.
@@ -27,8 +29,8 @@ pub(crate) enum Order<'a> {
 pub(crate) enum Report<'a> {
     /// The results of a round, and the Unix time of the locks.
     Results { batch: BatchId, number: u32, locked_at: WallTime, results: &'a [u8] },
-    /// It has got a round again, and is still at work on it.
-    Working { batch: BatchId },
+    /// It has got a round again. That `runs` on another thread, or else it still waits.
+    Working { batch: BatchId, runs: bool },
     /// A call has ended the draft with this error.
     Failed { batch: BatchId, error: &'a str },
     /// It cannot lock, or lacks the earlier rounds. `last` is the last batch that it knows.
@@ -65,6 +67,7 @@ impl<'a> Order<'a> {
             Self::Finish { batch, piece } => (1, batch, 0, &[], piece),
             Self::Probe => (2, BatchId::default(), 0, &[], &[]),
             Self::Remind { batch, participant } => (3, batch, participant.0, &[], &[]),
+            Self::Continue { batch } => (4, batch, 0, &[], &[]),
         }
     }
 
@@ -78,6 +81,7 @@ impl<'a> Order<'a> {
             (1, batch, 0, [], piece) => Self::Finish { batch, piece },
             (2, _, 0, [], []) => Self::Probe,
             (3, batch, id, [], []) => Self::Remind { batch, participant: PartitionId(id) },
+            (4, batch, 0, [], []) => Self::Continue { batch },
             _ => return Err(Malformed),
         })
     }
@@ -91,7 +95,7 @@ impl<'a> Report<'a> {
                 detail.extend(locked_at.0.to_le_bytes());
                 (0, batch, number, results)
             }
-            Self::Working { batch } => (1, batch, 0, &[]),
+            Self::Working { batch, runs } => (1, batch, runs.into(), &[]),
             Self::Failed { batch, error } => (2, batch, 0, error.as_bytes()),
             Self::Refused { batch, last } => {
                 last.put(&mut detail);
@@ -108,7 +112,7 @@ impl<'a> Report<'a> {
         let mut detail = Reader::new(detail);
         Ok(match kind {
             0 => Self::Results { batch, number, locked_at: WallTime(detail.u64()?), results: rest },
-            1 => Self::Working { batch },
+            1 => Self::Working { batch, runs: number > 0 },
             2 => Self::Failed { batch, error: core::str::from_utf8(rest).map_err(|_| Malformed)? },
             3 => Self::Refused { batch, last: BatchId::take(&mut detail)? },
             4 => Self::Ready { finished: batch },

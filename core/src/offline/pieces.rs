@@ -4,7 +4,7 @@ use core::cell::Cell;
 
 use super::choice::{choose_decisions, is_planted};
 use super::{Content, Keys, Survey, Verdict};
-use crate::command::{Applying, Piece, Step};
+use crate::command::{Applied, Applying, Piece, Step};
 use crate::config::{Bug, Flaw};
 use crate::ids::{NodeId, PartitionId};
 use crate::resp::Reply;
@@ -36,5 +36,6 @@ pub(super) fn finish(store: &mut Store, piece: &[u8]) {
     let Locks { batch, at: now, version, .. } = store.locks().expect("the piece is for them");
     let (version, visited) = (version.max(store.changes().last()), &Cell::new(0));
     let applying = Applying { now, version, steps: usize::MAX, visited, bug: Bug::None };
-    Step::Finish(batch, Piece(piece)).apply(applying, store, &mut Reply::nowhere());
+    let applied = Step::Finish(batch, Piece(piece)).apply(applying, store, &mut Reply::nowhere());
+    assert!(matches!(applied, Applied::Whole(_)), "there is no limit of steps");
 }

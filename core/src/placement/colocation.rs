@@ -8,6 +8,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::fmt;
 
+use super::prefix::is_plain;
 use super::tag_of;
 use crate::bytes::{Malformed, Reader, put_short};
 
@@ -30,15 +31,23 @@ impl Colocation {
     pub const NONE: Self = Self::of_sorted(b"");
     /// The prefixes of common job queues. Stored rings refer to this list, so it never changes.
     pub const QUEUES: Self = Self::of_sorted(b"_kombu.,bull:,dramatiq:,rq:,unacked");
+    /// The list of new clusters from release 0.4 on. It also covers `dramatiq`, the only key that
+    /// the script of Dramatiq declares. Logs refer to it as `default`, so it never changes either.
+    pub const QUEUES_0_4: Self = Self::of_sorted(b"_kombu.,bull:,dramatiq,rq:,unacked");
 
     /// Reads `none`, or prefixes separated by commas, among which `default` stands for
     /// [`Self::QUEUES`]. `Err` says what is wrong.
     pub fn parse(list: &str) -> Result<Self, String> {
+        Self::parse_with(list, &Self::QUEUES)
+    }
+
+    /// The same, where `default` stands for another list.
+    pub(crate) fn parse_with(list: &str, default: &Self) -> Result<Self, String> {
         let mut prefixes: Vec<&[u8]> = Vec::new();
         for word in list.split(',').filter(|_| list != "none") {
             let is_allowed = |byte: u8| byte.is_ascii_graphic() && !b"{}*".contains(&byte);
             if word == "default" {
-                prefixes.extend(Self::QUEUES.prefixes());
+                prefixes.extend(default.prefixes());
             } else if word.is_empty() || word == "none" || !word.bytes().all(is_allowed) {
                 return Err("colocate must be none, or key prefixes separated by commas, such as \
                             default,jobs: (ASCII, without spaces, braces or wildcards)"
@@ -95,6 +104,18 @@ impl Colocation {
         Self::parse(&list).ok().filter(|it| prefix.len() > 1 && it.tag_of(one) == it.tag_of(other))
     }
 
+    /// This list with a prefix in place of its longer forms. `None` if the list covers that prefix
+    /// already or has no room for it, or if the prefix is not plain.
+    pub(crate) fn covering(&self, prefix: &str) -> Option<Self> {
+        let listed = || self.prefixes().filter(|it| !it.is_empty());
+        if !is_plain(prefix) || listed().any(|it| prefix.as_bytes().starts_with(it)) {
+            return None;
+        }
+        let kept = listed().filter(|it| !it.starts_with(prefix.as_bytes()));
+        let words: Vec<&[u8]> = kept.chain([prefix.as_bytes()]).collect();
+        Self::parse(str::from_utf8(&words.join(&b',')).ok()?).ok()
+    }
+
     pub(crate) fn put(&self, bytes: &mut Vec<u8>) {
         put_short(bytes, self.text());
     }
@@ -102,6 +123,9 @@ impl Colocation {
     /// Reads a list that is not empty.
     pub(crate) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let text = reader.short()?;
+        if text == Self::QUEUES_0_4.text() {
+            return Ok(Self::QUEUES_0_4);
+        }
         if text == Self::QUEUES.text() {
             return Ok(Self::QUEUES);
         }

@@ -6,6 +6,7 @@ mod colocation;
 mod leaders;
 mod mix;
 mod partitioning;
+mod prefix;
 mod quota;
 mod ring;
 mod share;
@@ -21,6 +22,7 @@ use crate::ids::{NodeId, PartitionId};
 pub use change::next;
 pub use colocation::Colocation;
 pub use partitioning::{KeyspaceSet, Partitioning};
+pub(crate) use prefix::shared_prefix;
 pub use slot::{SLOTS, slot_of, tag_of};
 
 /// The largest weight of a site. It limits the size of the hash ring.

@@ -14,11 +14,12 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::{self, LongCommand, LongResult, Reading};
-use crate::context::{Context, Origin, Request, command_apart};
+use crate::command::{self, LongCommand, LongPiece, LongResult, Reading};
+use crate::context::{Context, Done, Origin, Request, command_apart};
 use crate::entry::Forwarded;
 use crate::ids::Term;
 use crate::message::Fate;
+use crate::outputs::Work;
 use crate::replica::apply::Place;
 use crate::replica::large_replies::Receivers;
 use crate::replica::reads::Found;
@@ -140,6 +141,31 @@ impl Replica {
         let number = self.run_apart(command, Origin::None, context);
         let twin = self.applying.twin.take(version);
         self.long_commands.running = Some(Running { number, waiter, forwarded, next, twin });
+    }
+
+    /// The same for a piece of a transaction across partitions.
+    pub(super) fn finish_apart(
+        &mut self,
+        mut piece: Box<LongPiece>,
+        (waiter, next): (Waiter, Place),
+        context: &mut Context<'_>,
+    ) {
+        assert!(self.long_commands.running.is_none(), "nothing is applied while a write runs");
+        let (partition, number) = (self.id, self.long_commands.begin(context));
+        context.out.work.push(Work::new(move || {
+            let visited = piece.run();
+            Done::Piece { partition, number, piece, visited }
+        }));
+        let running = Running { number, waiter, forwarded: None, next, twin: None };
+        self.long_commands.running = Some(running);
+    }
+
+    /// That piece has run.
+    pub(crate) fn on_piece_done(&mut self, number: u64, piece: LongPiece, visited: usize) {
+        if let Some(running) = self.long_commands.running.take_if(|it| it.number == number) {
+            self.note_work(visited);
+            self.applying.resume(piece.rejoin(&mut self.store), running.next);
+        }
     }
 
     /// A command has run outside of turns.

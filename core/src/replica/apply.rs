@@ -3,9 +3,10 @@
 
 use alloc::vec::Vec;
 use core::cell::Cell;
+use core::ops::Range;
 
 use crate::bytes::{BufferPool, Reader};
-use crate::command::{self, Applied, BeforeReturn, LongCommand};
+use crate::command::{self, Applied, BeforeReturn, LongCommand, LongPiece, Step};
 use crate::config::{Bug, EngineConfig, planted};
 use crate::context::{Context, Origin};
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
@@ -226,14 +227,32 @@ impl Replica {
                 Applied::Long => {
                     let (range, proto) = (next.start - bytes.len()..next.start, reply.proto());
                     let batch = shared.map_or_else(|| core::mem::take(&mut parts), <[u8]>::to_vec);
-                    let command = LongCommand::write(batch, range, proto, applying, &self.store);
-                    self.write_apart((command, version), receivers, next, context);
+                    self.apply_apart((batch, range, proto), applying, receivers, next, context);
                 }
             }
             place = next;
         }
         (*context.scratch, self.applying.parts) = (answer, parts);
         self.end_batch(from, place, context);
+    }
+
+    /// Lets another thread apply the operation in a range of a batch.
+    #[cold]
+    fn apply_apart(
+        &mut self,
+        (batch, range, proto): (Vec<u8>, Range<usize>, Proto),
+        applying: command::Applying<'_>,
+        receivers: Receivers<'_>,
+        next: Place,
+        context: &mut Context<'_>,
+    ) {
+        if Step::take(&batch[range.clone()]).is_ok() {
+            let piece = LongPiece::new(batch, range, applying, &self.store);
+            self.finish_apart(piece.into(), (*receivers.waiter, next), context);
+        } else {
+            let command = LongCommand::write(batch, range, proto, applying, &self.store);
+            self.write_apart((command, applying.version), receivers, next, context);
+        }
     }
 
     /// A write is applied next. Answers the earlier reads of its client that have lost their

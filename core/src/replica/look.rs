@@ -61,6 +61,9 @@ impl Replica {
         let outcome = if let Some(error) = error.or(is_overtaken.then_some(OVERTAKEN)) {
             reply.error(error);
             Outcome::Done
+        } else if let Some(retry) = command::broken_guard(spec, args, &self.store) {
+            retry.put(&mut reply);
+            Outcome::Done
         } else {
             self.run_read(request, reading, &mut reply, context)
         };

@@ -97,12 +97,13 @@ impl Replica {
     }
 
     /// The limits for the draft of a transaction across partitions.
-    pub(super) fn draft_limits(&self, context: &Context<'_>) -> DraftLimits {
+    pub(crate) fn draft_limits(&self, context: &Context<'_>) -> DraftLimits {
         let free =
             self.free_memory(context).filter(|_| !Flaw::DraftWithoutQuota.active(context.flaw));
         let [own, shared] = free.map_or([u64::MAX; 2], |free| [self.part_of(free), free]);
         let [own, shared] = [own, shared].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
-        DraftLimits { result_bytes: context.config.limits.result_bytes, own, shared }
+        let most = command::most_across(context.config.limits.result_bytes, context.ring.level());
+        DraftLimits { most, own, shared }
     }
 
     /// The part of the free memory for the writes of this log. Under locks, a draft gets half.

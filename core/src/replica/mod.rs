@@ -11,6 +11,7 @@ mod claims;
 mod clock;
 mod closing;
 mod demand;
+mod drafting;
 mod events;
 mod eviction;
 pub(crate) mod forwarding;

@@ -6,6 +6,7 @@
 //!
 //! **Invariant: whatever has waited for one batch enters the log before the locks of the next.**
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::bytes::Reader;
@@ -16,12 +17,15 @@ use crate::entry::{self, Kind};
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
 use crate::message::{Fate, Finding, Order, Query, Question, Report};
 use crate::replica::Replica;
+use crate::replica::drafting::Drafting;
 use crate::resp::Proto;
 use crate::store::LockSet;
 use crate::time::{Instant, Span};
 
 /// Time between two reminders of the coordinator.
 const REMIND_EVERY: Span = Span::millis(100);
+/// Locks are stuck once the coordinator has not answered the reminders for this long.
+const STUCK_AFTER: Span = Span::millis(1_000);
 
 /// The state of one leader.
 #[derive(Debug, Default)]
@@ -43,21 +47,12 @@ struct Locked {
     /// `None` until a new leader has applied its inherited entries. Any key may be locked then.
     batch: Option<BatchId>,
     keys: Vec<u8>,
+    /// When they began, or when the coordinator last said that their batch runs.
     since: Instant,
     remind_at: Instant,
     drafting: Option<Drafting>,
     /// The piece, until it is proposed.
     piece: Option<Vec<u8>>,
-}
-
-#[derive(Debug)]
-struct Drafting {
-    draft: Draft,
-    /// The number of rounds that have run, and the outcome of the last one.
-    rounds: u32,
-    results: Result<Vec<u8>, &'static str>,
-    /// Until then, the results may still be on their way.
-    travel_until: Instant,
 }
 
 /// An [`Order::Round`] that owns its bytes.
@@ -124,12 +119,23 @@ impl Participant {
 
     /// Bytes of the results that it keeps for the coordinator.
     pub(super) fn result_bytes(&self) -> usize {
-        let drafting = self.locked.as_ref().and_then(|locked| locked.drafting.as_ref());
-        drafting.and_then(|it| it.results.as_ref().ok()).map_or(0, Vec::len)
+        self.drafting().map_or(0, Drafting::result_bytes)
+    }
+
+    fn drafting(&self) -> Option<&Drafting> {
+        self.locked.as_ref()?.drafting.as_ref()
     }
 
     fn batch(&self) -> Option<BatchId> {
         self.locked.as_ref()?.batch
+    }
+}
+
+impl Replica {
+    /// Whether it leads, and has locks of which the coordinator says nothing.
+    pub(crate) fn has_stuck_locks(&self, now: Instant) -> bool {
+        let locked = self.participant.locked.as_ref().filter(|locked| locked.batch.is_some());
+        locked.is_some_and(|locked| now.since(locked.since) >= STUCK_AFTER)
     }
 }
 
@@ -183,7 +189,8 @@ pub(super) fn take(
     match order {
         Order::Round { batch, number, locks, calls } if replica.id != PartitionId::RING => {
             if own.round.as_ref().is_some_and(|it| (it.batch, it.number) >= (batch, number)) {
-                return asker.tell(Report::Working { batch }, context);
+                let runs = own.drafting().is_some_and(Drafting::is_running);
+                return asker.tell(Report::Working { batch, runs }, context);
             }
             let (locks, calls) = (locks.to_vec(), calls.to_vec());
             (own.round, own.is_active) = (Some(Round { asker, batch, number, locks, calls }), true);
@@ -192,6 +199,11 @@ pub(super) fn take(
             own.round.take_if(|round| round.batch == batch);
             if let Some(locked) = own.locked.as_mut().filter(|it| it.batch == Some(batch)) {
                 locked.piece.get_or_insert_with(|| piece.to_vec());
+            }
+        }
+        Order::Continue { batch } => {
+            if let Some(locked) = own.locked.as_mut().filter(|it| it.batch == Some(batch)) {
+                locked.since = context.now.mono;
             }
         }
         Order::Probe if may_lock => {
@@ -218,8 +230,9 @@ pub(super) fn unlock(replica: &mut Replica, context: &mut Context<'_>) {
     replica.touched.note_locks(LockSet(&keys), index);
     replica.blocked.end_offers_across(LockSet(&keys), index);
     command::each_command(Piece(&piece).calls(), |Queued { spec, args, .. }| {
-        command::written(spec, args, |name| {
-            replica.blocked.note(index, name.unwrap_or_default(), false);
+        command::written(spec, args, |name| match name {
+            Some(name) => replica.blocked.note(index, name, false),
+            None => replica.blocked.note_all(index),
         });
     });
     replica.queries.iter_mut().for_each(super::queries::WaitingQuery::note_unlock);
@@ -311,43 +324,49 @@ pub(super) fn serve(replica: &mut Replica, context: &mut Context<'_>) {
     own.is_active = own.locked.is_some() || own.round.is_some() || own.has_fewer_locks;
 }
 
-/// Runs a round whose locks are applied: once, and only after all earlier ones.
+/// Runs a round whose locks are applied. It stays while another thread has the draft.
 fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
-    let (store, now, config) = (&replica.store, context.now.mono, context.config);
-    let limits = replica.draft_limits(context);
+    let (store, limits) = (&replica.store, replica.draft_limits(context));
     let Participant { locked: Some(locked), round: Some(round), .. } = &mut replica.participant
     else {
         unreachable!("the round is of the locked batch");
     };
-    let Round { asker, batch, number, .. } = *round;
-    let drafting = locked.drafting.get_or_insert_with(|| {
-        let draft = Draft::new(store, limits, config.bug);
-        Drafting { draft, rounds: 0, results: Ok(Vec::new()), travel_until: now }
-    });
-    if number > drafting.rounds {
+    let Round { asker, number, .. } = *round;
+    let new = || Drafting::new(Draft::new(store, limits, context.config.bug));
+    let drafting = locked.drafting.get_or_insert_with(new);
+    if !drafting.may_run(number) {
         return refuse(replica, context);
     }
     let calls = core::mem::take(&mut round.calls);
-    if number == drafting.rounds && drafting.results.is_ok() {
-        drafting.results = drafting.draft.run(&calls, store, &mut context.peers.rooms.drafted);
-        (drafting.rounds, drafting.travel_until) = (number + 1, now);
+    drafting.begin(number, &calls);
+    drafting.run((replica.id, store), &mut replica.long_commands, context);
+    if !drafting.is_apart() {
+        asker.tell(drafting.report(number, store, context), context);
+        replica.participant.round = None;
     }
-    let report = match &drafting.results {
-        Err(error) => Report::Failed { batch, error },
-        Ok(results) if number + 1 == drafting.rounds && drafting.travel_until <= now => {
-            drafting.travel_until = now.plus(config.way_of(results.len() as u64));
-            let locked_at = store.locks().expect("they are applied").at.shifted(-store.skew());
-            Report::Results { batch, number, locked_at, results }
-        }
-        Ok(_) => Report::Working { batch },
-    };
-    asker.tell(report, context);
-    replica.participant.round = None;
     if replica.eviction.tracks_accesses() {
         command::each_command(&calls, |&Queued { spec, keyspace, args }| {
             let (origin, proto, forwarded, local) = (Origin::None, Proto::Resp2, None, false);
             let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
             replica.note_accesses(&request, context);
         });
+    }
+}
+
+impl Replica {
+    /// Another thread has run calls of a draft.
+    pub(crate) fn on_draft_done(&mut self, number: u64, draft: Box<Draft>) {
+        if let Some(Locked { drafting: Some(drafting), .. }) = &mut self.participant.locked {
+            drafting.take_back(number, draft);
+        }
+    }
+
+    /// Whether a draft here can stand in for that of the leader. The leader has to see the calls if
+    /// it counts accesses.
+    pub(crate) fn may_draft(&self, batch: BatchId) -> bool {
+        self.store.locks().is_some_and(|locks| locks.batch == batch)
+            && !self.is_corrupt()
+            && !self.scrub.has_dropped_keys()
+            && !self.eviction.tracks_accesses()
     }
 }

@@ -162,7 +162,7 @@ impl Recalled {
                 continue;
             };
             let args = buffer.compose(&mut bytes, &words);
-            let Ok(spec) = command::resolve(&args) else { unreachable!("it was resolved") };
+            let Ok(spec) = command::resolve_sent(&args) else { unreachable!("it was resolved") };
             let request =
                 Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
             let original = self.originals.remove(&place);

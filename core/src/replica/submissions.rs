@@ -116,6 +116,16 @@ pub(crate) fn propose<'a>(
     replica.submissions.has_batch &= replies.is_empty();
 }
 
+/// Tells other nodes that their transactions are not lost, however long the queue is.
+pub(crate) fn reassure(replica: &Replica, context: &mut Context<'_>) {
+    let mut nodes = BTreeSet::new();
+    for origin in replica.submissions.origins().filter(|_| is_settled(replica)) {
+        if matches!(origin, Origin::Peer { node, .. } if nodes.insert(node)) {
+            context.not_taken(replica.id, origin, Fate::Running, Term(0), None);
+        }
+    }
+}
+
 /// Returns the transactions to their senders, if this replica can decide them no longer.
 pub(super) fn return_if_deposed(replica: &mut Replica, context: &mut Context<'_>) {
     if !replica.raft.leads() || replica.is_corrupt() {

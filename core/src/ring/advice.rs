@@ -1,11 +1,18 @@
 //! What operators should know about the replicas and the level of their cluster.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use super::{Level, NodeRole, Ring, Row, State};
 use crate::ids::{NodeId, PartitionId};
+
+/// Transactions across partitions in a minute, from which on their prefix is worth colocating.
+const MANY_CROSSINGS: u64 = 300;
+/// The most prefixes in one piece of advice.
+const MOST_ADVISED: usize = 3;
 
 impl Ring {
     /// The partitions with keys that have fewer replicas on running nodes than they should. A node
@@ -53,6 +60,38 @@ impl Ring {
             .collect()
     }
 
+    /// The command that colocates the prefixes with many transactions across partitions, in a
+    /// sentence. `counts` are those of [`crate::Engine::crossing_prefixes`], from all engines of the
+    /// cluster. Only letters, digits and `:./_-` of a prefix ever reach the sentence.
+    pub fn advice_on_prefixes<'a>(
+        &self,
+        counts: impl IntoIterator<Item = (&'a str, u64)>,
+    ) -> Option<String> {
+        let mut sums: BTreeMap<&str, u64> = BTreeMap::new();
+        for (prefix, count) in counts {
+            let sum = sums.entry(prefix).or_default();
+            *sum = sum.saturating_add(count);
+        }
+        let mut busy: Vec<_> = sums.into_iter().filter(|it| it.1 >= MANY_CROSSINGS).collect();
+        busy.sort_by_key(|(_, count)| Reverse(*count));
+        // The command replaces the list, so one command has to name all prefixes.
+        let (mut list, mut named, mut total) = (self.colocation, Vec::new(), 0_u64);
+        for (prefix, count) in busy {
+            if let Some(longer) = list.covering(prefix).filter(|_| named.len() < MOST_ADVISED) {
+                (list, total) = (longer, total.saturating_add(count));
+                named.push(format!("`{prefix}`"));
+            }
+        }
+        (!named.is_empty() && self.wanted_partitions() > 1).then(|| {
+            format!(
+                "keys that start with {} caused {total} transactions across partitions in a minute: \
+                 if such keys fit on one node, `driftless ring set colocate {}` keeps them together",
+                named.join(" or "),
+                shell_word(&list.to_string())
+            )
+        })
+    }
+
     fn advice_on_empty_nodes(&self) -> Option<String> {
         let stores = self.stores().count();
         let empty =
@@ -88,4 +127,12 @@ impl Ring {
             _ => return None,
         })
     }
+}
+
+/// A list as one word of a shell. Operators may have listed prefixes that need quotes.
+fn shell_word(list: &str) -> String {
+    if list.bytes().all(|byte| byte.is_ascii_alphanumeric() || b":./_-,".contains(&byte)) {
+        return list.into();
+    }
+    format!("'{}'", list.replace('\'', r"'\''"))
 }

@@ -14,7 +14,8 @@ impl Ring {
     pub fn chosen_settings(&self) -> Vec<(String, String)> {
         let Settings { factor, partitions, grace_s, leaders_zone, move_mb, ack } = self.settings();
         let usual = Settings::default();
-        let is_own_list = ![Colocation::NONE, Colocation::QUEUES].contains(&self.colocation);
+        let defaults = [Colocation::NONE, Colocation::QUEUES, Colocation::QUEUES_0_4];
+        let is_own_list = !defaults.contains(&self.colocation);
         let single = [
             ("factor", factor.map(|it| it.to_string())),
             ("partitions", partitions.map(|it| it.to_string())),

@@ -15,7 +15,8 @@ pub(super) const COLOCATE: &str = "colocate";
 
 impl Ring {
     /// The first ring of a cluster that begins without keys. It colocates these prefixes, if all
-    /// founders know that setting.
+    /// founders know that setting. With a founder of release 0.3, [`Colocation::QUEUES`] replaces
+    /// [`Colocation::QUEUES_0_4`].
     #[must_use]
     pub fn with_colocation(self, colocation: Colocation) -> Self {
         assert_eq!(self.epoch, Epoch(0), "an existing cluster changes only by command");
@@ -36,7 +37,8 @@ impl Ring {
         if self.level < Level::RELEASE_0_3 {
             return Err(format!("{COLOCATE} needs `driftless ring upgrade` first"));
         }
-        let (list, present) = (Colocation::parse(value)?, self.partitioning);
+        let list = Colocation::parse_with(value, &default_at(self.level))?;
+        let present = self.partitioning;
         let has_ids = self.next_partitioning(present.partitions()).is_some();
         if present.colocating(list) != present && !has_ids {
             let most = PartitionId::MOST.0;
@@ -47,12 +49,24 @@ impl Ring {
         Ok(())
     }
 
-    /// Raises the level. An upgraded cluster gets the list of new clusters if that moves no key.
+    /// Raises the level. An upgraded cluster gets the list of new clusters if that moves no key,
+    /// and its operator has chosen no other.
     pub(super) fn raise(&mut self, level: Level) {
         let is_free = self.partitioning.partitions() == 1 && self.reshard.is_none();
-        if is_free && self.level < Level::RELEASE_0_3 && level >= Level::RELEASE_0_3 {
-            self.colocation = Colocation::QUEUES;
+        let is_chosen =
+            self.level >= Level::RELEASE_0_3 && self.colocation != default_at(self.level);
+        if is_free && !is_chosen && level >= Level::RELEASE_0_3 {
+            self.colocation = default_at(level);
         }
         self.level = level;
+    }
+}
+
+/// The list of a cluster that is founded at this level.
+pub(super) fn default_at(level: Level) -> Colocation {
+    match level {
+        _ if level >= Level::RELEASE_0_4 => Colocation::QUEUES_0_4,
+        _ if level >= Level::RELEASE_0_3 => Colocation::QUEUES,
+        _ => Colocation::NONE,
     }
 }

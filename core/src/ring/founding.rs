@@ -10,6 +10,7 @@
 
 use alloc::vec::Vec;
 
+use super::colocate::default_at;
 use super::{Level, Ring, Row};
 use crate::config::Bug;
 use crate::ids::Epoch;
@@ -29,8 +30,12 @@ impl Ring {
         assert_eq!(self.epoch, Epoch(0), "a cluster is founded once");
         let level = level.max(self.level);
         let third_replica = self.third_replica && level >= Level::RELEASE_0_3;
-        let colocation =
-            if level >= Level::RELEASE_0_3 { self.colocation } else { Colocation::NONE };
+        // A founder of release 0.3 holds only the keys of its own list until it has this ring.
+        let colocation = match self.colocation {
+            Colocation::QUEUES_0_4 => default_at(level),
+            _ if level < Level::RELEASE_0_3 => Colocation::NONE,
+            list => list,
+        };
         let partitioning = self.partitioning.colocating(colocation);
         let mut ring = Self { partitioning, level, third_replica, colocation, ..self.clone() };
         if ring.consensus_factor() > ring.factor() {

@@ -108,11 +108,7 @@ impl Client {
                     self.long_bytes -= answer.len();
                     core::mem::swap(buffers.buffer(number), answer);
                 }
-                State::Long(_)
-                | State::Refused(_)
-                | State::Waiting
-                | State::Caught
-                | State::Split(_) => break,
+                _ => break,
             }
             self.slots.pop_front();
             self.stashed -= 1;

@@ -3,8 +3,10 @@
 
 mod answers;
 mod channels;
+mod crossings;
 mod gather;
 mod joined;
+mod kept;
 mod messages;
 mod parking;
 mod pause;
@@ -17,12 +19,13 @@ mod tally;
 mod unconfirmed;
 mod written;
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::connection::Connection;
-use crate::command::{CommandId, Merge};
+use crate::command::{CommandId, Merge, Retry};
 use crate::config::{Bug, Limits};
 use crate::ids::ClientId;
 use crate::message::Ticket;
@@ -32,6 +35,7 @@ use crate::session::gather::Gather;
 pub(crate) use crate::session::gather::PARTIAL;
 use crate::time::Instant;
 
+pub(crate) use kept::{Kept, Route, Words};
 pub(crate) use parking::Parked;
 pub(crate) use retries::LOST;
 pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES};
@@ -41,7 +45,9 @@ pub use tally::AcrossCounts;
 pub(crate) use tally::Slow;
 
 use channels::Channels;
+use crossings::Crossings;
 use joined::Joined;
+use kept::Keeping;
 use parking::Parking;
 use pause::Pause;
 use retries::Pipeline;
@@ -67,6 +73,8 @@ pub(crate) struct Sessions {
     resumed: BTreeSet<ClientId>,
     /// Clients whose parked command has all earlier replies out, until its owner knows.
     notices: BTreeSet<ClientId>,
+    /// Clients with commands that were handed back.
+    resending: BTreeSet<ClientId>,
     /// Clients whose next answer is long, and waits for the next turn.
     long: Vec<ClientId>,
     /// Clients whose next answer is an error that libraries retry.
@@ -76,6 +84,7 @@ pub(crate) struct Sessions {
     /// Whether the next turn has work at once.
     pub(crate) urgent: bool,
     pub(crate) tally: Tally,
+    pub(crate) crossings: Crossings,
     pub(crate) channels: Channels,
     pub(crate) pause: Pause,
     pub(crate) room: ClientShare,
@@ -132,6 +141,7 @@ pub(crate) struct Client {
     /// eventual replica runs them no longer.
     pub(crate) has_lost_writer: bool,
     parking: Parking,
+    pub(crate) keeping: Keeping,
     /// The client is closed once all its commands are answered.
     pub(crate) closing: bool,
     /// It is closed without its unread answers.
@@ -165,19 +175,22 @@ enum State {
     Waiting,
     /// It is parked, and its owner takes the answer.
     Caught,
+    /// It may be handed back. The flag says whether any other answer is caught.
+    Kept(Box<Kept>, bool),
+    HandedBack(Box<Kept>, Retry),
     /// Answered, with these bytes of the stash.
     Ready(usize, usize),
     /// Answered with many bytes, which are not copied.
     Long(Vec<u8>),
     /// Answered with an error that libraries retry: see [`retries`].
     Refused(Vec<u8>),
-    Split(alloc::boxed::Box<Gather>),
+    Split(Box<Gather>),
 }
 
 impl Slot {
     /// Whether it has no answer yet.
     fn is_open(&self) -> bool {
-        matches!(self.state, State::Waiting | State::Caught | State::Split(_))
+        !matches!(self.state, State::Ready(..) | State::Long(_) | State::Refused(_))
     }
 }
 
@@ -214,6 +227,7 @@ impl Sessions {
             written: WrittenPartitions::default(),
             has_lost_writer: false,
             parking: Parking::default(),
+            keeping: Keeping::default(),
             closing: false,
             killed: false,
             refused: false,
@@ -227,6 +241,7 @@ impl Sessions {
             self.tally.forget(client);
             self.resumed.remove(&client);
             self.notices.remove(&client);
+            self.resending.remove(&client);
         }
     }
 
@@ -328,7 +343,7 @@ impl Sessions {
             State::Ready(start, end) => Some(!client.stash[start..end].starts_with(b"-")),
             State::Long(_) => Some(true),
             State::Refused(_) => Some(false),
-            State::Waiting | State::Caught | State::Split(_) => None,
+            _ => None,
         }
     }
 
@@ -390,6 +405,11 @@ impl Sessions {
         let slot = &mut client.slots[at];
         // The driver does not see a muted answer.
         self.urgent |= slot.mute && core::mem::take(&mut client.refused);
+        if matches!(slot.state, State::Kept(..)) {
+            let mut bytes = core::mem::take(&mut self.lost);
+            write(&mut bytes);
+            return self.answer_kept(ticket, bytes, buffers, closes);
+        }
         if matches!(slot.state, State::Caught) {
             slot.state = State::Waiting;
             let mut bytes = Vec::new();
@@ -429,6 +449,9 @@ impl Sessions {
 
     /// Gives a long answer, without a copy.
     pub(crate) fn answer_long(&mut self, ticket: Ticket, answer: Vec<u8>, out: &mut Outputs) {
+        if Retry::of(&answer).is_none() {
+            self.settle_if_kept(ticket);
+        }
         let plain = self.slot(ticket).is_some_and(|slot| {
             !slot.mute && !slot.continues && matches!(slot.state, State::Waiting)
         });

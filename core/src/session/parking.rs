@@ -38,9 +38,7 @@ pub(crate) enum Parked {
     Watch,
     /// EXEC waits for its write, and then runs its commands without keys.
     Exec,
-    /// A script runs as a read, and may have to be sent again.
-    Trial,
-    /// The coordinator runs a command or transaction across partitions.
+    /// A command or transaction runs across partitions.
     Across,
     /// A command across eventual partitions waits for one of its stages.
     Stage,
@@ -49,10 +47,7 @@ pub(crate) enum Parked {
 impl Parked {
     /// Whether the reply of the partitions goes to the owner of the command instead of the client.
     fn catches_reply(self) -> bool {
-        matches!(
-            self,
-            Self::Watch | Self::Exec | Self::Trial | Self::Across | Self::Stage | Self::Users
-        )
+        matches!(self, Self::Watch | Self::Exec | Self::Across | Self::Stage | Self::Users)
     }
 
     /// Whether the command begins only once all earlier replies of its client are out. Its owner
@@ -85,10 +80,14 @@ impl Parking {
 }
 
 impl Client {
-    /// Whether its next command has to wait for a parked one, or for the rest of an EXEC.
+    /// Whether its next command has to wait for a parked or kept one, or for the rest of an EXEC.
     #[inline]
     pub(crate) fn is_held(&self) -> bool {
-        self.parking.command.is_some() || !self.parking.rest.is_empty()
+        self.parking.command.is_some() || !self.parking.rest.is_empty() || self.keeping.holds()
+    }
+
+    pub(super) fn parked_ticket(&self) -> Option<Ticket> {
+        self.parking.command.map(|(ticket, _)| ticket)
     }
 
     /// The reason of its parked command.
@@ -148,10 +147,10 @@ impl Sessions {
         self.client(id).expect("a notice ends with its client").parking.command
     }
 
-    /// Whether the engine has to take a notice, or to go on with an EXEC.
+    /// Whether the engine has to take a notice, to go on with an EXEC, or to resend a command.
     #[inline]
     pub(crate) fn has_work(&self) -> bool {
-        !self.notices.is_empty() || !self.resumed.is_empty()
+        !self.notices.is_empty() || !self.resumed.is_empty() || self.ready_to_resend().is_some()
     }
 
     /// The reason of the parked command of a client.

@@ -203,6 +203,7 @@ impl Client {
             commands: self.slots.len() * COMMAND_BYTES
                 + self.sent.bytes
                 + self.parking.memory()
+                + self.keeping.bytes
                 + transaction.as_ref().map_or(0, |it| it.memory())
                 + if *blocked { self.elsewhere.blocked } else { 0 },
             replies: stash + self.long_bytes + self.gathered + self.messages.own_bytes() + leaving,

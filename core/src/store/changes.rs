@@ -307,6 +307,22 @@ impl Changes {
         self.last = version;
     }
 
+    /// Drops the changes of the latest write.
+    pub(super) fn drop_latest(&mut self, version: Version) {
+        while let Some(chunk) = self.chunks.back_mut().filter(|it| it.last == version) {
+            chunk.marks.retain(|(marked, _)| *marked < version);
+            let (mut last, mut end) = chunk.marks.last().copied().unwrap_or_default();
+            let mut records = Records(Reader::new(&chunk.records[end..]), &chunk.blocks);
+            while let Some(change) = records.next().filter(|it| it.version < version) {
+                (last, end) = (change.version, chunk.records.len() - records.0.len());
+            }
+            chunk.records.truncate(end);
+            chunk.last = last;
+            self.chunks.pop_back_if(|chunk| chunk.records.is_empty());
+        }
+        self.last = self.chunks.back().map_or(self.before, |chunk| chunk.last.max(self.before));
+    }
+
     fn begin_chunk(&mut self, room: usize) {
         if let Some(full) = self.chunks.back_mut().filter(|it| it.shared > it.room / CHUNKS) {
             full.records.shrink_to_fit();

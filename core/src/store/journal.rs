@@ -1,4 +1,5 @@
-//! The old values of the keys that a script changes, so that its writes can be undone.
+//! The old values of the keys that an operation with scripts changes, so that its writes can be
+//! undone: those of one script, or all of them.
 //!
 //! **Invariant: while a journal is open, neither the history of changes nor the events show its
 //! write.** The keys do, so nothing may read them meanwhile: see [`Store::has_open_journal`].
@@ -12,14 +13,22 @@ use crate::store::{KeyEvent, Store, Version};
 use crate::time::WallTime;
 
 /// The state of a store before one write.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Journal {
     version: Version,
+    /// What the write has done before its last savepoint, and since.
+    earlier: Section,
+    present: Section,
+    /// Where the events begin that are in neither yet.
+    events_from: usize,
+}
+
+/// A part of a write.
+#[derive(Debug, Default)]
+struct Section {
     /// Each key as it was, if it existed.
     saved: BTreeMap<(Keyspace, Vec<u8>), Option<Saved>>,
-    /// The events of the write in earlier turns, and where those of this turn begin.
     events: Vec<KeyEvent>,
-    events_from: usize,
 }
 
 /// A value and its deadline. Large values are shared, not copied.
@@ -36,58 +45,84 @@ impl Store {
 
     /// Begins the journal of a write, or goes on with it in a later turn.
     pub(crate) fn open_journal(&mut self, version: Version) {
-        let (saved, events) = (BTreeMap::new(), Vec::new());
-        let journal =
-            self.journal.get_or_insert(Journal { version, saved, events, events_from: 0 });
+        let journal = self.journal.get_or_insert(Journal { version, ..Journal::default() });
         assert_eq!(journal.version, version, "one write ends before the next begins");
         journal.events_from = self.events.noted.len();
         self.changes.hidden = Some(version);
     }
 
-    /// Saves a key that is about to change. Returns whether it was not saved before.
+    /// Saves a key that is about to change. Returns whether that is new since the savepoint.
     pub(crate) fn save(&mut self, key: Key<'_>) -> bool {
         let owned = (key.keyspace, key.name.to_vec());
-        if self.journal.as_ref().expect(OPEN).saved.contains_key(&owned) {
+        if self.journal.as_ref().expect(OPEN).present.saved.contains_key(&owned) {
             return false;
         }
         let old = self.get(key).map(|value| (value.content.to_body(), value.expires_at));
-        self.journal.as_mut().expect(OPEN).saved.insert(owned, old);
+        self.journal.as_mut().expect(OPEN).present.saved.insert(owned, old);
         true
     }
 
     /// The write goes on in a later turn. Holds its events back until then.
     pub(crate) fn pause_journal(&mut self) {
         let journal = self.journal.as_mut().expect(OPEN);
-        journal.events.extend(self.events.noted.drain(journal.events_from..));
+        journal.present.events.extend(self.events.noted.drain(journal.events_from..));
     }
 
-    /// Ends the write. Returns the names of the keys that it may have changed.
+    /// Sets the savepoint to which [`Store::undo_journal`] goes back.
+    pub(crate) fn set_savepoint(&mut self) {
+        self.pause_journal();
+        let Journal { earlier, present, .. } = self.journal.as_mut().expect(OPEN);
+        earlier.events.append(&mut present.events);
+        for (key, old) in core::mem::take(&mut present.saved) {
+            earlier.saved.entry(key).or_insert(old);
+        }
+    }
+
+    /// Ends the write. Returns the names of the keys that it has saved.
     pub(crate) fn close_journal(&mut self) -> impl Iterator<Item = Vec<u8>> + use<> {
-        let Journal { saved, events, events_from, .. } = self.journal.take().expect(OPEN);
-        self.events.noted.splice(events_from..events_from, events);
+        let Journal { earlier, present, events_from, .. } = self.journal.take().expect(OPEN);
+        let held = earlier.events.into_iter().chain(present.events);
+        self.events.noted.splice(events_from..events_from, held);
         self.changes.hidden = None;
-        saved.into_keys().map(|(_, name)| name)
+        earlier.saved.into_keys().chain(present.saved.into_keys()).map(|(_, name)| name)
     }
 
-    /// Gives all saved keys their old values. They get the version of the write, because a snapshot
-    /// in progress would take a key with its old version twice. Returns their names.
-    pub(crate) fn undo_journal(&mut self) -> impl Iterator<Item = Vec<u8>> + use<> {
-        let Journal { version, saved, events_from, .. } = self.journal.take().expect(OPEN);
-        for ((keyspace, name), old) in &saved {
+    /// Undoes the write since its savepoint. The keys get the version of the write, because a
+    /// snapshot in progress would take a key with its old version twice.
+    pub(crate) fn undo_journal(&mut self) {
+        let mut journal = self.journal.take().expect(OPEN);
+        for ((keyspace, name), old) in &journal.present.saved {
+            self.restore(Key { keyspace: *keyspace, name }, old.as_ref(), journal.version);
+        }
+        journal.present.events.clear();
+        self.events.noted.truncate(journal.events_from);
+        if !journal.present.saved.is_empty() {
+            // Watchers must not see the changes, and a gap would make the earlier ones useless.
+            self.changes.forget_all(journal.version);
+        }
+        self.journal = Some(journal);
+    }
+
+    /// Undoes the whole write, which must have saved all that it has changed. This is routine, so
+    /// the history of changes stays: it shows the keys with their old values.
+    pub(crate) fn withdraw_journal(&mut self) {
+        self.set_savepoint();
+        let mut journal = self.journal.take().expect(OPEN);
+        self.changes.drop_latest(journal.version);
+        for ((keyspace, name), old) in &journal.earlier.saved {
             let key = Key { keyspace: *keyspace, name };
-            match old {
-                Some((body, expires_at)) => {
-                    self.set_content(key, body.content(), *expires_at, version);
-                }
-                None => _ = self.remove(key, version),
+            if self.get(key).is_none_or(|value| value.version == journal.version) {
+                self.restore(key, old.as_ref(), journal.version);
             }
         }
-        self.events.noted.truncate(events_from);
-        self.changes.hidden = None;
-        if !saved.is_empty() {
-            // Watchers must not see the changes, and a gap would make the earlier ones useless.
-            self.changes.forget_all(version);
+        journal.earlier.events.clear();
+        self.journal = Some(journal);
+    }
+
+    fn restore(&mut self, key: Key<'_>, old: Option<&Saved>, version: Version) {
+        match old {
+            Some((body, expires_at)) => self.set_content(key, body.content(), *expires_at, version),
+            None => _ = self.remove(key, version),
         }
-        saved.into_keys().map(|(_, name)| name)
     }
 }

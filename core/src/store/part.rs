@@ -79,8 +79,9 @@ impl Store {
             }
             match part.entry(key) {
                 Some(entry) if entry.version == version => self.put_entry(key, entry),
-                Some(_) => continue,
-                None => _ = self.table_mut(key.keyspace).remove(key.name),
+                None if self.table_mut(key.keyspace).remove(key.name) => {}
+                // A missing key may belong to another partition.
+                Some(_) | None => continue,
             }
             // The history of the part may have no room for all changes.
             self.changes.note_dirty(key);
@@ -105,6 +106,11 @@ impl Store {
                 self.put_entry(key, entry);
             }
         }
+    }
+
+    /// Drops a borrowed key that has not changed, without a trace.
+    pub(crate) fn give_back(&mut self, key: Key<'_>) {
+        self.table_mut(key.keyspace).remove(key.name);
     }
 
     /// Takes over what a write has done to some keys of a scratch store, and their events. Unlike

@@ -82,6 +82,15 @@ impl Store {
             || newer.count() == BUCKET_TRACES
     }
 
+    /// A version that rises whenever a missing key is written, even if it is gone again.
+    pub(crate) fn version_of_missing(&self, key: Key<'_>) -> Version {
+        if !self.traces_removals() {
+            return self.changes.last();
+        }
+        let version = |key: Key<'_>| self.get(key).map(|value| value.version).unwrap_or_default();
+        witnesses(key).iter().map(|name| version(hidden(name))).fold(version(TRACING), Version::max)
+    }
+
     /// The write of this version is about to remove a key, if that exists.
     #[inline]
     pub(super) fn trace_removal(&mut self, key: Key<'_>, version: Version) {

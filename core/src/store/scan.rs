@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::ids::Keyspace;
+use crate::ids::{Key, Keyspace};
 use crate::store::segment::Segment;
 use crate::store::slots::{Slot, from_prefix_number, prefix_number};
 use crate::store::{Store, Value};
@@ -43,6 +43,12 @@ impl Store {
             next = segment.last().checked_add(1);
         }
         None
+    }
+
+    /// Whether a scan visits a key before it reaches a cursor.
+    pub(crate) fn precedes(&self, key: Key<'_>, cursor: u64) -> bool {
+        let hash = self.table(key.keyspace).map(|table| table.hasher.hash_key(key.name));
+        hash.is_some_and(|hash| hash < from_prefix_number(cursor))
     }
 
     /// A random key of a keyspace that is not expired at `now`: the first whose hash is at or after

@@ -161,7 +161,7 @@ pub(crate) fn first_ring(settings: &Settings, placement: &Placement) -> Ring {
     let first = if is_migrated {
         first
     } else {
-        first.with_third_replica().with_colocation(Colocation::QUEUES)
+        first.with_third_replica().with_colocation(Colocation::QUEUES_0_4)
     };
     if settings.membership.joined { first.for_newcomer() } else { first }
 }

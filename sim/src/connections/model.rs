@@ -1,7 +1,6 @@
 //! Shows answers and logs to the model of all commands.
 
 use driftless_core::NodeId;
-use driftless_core::ring::Level;
 
 use crate::check::as_modelled::{self, Finding, Missed, Reader};
 use crate::check::{Moment, strictly_serializable};
@@ -35,8 +34,7 @@ impl Clients<'_> {
     /// An answer for any client leaves a node.
     pub(crate) fn ask_model(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
         self.connections.model.must_cross = self.must_cross();
-        self.connections.model.traces_removals =
-            self.machines.rings.all().all(|ring| ring.level() >= Level::RELEASE_0_3);
+        self.connections.model.level = self.machines.rings.all().map(|it| it.level()).min();
         pending.sent.spec.inspect(|it| self.connections.harm.closes.answered(client, it, answer));
         let stale = self.staleness(client).unwrap_or_default();
         let (state, rows) = (&mut self.connections.clients[client], &mut self.counts.rows);

@@ -115,6 +115,14 @@ const WITNESSES: &[Witness] = &[
     witness!(OutdatedQuestionStays, "StaysConnected", "a_repeated_question_keeps_no_feed_out"),
     witness!(InheritedLocksAgeEarly, "ErrorFits", "inherited_locks_get_a_whole_patience"),
     witness!(UntilUsesNewestLog, "ExportFits", "export_until_uses_an_older_log"),
+    witness!(GuardHolds, "AsDocumented", "across_handed_back_script_keeps_its_place"),
+    witness!(HandedBackTransactionKept, "AsDocumented", "across_handed_back_transaction_runs_once"),
+    witness!(ScriptPassesLock, "AsDocumented", "across_script_waits_for_its_locked_key"),
+    witness!(ReadNotValidated, "StrictlySerializable", "across_read_compares_two_passes"),
+    witness!(MissingKeyNotValidated, "AsDocumented", "across_read_notices_a_key_that_is_gone"),
+    witness!(FlushSplitsTransactions, "AsDocumented", "across_flush_splits_no_transaction"),
+    witness!(DraftMissesWrites, "AsDocumented", "across_draft_gets_the_writes_it_has_missed"),
+    witness!(CommandsPassEachOther, "AsDocumented", "across_commands_on_one_key_keep_their_order"),
 ];
 
 thread_local! {

@@ -19,6 +19,8 @@ use crate::workload::per_client::PerClient;
 /// Calls the commands in its arguments, each of which follows the number of its words.
 const SCRIPT: &str = "local r,i={},1 while ARGV[i] do local j=i+ARGV[i] \
     table.insert(r,redis.call(unpack(ARGV,i+1,j))) i=j+1 end return r";
+/// The number of its variants, which differ in a comment.
+const SCRIPTS: i64 = 32;
 /// Clients act within the first milliseconds of such a period, so that their requests overlap.
 const PERIOD_MS: u64 = 50;
 
@@ -158,13 +160,22 @@ impl Crossing {
         clients: &mut Clients<'_>,
     ) {
         let (place, now) = ((self.session(client).number, family), Moment(clients.machines.now));
-        let tag = Awaited::Request(clients.connections.serializable.sent(now, place, form, steps));
+        let id = clients.connections.serializable.sent(now, place, form, steps);
+        let tag = Awaited::Request(id);
         let texts = steps.iter().map(|step| step.text(family));
         if form == Form::Plain {
             send_text(client, &steps[0].text(family), tag, clients);
         } else if form == Form::Script {
-            let keys: BTreeSet<_> = steps.iter().flat_map(|step| step.keys()).collect();
-            let mut words = vec!["EVAL".into(), SCRIPT.into(), keys.len().to_string()];
+            let mut keys: BTreeSet<_> = steps.iter().flat_map(|step| step.keys()).collect();
+            let may_roam = ring_of(client, clients)
+                .is_some_and(|ring| ring.level() >= Level::RELEASE_0_4 && !ring.is_fixed());
+            if may_roam && self.value % 2 == 0 {
+                keys = [steps[0].keys()[0]].into();
+                clients.connections.serializable.declares_only(id, steps[0].keys()[0]);
+            }
+            // An engine sends a script that it has seen leave straight to the coordinator.
+            let script = format!("{SCRIPT} --{}", self.value % SCRIPTS);
+            let mut words = vec!["EVAL".into(), script, keys.len().to_string()];
             words.extend(keys.into_iter().map(|key| name(family, key)));
             for text in texts {
                 words.push(text.split(' ').count().to_string());

@@ -7,18 +7,15 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
+use crate::command::across::TOO_LARGE;
 use crate::command::across::execution::{Execution, Host, Setback};
-use crate::command::across::rounds::{Rounds, Site};
-use crate::command::across::{MOST_BYTES, TOO_LARGE};
+use crate::command::across::rounds::{Rounds, Site, Terms};
 use crate::command::scripts::Publication;
 use crate::config::Flaw;
 use crate::ids::PartitionId;
-use crate::placement::Partitioning;
+use crate::ring::{Level, Ring};
 use crate::store::LockSet;
 use crate::time::Span;
-
-/// All other transactions wait for these rounds.
-const MOST_ROUNDS: usize = 4_096;
 
 /// What a batch needs next.
 #[derive(Debug)]
@@ -49,17 +46,20 @@ pub(crate) struct BatchLimits {
     /// For one transaction, and for several.
     pub(crate) alone: usize,
     pub(crate) shared: usize,
-    /// Whether participants can be told the second, so that they stop in time.
-    pub(crate) tells_shared: bool,
 }
 
 impl Batch {
+    /// With `is_whole`, it locks whole partitions before any of its scripts has needed that.
     pub(crate) fn new(
         transactions: Vec<Execution>,
-        partitioning: &Partitioning,
+        (ring, flaw): (&Ring, Flaw),
         limits: BatchLimits,
+        is_whole: bool,
     ) -> Self {
-        let rounds = Rounds::new(partitioning, BTreeMap::new());
+        let is_whole = is_whole && transactions.iter().any(|it| it.has_script);
+        let (partitioning, level) = (*ring.partitioning(), ring.level());
+        let terms = Terms { partitioning, level, is_whole, most: 0, tells_most: false, flaw };
+        let rounds = Rounds::new(terms);
         let mut batch = Self { transactions, rounds, limits, was_bisected: false };
         batch.restart();
         batch
@@ -67,23 +67,41 @@ impl Batch {
 
     /// Forgets all calls.
     pub(crate) fn restart(&mut self) {
-        let whole = self.transactions.iter().flat_map(|it| &it.whole).copied().collect();
-        self.transactions.iter_mut().for_each(|transaction| transaction.restart(&whole));
-        self.rounds = Rounds::new(&self.rounds.partitioning, sites_of(&self.transactions));
-        let most = self.most();
-        if self.limits.tells_shared && most < self.limits.alone.min(MOST_BYTES) {
-            self.rounds.limit(most);
+        self.transactions.iter_mut().for_each(Execution::restart);
+        let (BatchLimits { alone, shared }, terms) = (self.limits, self.rounds.terms);
+        let most = if self.transactions.len() > 1 { alone.min(shared) } else { alone };
+        let tells_most = most < alone && terms.level >= Level::RELEASE_0_4;
+        let is_whole = terms.is_whole || self.roams();
+        self.rounds = Rounds::new(Terms { is_whole, most, tells_most, ..terms });
+        let mut hashes: BTreeMap<PartitionId, BTreeSet<u32>> = BTreeMap::new();
+        for transaction in &self.transactions {
+            for (id, hash) in &transaction.locks {
+                hashes.entry(*id).or_default().extend((!is_whole).then_some(*hash));
+            }
+            hashes.extend(transaction.reached.iter().map(|id| (*id, BTreeSet::new())));
         }
+        hashes.iter().for_each(|(id, hashes)| self.rounds.join(*id, LockSet::encode(hashes)));
     }
 
-    fn most(&self) -> usize {
-        let BatchLimits { alone, shared, .. } = self.limits;
-        alone.min(MOST_BYTES).min(if self.transactions.len() > 1 { shared } else { usize::MAX })
+    /// Whether a transaction uses keys that it has not named.
+    fn roams(&self) -> bool {
+        self.transactions.iter().any(|it| !it.reached.is_empty())
+    }
+
+    /// Whether its scripts have done that. `None` if it has no script.
+    pub(crate) fn has_roaming_script(&self) -> Option<bool> {
+        let scripts = self.transactions.iter().filter(|it| it.has_script);
+        scripts.map(|it| !it.reached.is_empty()).max()
+    }
+
+    /// The bytes of calls and results that it may hold.
+    pub(crate) fn most(&self) -> usize {
+        self.rounds.terms.most
     }
 
     /// How many transactions the next batch should have at most, if this one `had` that limit.
     pub(crate) fn next_len(&self, had: usize) -> usize {
-        let is_heavy = self.rounds.bytes > self.limits.shared.min(MOST_BYTES) / 2;
+        let is_heavy = self.rounds.peak > self.limits.shared.min(self.limits.alone) / 2;
         if self.was_bisected || is_heavy { self.transactions.len() } else { had.saturating_mul(2) }
     }
 
@@ -96,10 +114,15 @@ impl Batch {
         self.transactions.iter().filter(|it| it.runs()).count()
     }
 
-    /// Takes the results of a participant's round, unless they are late.
+    /// See [`Rounds::address_leaders`].
+    pub(crate) fn address_leaders(&mut self) {
+        self.rounds.address_leaders();
+    }
+
+    /// See [`Rounds::take`].
     pub(crate) fn take(
         &mut self,
-        round: (PartitionId, u32),
+        round: (PartitionId, Option<u32>),
         results: &[u8],
     ) -> Result<(), Malformed> {
         self.rounds.take(round, results)
@@ -141,27 +164,27 @@ impl Batch {
     }
 
     fn try_advance(&mut self, host: &mut Host<'_>) -> Result<Next, Setback> {
-        let most = self.most();
+        let Terms { most, is_whole, flaw, .. } = self.rounds.terms;
         let Self { transactions, rounds, .. } = self;
-        let (mut busy, mut heaps) = (BTreeSet::new(), 0);
-        let is_too_large =
-            |rounds: &Rounds, heaps| rounds.bytes + heaps > most || rounds.count > MOST_ROUNDS;
+        let (mut busy, mut is_open, mut heaps) = (BTreeSet::new(), false, 0);
+        let is_too_large = |it: &Rounds, heaps| it.is_too_large() || it.bytes + heaps > most;
         for transaction in transactions.iter_mut().filter(|it| it.is_open()) {
-            if is_too_large(rounds, heaps) {
+            // One that may use any key runs alone.
+            let is_alone = is_whole && (transaction.has_script || !transaction.reached.is_empty());
+            let is_planted = Flaw::TransactionsInterleave.active(flaw);
+            if is_too_large(rounds, heaps) || is_alone && is_open && !is_planted {
                 break;
             }
-            // One that locks whole partitions runs alone.
-            let is_free = busy.is_empty()
-                || transaction.whole.is_empty() && busy.is_disjoint(&transaction.locks);
-            if is_free || Flaw::TransactionsInterleave.active(host.flaw) {
-                transaction.advance(rounds, host)?;
+            if busy.is_disjoint(&transaction.locks) || is_planted {
+                transaction.advance(rounds, Some(host))?;
             }
             heaps += transaction.heap();
             if transaction.is_open() {
+                is_open = true;
+                if is_alone {
+                    break;
+                }
                 busy.extend(&transaction.locks);
-            }
-            if transaction.is_open() && !transaction.whole.is_empty() {
-                break;
             }
         }
         if is_too_large(rounds, heaps) {
@@ -171,7 +194,7 @@ impl Batch {
         if rounds.is_waiting() {
             return Ok(Next::Round);
         }
-        if !busy.is_empty() {
+        if is_open {
             return Ok(Next::Turn);
         }
         let mut published = Vec::new();
@@ -183,14 +206,4 @@ impl Batch {
         }
         Ok(Next::Decision(replies, published))
     }
-}
-
-/// The participants of some transactions, with their locks.
-fn sites_of(transactions: &[Execution]) -> BTreeMap<PartitionId, Site> {
-    let mut hashes: BTreeMap<PartitionId, BTreeSet<u32>> = BTreeMap::new();
-    for (partition, hash) in transactions.iter().flat_map(|it| &it.locks) {
-        hashes.entry(*partition).or_default().insert(*hash);
-    }
-    hashes.extend(transactions.iter().flat_map(|it| &it.whole).map(|id| (*id, BTreeSet::new())));
-    hashes.iter().map(|(id, hashes)| (*id, Site::new(LockSet::encode(hashes)))).collect()
 }

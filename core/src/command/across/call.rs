@@ -7,18 +7,21 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes};
-use crate::command::across::copies;
+use crate::command::across::{copies, may_cross};
 use crate::command::budget::Budget;
+use crate::command::flush::FLUSHALL;
 use crate::command::long::keys_of;
 use crate::command::moments::{may_name_moment, shift_moments};
-use crate::command::operation::names_its_keys;
-use crate::command::run::{Applying, Run};
+use crate::command::operation::items_for;
+use crate::command::run::{Applying, Run, Stop};
 use crate::command::spec::Spec;
 use crate::command::table::resolve;
 use crate::command::transaction::{Queued, may_join};
-use crate::ids::{KEYSPACES, Keyspace};
+use crate::ids::{KEYSPACES, Keyspace, PartitionId};
 use crate::message::{put_proto, take_proto};
+use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
+use crate::ring::Level;
 use crate::store::{Store, Version};
 
 /// What a call does with its words.
@@ -42,10 +45,14 @@ pub(super) enum Action {
     /// Lowers the bytes that the batch may return or build. The words are that number, a u32. It
     /// needs the level of release 0.4.
     Limit,
+    /// From that level on: like `CopyValue`, but returns only the size of a large value.
+    CopySmall,
+    /// From that level on: returns the names that the patterns of the SORT in its words form.
+    Formed,
 }
 
 impl Action {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 12] = [
         Self::Run,
         Self::Try,
         Self::Watch,
@@ -56,6 +63,8 @@ impl Action {
         Self::CopyRight,
         Self::CopyMember,
         Self::Limit,
+        Self::CopySmall,
+        Self::Formed,
     ];
 }
 
@@ -78,26 +87,35 @@ impl<'a> Call<'a> {
         put_bytes(bytes, self.copies);
     }
 
-    /// Reads calls that stand back to back.
-    pub(super) fn list(bytes: &'a [u8]) -> Result<Vec<Self>, Malformed> {
-        let (mut reader, mut calls) = (Reader::new(bytes), Vec::new());
-        while !reader.is_empty() {
-            calls.push(Self {
-                action: *Action::ALL.get(usize::from(reader.u8()?)).ok_or(Malformed)?,
-                keyspace: take_keyspace(&mut reader)?,
-                proto: take_proto(&mut reader)?,
-                words: reader.bytes()?,
-                copies: reader.bytes()?,
-            });
-        }
-        Ok(calls)
+    pub(super) fn take(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
+        Ok(Self {
+            action: *Action::ALL.get(usize::from(reader.u8()?)).ok_or(Malformed)?,
+            keyspace: take_keyspace(reader)?,
+            proto: take_proto(reader)?,
+            words: reader.bytes()?,
+            copies: reader.bytes()?,
+        })
+    }
+
+    /// Reads calls that stand back to back, up to a malformed one.
+    pub(super) fn each(bytes: &'a [u8]) -> impl Iterator<Item = Self> {
+        let mut reader = Reader::new(bytes);
+        core::iter::from_fn(move || Self::take(&mut reader).ok())
     }
 
     /// Its words as a command.
     pub(super) fn command(&self, buffer: &'a mut ArgsBuffer) -> Result<Queued<'a>, Malformed> {
         let args = buffer.decode(self.words)?;
-        let spec = resolve(&args).ok().filter(|it| may_join(it) && names_its_keys(it, &args));
-        Ok(Queued { spec: spec.ok_or(Malformed)?, keyspace: self.keyspace, args })
+        let is_allowed = |spec: &&Spec| {
+            may_join(spec) && !spec.runs_script() && may_cross(spec, &args, Level::RELEASE_0_4)
+        };
+        let spec = resolve(&args).ok().filter(is_allowed).ok_or(Malformed)?;
+        Ok(Queued { spec, keyspace: self.keyspace, args })
+    }
+
+    /// The items that it takes to read it, and to load its copies.
+    pub(super) fn items(&self) -> usize {
+        1 + items_for(self.words.len()) + copies::items_for(self.copies.len())
     }
 }
 
@@ -108,7 +126,7 @@ pub(super) fn take_keyspace(reader: &mut Reader<'_>) -> Result<Keyspace, Malform
 /// Visits the commands that some calls run.
 pub(crate) fn each_command(calls: &[u8], mut visit: impl FnMut(&Queued<'_>)) {
     let mut buffer = ArgsBuffer::default();
-    for call in Call::list(calls).iter().flatten().filter(|call| call.action == Action::Run) {
+    for call in Call::each(calls).filter(|call| call.action == Action::Run) {
         call.command(&mut buffer).iter().for_each(&mut visit);
     }
 }
@@ -137,6 +155,12 @@ impl Command {
         matches!(self.spec.run, Run::Write(_))
     }
 
+    /// The partitions that it may use, if it does not name its keys.
+    pub(super) fn reach(&self, all: &Partitioning) -> impl Iterator<Item = PartitionId> + use<> {
+        let only = all.whole(self.keyspace).filter(|_| self.spec.id != FLUSHALL);
+        all.each_partition().filter(move |id| only.is_none_or(|only| only == *id))
+    }
+
     /// The call that runs it as it is.
     pub(super) fn call(&self) -> Call<'_> {
         let Self { keyspace, proto, ref words, .. } = *self;
@@ -144,11 +168,33 @@ impl Command {
     }
 }
 
+/// Why a call has not run. It has changed nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Unrun {
+    /// It takes longer than a turn may.
+    Long,
+    /// This is the error for its transaction.
+    Failed(&'static str),
+}
+
+impl From<Malformed> for Unrun {
+    fn from(_: Malformed) -> Self {
+        Self::Failed("ERR malformed call of a transaction")
+    }
+}
+
+impl From<Stop<'static>> for Unrun {
+    fn from(stop: Stop<'static>) -> Self {
+        assert_eq!(stop, Stop::Long, "an error takes the place of the reply");
+        Self::Long
+    }
+}
+
 /// Runs the commands of one batch in one partition.
 ///
 /// **Invariant: the effect of a write depends on the locked keys, the time and version of the
 /// locks, and the earlier writes alone.** So a piece repeats its draft exactly.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Runner {
     /// The source of the next write's random choices.
     seed: Version,
@@ -167,7 +213,8 @@ impl Runner {
         store: &mut Store,
         (applying, budget): (Applying<'_>, &Budget),
         reply: &mut Reply<'_>,
-    ) -> Result<(), Malformed> {
+    ) -> Result<(), Unrun> {
+        applying.afford(call.items())?;
         let Queued { mut spec, keyspace, mut args } = *command;
         let (mut places, mut bytes) = (ArgsBuffer::default(), Vec::new());
         let skew = may_name_moment(spec, &args).then(|| store.skew()).filter(|skew| *skew != 0);
@@ -176,20 +223,17 @@ impl Runner {
             spec = resolve(&args).map_err(|_| Malformed)?;
         }
         let is_kept = call.action == Action::Run && matches!(spec.run, Run::Write(_));
-        self.seed.0 = self.seed.0.wrapping_add(u64::from(is_kept) << 40);
-        self.place += 1;
-
-        let (command, applying) =
-            (Queued { spec, keyspace, args }, Applying { steps: usize::MAX, ..applying });
+        let seed = Version(self.seed.0.wrapping_add(u64::from(is_kept) << 40));
+        let (next, command) =
+            (Self { seed, place: self.place + 1 }, Queued { spec, keyspace, args });
         let mut run_in = |store: &mut Store| {
-            store.pin_chance(Some(self.seed));
-            let done = command.run(self.place, store, applying, budget, None, reply);
-            assert!(done.is_ok(), "the command has no limit of steps");
+            store.pin_chance(Some(seed));
+            let done = command.run(next.place, store, applying, budget, None, reply);
             store.pin_chance(None);
+            done.map(|()| *self = next)
         };
         if call.action == Action::Run && call.copies.is_empty() {
-            run_in(store);
-            return Ok(());
+            return Ok(run_in(store)?);
         }
         let mut scratch = store.scratch();
         let foreign = copies::load(call.copies, &mut scratch, applying)?;
@@ -198,7 +242,7 @@ impl Runner {
         for key in &own {
             scratch.borrow_key(*key, store);
         }
-        run_in(&mut scratch);
+        run_in(&mut scratch)?;
         if is_kept {
             store.take_over(&own, &mut scratch, applying.version);
         }

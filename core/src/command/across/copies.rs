@@ -2,13 +2,15 @@
 //!
 //! A copy has only what its command can notice: the type of a destination, one end of a list for
 //! LMOVE, one member for SMOVE, or else the whole value. It is empty for a missing key, and
-//! otherwise `time of its log u64 | skew i64 | records`, by [`Store::export`].
+//! otherwise `time of its log u64 | skew i64 | records`, by [`Store::export`]. A `size u64` alone
+//! stands for a large value that was not to be copied.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_short, put_u8, put_u64};
-use crate::command::across::call::{Action, take_keyspace};
+use crate::command::across::TOO_LARGE;
+use crate::command::across::call::{Action, Unrun, take_keyspace};
 use crate::command::run::Applying;
 use crate::ids::Key;
 use crate::store::{Content, Kind, Store, Version, retime};
@@ -22,23 +24,43 @@ const SAME_TIME_MS: u64 = 100;
 /// leave the times in streams as they are.
 const GAP: u8 = u8::MAX;
 
-/// Appends the copy of a key to `out`. Returns false if it would have more than `most` bytes.
+/// The bytes up to which a value is small.
+const SMALL: usize = 8 << 10;
+
+/// The items that take as long as it takes to make or load copies of this many bytes.
+pub(super) fn items_for(bytes: usize) -> usize {
+    bytes / 64
+}
+
+/// The size of a large value, if a result has that instead of a copy.
+pub(super) fn size_in(result: &[u8]) -> Option<u64> {
+    result.try_into().ok().map(u64::from_le_bytes)
+}
+
+/// Appends the copy of a key to `out`. It may have `most` bytes.
 pub(super) fn make(
     (action, key, member): (Action, Key<'_>, &[u8]),
-    (store, now): (&Store, WallTime),
+    (store, applying): (&Store, Applying<'_>),
     most: usize,
     out: &mut Vec<u8>,
-) -> bool {
+) -> Result<(), Unrun> {
+    let now = applying.now;
     let value = store.get(key).filter(|value| value.ends_at().is_none_or(|at| at > now));
-    let Some(value) = value else { return true };
+    let Some(value) = value else { return Ok(()) };
+    let is_whole = matches!(action, Action::CopyValue | Action::CopySmall);
+    let bytes = if is_whole { value.content.bytes() } else { 0 };
+    if action == Action::CopySmall && bytes > SMALL.min(most / 8) {
+        put_u64(out, bytes as u64);
+        return Ok(());
+    } else if bytes > most {
+        return Err(Unrun::Failed(TOO_LARGE));
+    }
+    applying.afford(items_for(bytes))?;
     put_u64(out, now.0);
     put_u64(out, store.skew().cast_unsigned());
-    if action == Action::CopyValue {
-        let fits = value.content.bytes() <= most;
-        if fits {
-            store.export_whole(key, out);
-        }
-        return fits;
+    if is_whole {
+        store.export_whole(key, out);
+        return Ok(());
     }
     let (mut stub, version) = (store.scratch(), Version(1));
     match value.content {
@@ -60,7 +82,7 @@ pub(super) fn make(
         _ => stub.set(key, b"", None, version),
     }
     stub.export_whole(key, out);
-    true
+    Ok(())
 }
 
 /// Adds the gap, before the first copy of a call.

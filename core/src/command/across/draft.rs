@@ -1,175 +1,376 @@
-//! A draft: the locked keys of a partition, as the calls of a batch have left them so far. Only the
-//! leader has it, and it shares large values with the store.
+//! A draft: the frozen keys of a partition, as the calls of a batch have left them so far. It shares
+//! large values with the store, so any thread can run its calls.
 //!
 //! **Invariant: a draft meets all bounds and quotas, so its piece needs none.**
 
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::bytes::{Malformed, Reader, patch_u32, put_u32};
-use crate::command::across::call::{Action, Call, Runner};
-use crate::command::across::{MOST_BYTES, TOO_LARGE, copies};
+use crate::bytes::{Malformed, Reader, patch_u32, put_short, put_u32};
+use crate::command::across::all_keys::{self, AllKeys};
+use crate::command::across::call::{Action, Call, Runner, Unrun};
+use crate::command::across::{TOO_LARGE, copies};
 use crate::command::budget::Budget;
 use crate::command::closed::CLOSED;
+use crate::command::flush::{FLUSHALL, is_flush};
 use crate::command::long::keys_of;
 use crate::command::quota::{Grant, OOM};
 use crate::command::run::Applying;
 use crate::command::scripts::export_texts;
-use crate::command::transaction::Watched;
+use crate::command::sort::formed_keys;
+use crate::command::transaction::{Queued, Watched};
 use crate::config::Bug;
-use crate::ids::Key;
+use crate::ids::{Key, Keyspace};
+use crate::placement::KeyspaceSet;
 use crate::resp::{ArgsBuffer, Reply};
 use crate::room::Drafted;
-use crate::store::{KeySet, Locks, Store};
+use crate::store::{KeySet, Locks, Store, Version};
+use crate::time::WallTime;
 
-const MALFORMED: &str = "ERR malformed call of a transaction";
-
-/// The error for the transaction whose call has ended a draft.
-struct Failure(&'static str);
-
-impl From<Malformed> for Failure {
-    fn from(_: Malformed) -> Self {
-        Self(MALFORMED)
-    }
-}
+/// A draft drops the keys that it has only read once they have this many bytes.
+const READ_BYTES: usize = 256 << 10;
 
 /// The bytes that a draft may use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DraftLimits {
-    /// See [`crate::config::Limits::result_bytes`].
-    pub(crate) result_bytes: usize,
+    /// See [`super::most_across`].
+    pub(crate) most: usize,
     /// It may store its `own` part of the free memory. Beyond that, the drafts of its engine may
     /// together store one result, as far as the `shared` memory lasts.
     pub(crate) own: usize,
     pub(crate) shared: usize,
 }
 
+/// How far a round has come.
+#[derive(Debug)]
+pub(crate) enum Ran {
+    /// These are its results, each with its length.
+    Done(Vec<u8>),
+    /// It needs [`Draft::run_apart`].
+    Long,
+    /// This is the error for the transaction. The draft is of no more use.
+    Failed(&'static str),
+}
+
 /// The draft of one batch.
 #[derive(Debug)]
 pub(crate) struct Draft {
-    /// The keys that calls have named. Locked keys are frozen, so each is fetched on first use.
+    /// The keys that calls have named. They are frozen, so each is fetched on first use.
     keys: Store,
     fetched: KeySet,
+    flushed: KeyspaceSet,
+    /// The latest fetched keys, each with whether it has existed, and their bytes.
+    read: (Vec<(Keyspace, Vec<u8>, bool)>, usize),
+    /// The time and the version of its writes.
+    now: WallTime,
+    version: Version,
     runner: Runner,
-    /// The bytes that the calls of the batch may return, and those that further calls here may
-    /// return or build.
-    most: usize,
-    room: usize,
+    /// The calls of the present round, the place of the next one, and the results so far.
+    calls: Vec<u8>,
+    next: usize,
+    results: Vec<u8>,
+    error: Option<&'static str>,
     limits: DraftLimits,
+    /// The bytes that its calls have built, and those that they have stored.
+    built: usize,
+    stored: usize,
+    /// Its own share in the count of its engine, and that of the other drafts.
+    booked: Drafted,
+    others: Drafted,
     bug: Bug,
 }
 
 impl Draft {
     /// The draft of a locked store.
     pub(crate) fn new(store: &Store, limits: DraftLimits, bug: Bug) -> Self {
-        let runner = Runner::new(locks_of(store).version);
-        let (keys, most) = (store.scratch(), limits.result_bytes.min(MOST_BYTES));
-        let limits = DraftLimits { shared: limits.shared.min(limits.result_bytes), ..limits };
-        Self { keys, fetched: KeySet::new(), runner, most, room: most, limits, bug }
+        let Locks { batch, at, version, .. } = store.locks().expect("a draft needs its locks");
+        let booked = Drafted { batch, ..Drafted::default() };
+        Self { booked, ..Self::at((at, version), store, limits, bug) }
     }
 
-    /// Runs a round of calls. Returns their results, each with its length. After an error, the
-    /// draft is of no more use.
+    /// The draft of a store that does not change while it is in use.
+    pub(super) fn at(
+        (now, version): (WallTime, Version),
+        store: &Store,
+        limits: DraftLimits,
+        bug: Bug,
+    ) -> Self {
+        Self {
+            keys: store.scratch(),
+            fetched: KeySet::new(),
+            flushed: KeyspaceSet::default(),
+            read: (Vec::new(), 0),
+            now,
+            version,
+            runner: Runner::new(version),
+            calls: Vec::new(),
+            next: 0,
+            results: Vec::new(),
+            error: None,
+            limits: DraftLimits { shared: limits.shared.min(limits.most), ..limits },
+            built: 0,
+            stored: 0,
+            booked: Drafted::default(),
+            others: Drafted::default(),
+            bug,
+        }
+    }
+
+    /// Takes the calls of the next round.
+    pub(crate) fn begin(&mut self, calls: Vec<u8>) {
+        assert!(self.calls.is_empty(), "one round ends before the next begins");
+        self.calls = calls;
+        if self.read.1 > READ_BYTES {
+            for (keyspace, name, has_existed) in core::mem::take(&mut self.read).0 {
+                let key = Key { keyspace, name: &name };
+                match self.keys.get(key) {
+                    Some(value) if value.version != self.version => self.keys.give_back(key),
+                    None if !has_existed => {}
+                    _ => continue,
+                }
+                self.fetched.remove(&(keyspace, name));
+            }
+        }
+    }
+
+    /// Goes on with the round, until `visited` reaches `steps`.
     pub(crate) fn run(
         &mut self,
-        calls: &[u8],
         store: &Store,
         all: &mut Drafted,
-    ) -> Result<Vec<u8>, &'static str> {
-        let batch = locks_of(store).batch;
-        if all.batch != batch {
-            *all = Drafted { batch, ..Drafted::default() };
-        }
-        let (mut results, mut buffer) = (Vec::new(), ArgsBuffer::default());
-        for call in Call::list(calls).map_err(|_| MALFORMED)? {
-            // The coordinator would refuse the results of the other drafts and these together.
-            self.room = self.room.min(self.most.saturating_sub(all.returned));
-            let start = results.len();
-            put_u32(&mut results, 0);
-            let built = self.call(&call, (store, all), &mut buffer, &mut results);
-            let (built, length) = (built.map_err(|it| it.0)?, results.len() - start - 4);
-            // A call that runs out of room uses all of it. It would not fail in the piece.
-            self.room = self.room.saturating_sub(built.max(length));
-            if self.room == 0 {
-                return Err(TOO_LARGE);
+        (steps, visited): (usize, &Cell<usize>),
+    ) -> Ran {
+        self.book(all);
+        let done = self.run_calls(Some(store), steps, visited);
+        self.book(all);
+        match done {
+            Ok(()) => {
+                (self.calls, self.next) = (Vec::new(), 0);
+                self.keys.take_events();
+                self.results.shrink_to_fit();
+                Ran::Done(core::mem::take(&mut self.results))
             }
-            all.returned += length;
-            patch_u32(&mut results, start, length as u32);
+            Err(Unrun::Long) => Ran::Long,
+            Err(Unrun::Failed(error)) => Ran::Failed(error),
         }
-        self.keys.take_events();
-        results.shrink_to_fit();
-        Ok(results)
     }
 
-    /// Appends the result of a call. Returns the bytes that it has built.
+    /// Fetches all keys that [`Draft::run_apart`] will need.
+    pub(crate) fn prepare(&mut self, store: &Store) {
+        let (calls, mut buffer) = (core::mem::take(&mut self.calls), ArgsBuffer::default());
+        for call in Call::each(&calls[self.next..]).take_while(|call| !needs_store(call)) {
+            if let Err(Unrun::Failed(error)) = self.fetch_for(&call, store, &mut buffer) {
+                self.error = Some(error);
+            }
+        }
+        self.calls = calls;
+    }
+
+    /// Runs calls outside of turns, up to one that needs the store. [`Draft::run`] ends the round.
+    pub(crate) fn run_apart(&mut self) {
+        if let Err(Unrun::Failed(error)) = self.run_calls(None, usize::MAX, &Cell::new(0)) {
+            self.error = Some(error);
+        }
+    }
+
+    /// Updates its share in the bytes of all drafts of its engine.
+    fn book(&mut self, all: &mut Drafted) {
+        let Drafted { batch, returned, stored } = self.booked;
+        let [returned, stored] = [(all.returned, returned), (all.stored, stored)]
+            .map(|(sum, own)| if all.batch == batch { sum.saturating_sub(own) } else { 0 });
+        self.others = Drafted { batch, returned, stored };
+        self.booked = Drafted { batch, returned: self.results.len(), stored: self.stored };
+        *all = Drafted {
+            batch,
+            returned: returned + self.booked.returned,
+            stored: stored + self.stored,
+        };
+    }
+
+    fn run_calls(
+        &mut self,
+        store: Option<&Store>,
+        steps: usize,
+        visited: &Cell<usize>,
+    ) -> Result<(), Unrun> {
+        self.error.map_or(Ok(()), |error| Err(Unrun::Failed(error)))?;
+        let Self { now, version, bug, .. } = *self;
+        let applying = Applying { now, version, steps, visited, bug };
+        let (calls, mut results) =
+            (core::mem::take(&mut self.calls), core::mem::take(&mut self.results));
+        let (mut reader, mut buffer) = (Reader::new(&calls[self.next..]), ArgsBuffer::default());
+        let mut done = Ok(());
+        while done.is_ok() && !reader.is_empty() {
+            let (call, start) = (Call::take(&mut reader)?, results.len());
+            put_u32(&mut results, 0);
+            done = self.call(&call, (store, applying), &mut buffer, &mut results);
+            if done.is_ok() {
+                let length = results.len() - start - 4;
+                patch_u32(&mut results, start, length as u32);
+                self.next = calls.len() - reader.len();
+            } else {
+                results.truncate(start);
+            }
+        }
+        (self.calls, self.results) = (calls, results);
+        done
+    }
+
+    /// Appends the result of a call.
     fn call(
         &mut self,
         call: &Call<'_>,
-        (store, all): (&Store, &mut Drafted),
+        (store, applying): (Option<&Store>, Applying<'_>),
         buffer: &mut ArgsBuffer,
-        result: &mut Vec<u8>,
-    ) -> Result<usize, Failure> {
-        let Locks { at: now, version, .. } = locks_of(store);
-        if matches!(call.action, Action::Run | Action::Try) {
-            let command = call.command(buffer)?;
-            for key in keys_of(command.spec, &command.args, command.keyspace) {
-                self.fetch(key, store)?;
+        results: &mut Vec<u8>,
+    ) -> Result<(), Unrun> {
+        match store {
+            Some(store) => self.fetch_for(call, store, buffer)?,
+            None if needs_store(call) => return Err(Unrun::Long),
+            None => {}
+        }
+        // The coordinator would refuse the results of the other drafts and these together.
+        let used = self.built.max(self.others.returned + results.len());
+        let (room, start) = (self.limits.most.saturating_sub(used), results.len());
+        let mut built = 0;
+        match call.action {
+            Action::Run | Action::Try => {
+                let reply = &mut Reply::new(results, call.proto).within(room);
+                let command = (call, &call.command(buffer)?);
+                built = self.run_command(command, (store, applying), reply)?;
+                built = if reply.is_spent() { room } else { built };
             }
-            let DraftLimits { own, shared, .. } = self.limits;
-            let room = Grant::of_node(own.max(shared.saturating_sub(all.stored)));
-            let (budget, visited) = (Budget::new(self.room, room), &Cell::new(0));
-            // A script may have made the arguments, which no node has admitted then.
-            if command.spec.ceiling().is_some() {
-                budget.claim_room(call.words.len()).map_err(|_| Failure(OOM))?;
+            Action::Limit => {
+                self.limits.most = self.limits.most.min(Reader::new(call.words).u32()? as usize);
             }
-            let applying = Applying { now, version, steps: usize::MAX, visited, bug: self.bug };
-            let reply = &mut Reply::new(result, call.proto).within(self.room);
-            self.runner.run((call, &command), &mut self.keys, (applying, &budget), reply)?;
-            if budget.has_refused() {
-                return Err(Failure(OOM));
+            Action::Formed => {
+                let Queued { spec, keyspace, args } = call.command(buffer)?;
+                let source = self.keys.get(Key { keyspace, name: args.at(1) });
+                applying.afford(copies::items_for(source.map_or(0, |it| it.content.bytes())))?;
+                let names = formed_keys((spec, &args), source, room);
+                let names = names.ok_or(Unrun::Failed(TOO_LARGE))?;
+                names.iter().for_each(|name| put_short(results, name));
             }
-            self.limits.own = own.saturating_sub(budget.stored());
-            all.stored += budget.stored();
-            return Ok(if reply.is_spent() { self.room } else { budget.claimed() });
+            _ => self.look(call, (store, applying), room, buffer, results)?,
         }
-        if call.action == Action::Limit {
-            self.most = self.most.min(Reader::new(call.words).u32()? as usize);
-            return Ok(0);
+        // A call that runs out of room uses all of it. It would not fail in the piece.
+        if built.max(results.len() - start) >= room {
+            return Err(Unrun::Failed(TOO_LARGE));
         }
-        let words = buffer.decode(call.words)?;
-        let (name, detail) = words.get(0).zip(words.get(1)).ok_or(Malformed)?;
-        if call.action == Action::Texts {
-            export_texts(name, detail, store, result);
-            return Ok(0);
-        }
-        let key = Key { keyspace: call.keyspace, name };
-        self.fetch(key, store)?;
-        if call.action == Action::Watch {
-            let is_current = Watched::take(&mut Reader::new(detail))?.holds(key, &self.keys, now);
-            result.extend((!is_current).then_some(1));
-            return Ok(0);
-        }
-        let fits = copies::make((call.action, key, detail), (&self.keys, now), self.room, result);
-        Ok(if fits { 0 } else { self.room })
+        self.built += built;
+        Ok(())
     }
 
-    fn fetch(&mut self, key: Key<'_>, store: &Store) -> Result<(), Failure> {
+    /// Returns the bytes that the command has built.
+    fn run_command(
+        &mut self,
+        (call, command): (&Call<'_>, &Queued<'_>),
+        (store, applying): (Option<&Store>, Applying<'_>),
+        reply: &mut Reply<'_>,
+    ) -> Result<usize, Unrun> {
+        let Queued { spec, keyspace, .. } = *command;
+        if all_keys::includes(spec) && !is_flush(spec) {
+            let Self { now, keys: ref draft, ref fetched, .. } = *self;
+            let frozen = store.filter(|_| !self.flushed.has(keyspace));
+            AllKeys { keyspace, now, draft, frozen, fetched }.read(command, reply);
+            return Ok(0);
+        }
+        // A flush needs the store, so it cannot wait for another thread.
+        let steps = if is_flush(spec) { usize::MAX } else { applying.steps };
+        let DraftLimits { own, shared, .. } = self.limits;
+        let free = own.max(shared.saturating_sub(self.others.stored)).saturating_sub(self.stored);
+        let free = if own == usize::MAX { own } else { free };
+        let budget = Budget::new(reply.most(), Grant::of_node(free));
+        // A script may have made the arguments, which no node has admitted then.
+        if spec.ceiling().is_some() {
+            budget.claim_room(call.words.len()).map_err(|_| Unrun::Failed(OOM))?;
+        }
+        let how = (Applying { steps, ..applying }, &budget);
+        self.runner.run((call, command), &mut self.keys, how, reply)?;
+        if budget.has_refused() {
+            return Err(Unrun::Failed(OOM));
+        }
+        if is_flush(spec) {
+            let all = KeyspaceSet(u16::MAX);
+            self.flushed = if spec.id == FLUSHALL { all } else { self.flushed.with(keyspace) };
+        }
+        self.stored += budget.stored();
+        Ok(budget.claimed())
+    }
+
+    /// Appends the result of a call that looks at one key, or at the texts of scripts.
+    fn look(
+        &self,
+        call: &Call<'_>,
+        (store, applying): (Option<&Store>, Applying<'_>),
+        room: usize,
+        buffer: &mut ArgsBuffer,
+        result: &mut Vec<u8>,
+    ) -> Result<(), Unrun> {
+        let words = buffer.decode(call.words)?;
+        let (name, detail) = words.get(0).zip(words.get(1)).ok_or(Malformed)?;
+        let key = Key { keyspace: call.keyspace, name };
+        match call.action {
+            Action::Texts => export_texts(name, detail, store.ok_or(Malformed)?, result),
+            Action::Watch => {
+                let watched = Watched::take(&mut Reader::new(detail))?;
+                result.extend((!watched.holds(key, &self.keys, self.now)).then_some(1));
+            }
+            action => copies::make((action, key, detail), (&self.keys, applying), room, result)?,
+        }
+        Ok(())
+    }
+
+    fn fetch_for(
+        &mut self,
+        call: &Call<'_>,
+        store: &Store,
+        buffer: &mut ArgsBuffer,
+    ) -> Result<(), Unrun> {
+        match call.action {
+            Action::Limit | Action::Texts => Ok(()),
+            Action::Run | Action::Try | Action::Formed => {
+                let Queued { spec, keyspace, args } = call.command(buffer)?;
+                if spec.keys.is_empty() && !store.locks().is_some_and(|it| it.keys.covers_all()) {
+                    return Err(Malformed.into());
+                }
+                keys_of(spec, &args, keyspace).try_for_each(|key| self.fetch(key, store))
+            }
+            _ => {
+                let name = buffer.decode(call.words)?.get(0).ok_or(Malformed)?;
+                self.fetch(Key { keyspace: call.keyspace, name }, store)
+            }
+        }
+    }
+
+    fn fetch(&mut self, key: Key<'_>, store: &Store) -> Result<(), Unrun> {
         if !self.fetched.insert((key.keyspace, key.name.to_vec())) {
             return Ok(());
         }
         if store.closed().1.has(key.keyspace) {
-            return Err(Failure(CLOSED));
+            return Err(Unrun::Failed(CLOSED));
         }
-        // A key without a lock belongs to another partition.
-        if locks_of(store).keys.covers(key.name) {
-            self.keys.borrow_key(key, store);
-        } else if store.get(key).is_some() {
-            return Err(Malformed.into());
+        let value = store.get(key);
+        let kept = value.filter(|_| !self.flushed.has(key.keyspace));
+        self.read.0.push((key.keyspace, key.name.to_vec(), kept.is_some()));
+        self.read.1 += key.name.len() + kept.map_or(0, |value| value.content.bytes());
+        let locks = store.locks().filter(|locks| locks.batch == self.booked.batch);
+        if locks.is_some_and(|locks| !locks.keys.covers(key.name)) {
+            // It belongs to another partition.
+            return value.map_or(Ok(()), |_| Err(Malformed.into()));
+        }
+        self.keys.borrow_key(key, store);
+        if self.flushed.has(key.keyspace) {
+            self.keys.remove(key, self.version);
         }
         Ok(())
     }
 }
 
-fn locks_of(store: &Store) -> Locks<'_> {
-    store.locks().expect("a draft lasts as long as its locks")
+/// Whether a call needs more of the store than the keys that it names.
+fn needs_store(call: &Call<'_>) -> bool {
+    let is_on_all_keys = |it: Queued<'_>| it.spec.keys.is_empty();
+    call.action == Action::Texts
+        || call.action == Action::Run
+            && call.command(&mut ArgsBuffer::default()).is_ok_and(is_on_all_keys)
 }

@@ -1,32 +1,36 @@
-//! One transaction at the coordinator: its watched keys, then its commands one by one.
+//! One transaction: its watched keys, then its commands.
+//!
+//! **Invariant: a command makes no call while an earlier one that shares a key with it may make
+//! more.** Others share their rounds. A script may use any key.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command::across::call::{Action, Call, Command};
-use crate::command::across::rounds::{Calls, Rounds, encode};
-use crate::command::across::spread::{Pending, spread};
-use crate::command::across::{TOO_LARGE, may_cross};
+use crate::command::across::pending::Pending;
+use crate::command::across::rounds::{Rounds, Terms, encode};
+use crate::command::across::spread::{Probe, spread};
+use crate::command::across::{UNAVAILABLE, may_cross};
 use crate::command::closed::CLOSED;
 use crate::command::long::keys_of;
-use crate::command::operation::SEALED;
+use crate::command::operation::{SEALED, names_its_keys};
 use crate::command::scope::Scope;
 use crate::command::scripts::{Interpreter, Micros, Publication, ScriptAcross, Yield};
-use crate::command::transaction::{Queued, Transaction, submitted_under};
+use crate::command::transaction::{MALFORMED, Queued, Transaction, submitted_under};
 use crate::config::Flaw;
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::ring::Ring;
 use crate::store::LockSet;
+use crate::time::Instant;
 
-/// The calls that the scripts of a transaction may make. Each takes a round.
-const MOST_CALLS: usize = 1_000;
-/// How often they may reach an unlocked key. Each time takes another attempt.
-const MOST_SETBACKS: usize = 16;
+/// The most commands that wait for results, or for earlier commands, at once.
+const MOST_OPEN: usize = 256;
+/// The most scripts that may pass a limit. Each takes another attempt.
+const MOST_ABORTED: usize = 4;
 
-const MALFORMED: &str = "ERR malformed transaction";
 const UNNAMED: &str = "CROSSSLOT A transaction across partitions must name its keys, so it can use \
     neither patterns nor commands on all keys; nothing was done";
 
@@ -41,7 +45,11 @@ pub(crate) struct Host<'a> {
     pub(crate) steps: u64,
     /// What the next script gets from TIME.
     pub(crate) time: &'a mut Micros,
-    pub(crate) flaw: Flaw,
+    pub(crate) now: Instant,
+    /// See [`crate::config::Limits::result_bytes`].
+    pub(crate) result_bytes: usize,
+    /// The partitions that have failed.
+    pub(crate) suspects: &'a mut BTreeSet<PartitionId>,
 }
 
 /// The drafts have calls that must not count, so the batch has to begin anew.
@@ -57,11 +65,14 @@ pub(crate) struct Execution {
     watched: Vec<(Keyspace, Vec<u8>, Vec<u8>)>,
     commands: Vec<Command>,
     pub(super) locks: BTreeSet<Lock>,
-    /// The partitions in which a script has used an undeclared key. They are locked whole.
-    pub(super) whole: BTreeSet<PartitionId>,
-    setbacks: usize,
+    /// The partitions in which it is known to use other keys than it names.
+    pub(super) reached: BTreeSet<PartitionId>,
+    pub(super) has_script: bool,
+    has_write: bool,
     /// Whether it needs a result before it can make all its calls.
     pub(crate) is_dependent: bool,
+    /// The errors of the scripts that have passed a limit, by place. They do not run again.
+    aborted: BTreeMap<usize, Vec<u8>>,
     /// Its reply, if it does not run.
     refusal: Option<Vec<u8>>,
     attempt: Attempt,
@@ -70,24 +81,24 @@ pub(crate) struct Execution {
 /// The progress of a transaction in the present drafts.
 #[derive(Debug, Default)]
 struct Attempt {
-    watches: Option<Calls>,
-    /// Whether a watched key has changed.
-    is_outdated: bool,
-    /// One for each command that has made all its calls.
-    replies: Vec<Pending>,
-    /// What the next command, or the call of its script, has to know first.
-    probe: Option<Calls>,
+    has_begun: bool,
+    watches: Probe,
+    /// Whether a watched key has changed, once that is known.
+    is_outdated: Option<bool>,
+    /// One for each command that was reached. An open one has none yet.
+    replies: Vec<Option<Pending>>,
+    /// The commands that may make further calls, in their order.
+    open: Vec<(usize, Probe)>,
     script: Option<ScriptAcross>,
     /// The command for which the script waits.
     call: Option<(Command, Option<Pending>)>,
-    calls: usize,
     published: Vec<Publication>,
 }
 
 impl Execution {
     /// The transaction in the arguments of EXEC. `seed` begins the random numbers of its scripts.
     pub(crate) fn new(args: &Args<'_>, proto: Proto, ring: &Ring, seed: u64) -> Self {
-        let Ok(Transaction { watched, commands }) = Transaction::parse(args) else {
+        let Ok(Transaction { watched, commands, .. }) = Transaction::parse(args) else {
             return Self::refused(MALFORMED);
         };
         let partitioning = ring.partitioning();
@@ -103,20 +114,26 @@ impl Execution {
             keys.push(key);
         }
         for command @ Queued { spec, keyspace, args } in &commands {
-            if !may_cross(spec, args) {
+            if !may_cross(spec, args, ring.level()) {
                 return Self::refused(UNNAMED);
             }
-            let before = keys.len();
+            let (before, command) = (keys.len(), Command::new(command, proto));
             keys.extend(keys_of(spec, args, *keyspace));
             let is_split = matches!(spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
             new.is_dependent |= spec.runs_script() || keys.len() > before + 1 && !is_split;
-            new.commands.push(Command::new(command, proto));
+            new.has_script |= spec.runs_script();
+            new.has_write |= command.writes();
+            if !spec.runs_script() && !names_its_keys(spec, args) {
+                new.reached.extend(command.reach(partitioning));
+            }
+            new.commands.push(command);
         }
         if keys.iter().any(|key| ring.eventual_keyspaces().has(key.keyspace)) {
             return Self::refused(CLOSED);
         }
         new.locks = keys.iter().map(|key| lock_of(*key, partitioning)).collect();
-        if new.locks.is_empty() { Self::refused(UNNAMED) } else { new }
+        new.reached.extend(new.locks.is_empty().then_some(partitioning.first()));
+        new
     }
 
     /// A transaction that does nothing, and gets this error.
@@ -126,9 +143,9 @@ impl Execution {
         Self { refusal: Some(bytes), ..Self::default() }
     }
 
-    /// Its participants, some of them several times.
+    /// Its participants as far as they are known, some of them several times.
     pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionId> {
-        self.locks.iter().map(|(partition, _)| *partition).chain(self.whole.iter().copied())
+        self.locks.iter().map(|(partition, _)| *partition).chain(self.reached.iter().copied())
     }
 
     pub(super) fn runs(&self) -> bool {
@@ -137,9 +154,9 @@ impl Execution {
 
     /// Whether it may make further calls.
     pub(super) fn is_open(&self) -> bool {
-        let Attempt { watches, is_outdated, replies, .. } = &self.attempt;
-        let is_unchecked = watches.as_ref().map_or(!self.watched.is_empty(), |it| !it.is_empty());
-        !is_outdated && (is_unchecked || replies.len() < self.commands.len())
+        let Attempt { is_outdated, replies, open, .. } = &self.attempt;
+        let has_commands = !open.is_empty() || replies.len() < self.commands.len();
+        is_outdated.map_or(self.runs(), |is_outdated| !is_outdated && has_commands)
     }
 
     /// Bytes of the Lua heap of its script.
@@ -148,69 +165,95 @@ impl Execution {
     }
 
     pub(super) fn has_begun(&self) -> bool {
-        self.attempt.watches.is_some()
+        self.attempt.has_begun
     }
 
-    /// Forgets its calls. Its scripts may use all partitions that the batch locks `whole`.
-    pub(super) fn restart(&mut self, whole: &BTreeSet<PartitionId>) {
-        if self.commands.iter().any(|command| command.spec.runs_script()) {
-            self.whole.clone_from(whole);
-        }
+    /// Forgets its calls.
+    pub(super) fn restart(&mut self) {
         self.attempt = Attempt::default();
     }
 
-    /// Makes calls until it needs a result, or has made all.
+    /// Makes calls until it needs a result, or has made all. Only scripts need the `host`.
     pub(super) fn advance(
         &mut self,
         rounds: &mut Rounds,
-        host: &mut Host<'_>,
+        mut host: Option<&mut Host<'_>>,
     ) -> Result<(), Setback> {
+        self.attempt.has_begun = true;
         if !self.has_current_keys(rounds) {
             return Ok(());
         }
-        while let Some(command) = self.commands.get(self.attempt.replies.len()) {
-            let pending = if command.spec.runs_script() {
-                self.run_script(rounds, host)?
-            } else {
-                spread(command, &mut self.attempt.probe, rounds)
+        let Terms { partitioning, flaw, .. } = rounds.terms;
+        let is_ordered = self.has_write && !Flaw::CommandsPassEachOther.active(flaw);
+        // The locks of the open commands so far. `None` stands for all keys.
+        let mut busy = Some(BTreeSet::new());
+        let mut earlier = core::mem::take(&mut self.attempt.open).into_iter();
+        while let Some((place, mut probe)) = earlier.next().or_else(|| self.reach(busy.is_some())) {
+            let command = &self.commands[place];
+            let is_free = self.attempt.open.is_empty()
+                || busy
+                    .as_ref()
+                    .zip(locks_of(command, &partitioning))
+                    .is_some_and(|(busy, own)| !is_ordered || busy.is_disjoint(&own));
+            self.attempt.replies[place] = match host.as_deref_mut() {
+                _ if !is_free => None,
+                Some(host) if command.spec.runs_script() => {
+                    self.run_script(place, &mut probe, rounds, host)?
+                }
+                _ => spread(command, &mut probe, rounds),
             };
-            let Some(pending) = pending else { break };
-            self.attempt.replies.push(pending);
+            if self.attempt.replies[place].is_none() {
+                let own = locks_of(&self.commands[place], &partitioning);
+                busy = busy.zip(own).map(|(mut busy, own)| {
+                    busy.extend(own);
+                    busy
+                });
+                self.attempt.open.push((place, probe));
+            }
         }
         Ok(())
     }
 
+    /// The next command that was not reached yet, if it `may_begin` beside the open ones.
+    fn reach(&mut self, may_begin: bool) -> Option<(usize, Probe)> {
+        let Attempt { replies, open, .. } = &mut self.attempt;
+        (may_begin && replies.len() < self.commands.len() && open.len() < MOST_OPEN).then(|| {
+            replies.push(None);
+            (replies.len() - 1, Probe::default())
+        })
+    }
+
     /// Whether it is known that no watched key has changed.
     fn has_current_keys(&mut self, rounds: &mut Rounds) -> bool {
-        let watches = self.attempt.watches.get_or_insert_with(|| {
-            rounds.collect(|rounds| {
+        let Attempt { watches, is_outdated, .. } = &mut self.attempt;
+        *is_outdated = is_outdated.or_else(|| {
+            let changes = watches.ask(rounds, |rounds| {
                 for (keyspace, name, state) in &self.watched {
                     rounds.look(Action::Watch, Key { keyspace: *keyspace, name }, state);
                 }
-            })
+            })?;
+            Some(changes.iter().any(|change| !change.is_empty()))
         });
-        if let Some(changes) = rounds.results(watches) {
-            self.attempt.is_outdated |= changes.iter().any(|change| !change.is_empty());
-            *watches = 0..0;
-        }
-        watches.start == watches.end && !self.attempt.is_outdated
+        *is_outdated == Some(false)
     }
 
-    /// Goes on with the next command, which is a script. Returns its reply once it has ended.
+    /// Goes on with a script. Returns its reply once it has ended.
     fn run_script(
         &mut self,
+        place: usize,
+        probe: &mut Probe,
         rounds: &mut Rounds,
         host: &mut Host<'_>,
     ) -> Result<Option<Pending>, Setback> {
         if self.attempt.script.is_none() {
-            match self.begin_script(rounds, host) {
+            match self.begin_script(place, probe, rounds, host) {
                 None => return Ok(None),
                 Some(Ok(script)) => self.attempt.script = Some(script),
                 Some(Err(error)) => return Ok(Some(Pending::Ready(error))),
             }
         }
         loop {
-            let Attempt { script, call, probe, published, .. } = &mut self.attempt;
+            let Attempt { script, call, published, .. } = &mut self.attempt;
             let running = script.as_mut().expect("it has begun");
             if let Some((command, pending)) = call {
                 *pending = pending.take().or_else(|| spread(command, probe, rounds));
@@ -218,14 +261,14 @@ impl Execution {
                 let reply = &mut Reply::new(&mut result, command.proto);
                 match pending.as_ref().and_then(|pending| pending.put(rounds, reply)) {
                     None => return Ok(None),
-                    Some(Ok(())) => running.answer(result),
+                    Some(Ok(())) => running.answer(result, host.now),
                     Some(Err(Malformed)) => return Err(self.fail(MALFORMED)),
                 }
-                *call = None;
+                (*call, *probe) = (None, Probe::default());
             }
             match running.resume(&mut host.steps, self.proto, published) {
                 Yield::Paused => return Ok(None),
-                Yield::Calls(command) => self.admit(command, &rounds.partitioning)?,
+                Yield::Calls(command) => self.admit(command, &rounds.terms, host.suspects)?,
                 Yield::Ended(reply) => {
                     running.report_calls(host.interpreter);
                     *script = None;
@@ -233,54 +276,63 @@ impl Execution {
                 }
                 Yield::Aborted(error) => {
                     running.report_calls(host.interpreter);
-                    *self = Self { refusal: Some(error), ..Self::default() };
+                    if self.aborted.len() == MOST_ABORTED {
+                        *self = Self { refusal: Some(error), ..Self::default() };
+                    } else {
+                        self.aborted.insert(place, error);
+                    }
                     return Err(Setback);
                 }
             }
         }
     }
 
-    /// Fetches the text of the next command from a participant, and compiles it. `Err`: its reply.
+    /// Fetches the text of a script from a participant, and compiles it. `Err` is its reply.
     fn begin_script(
         &mut self,
+        place: usize,
+        probe: &mut Probe,
         rounds: &mut Rounds,
         host: &mut Host<'_>,
     ) -> Option<Result<ScriptAcross, Vec<u8>>> {
-        let (place, mut buffer) = (self.attempt.replies.len(), ArgsBuffer::default());
-        let command @ Command { spec, keyspace, .. } = &self.commands[place];
-        let (args, source) = (command.args(&mut buffer), self.partitions().next()?);
-        let mut texts: &[u8] = &[];
-        if !matches!(spec.name, "eval" | "eval_ro") {
-            let words = &encode(&[spec.name.as_bytes(), args.at(1)]);
-            let call = Call { action: Action::Texts, words, ..command.call() };
-            let ask = || rounds.collect(|rounds| rounds.add(source, &call, false));
-            let asked = self.attempt.probe.get_or_insert_with(ask);
-            texts = &rounds.results(asked)?[0];
-            self.attempt.probe = None;
+        if let Some(error) = self.aborted.get(&place) {
+            return Some(Err(error.clone()));
         }
-        let (command, seed) =
-            (Queued { spec, keyspace: *keyspace, args }, self.seed ^ place as u64);
+        let command @ Command { spec, keyspace, .. } = &self.commands[place];
+        let mut buffer = ArgsBuffer::default();
+        let (args, source) = (command.args(&mut buffer), self.partitions().next()?);
+        let texts = probe.ask(rounds, |rounds| {
+            if !matches!(spec.name, "eval" | "eval_ro") {
+                let words = &encode(&[spec.name.as_bytes(), args.at(1)]);
+                rounds.add(source, &Call { action: Action::Texts, words, ..command.call() }, false);
+            }
+        })?;
+        let command = Queued { spec, keyspace: *keyspace, args };
         *host.time = host.time.next();
-        Some(ScriptAcross::begin(&command, texts, (seed, *host.time), host.interpreter))
+        let inputs = (self.seed ^ place as u64, *host.time, host.now);
+        let texts = texts.first().map_or(&[][..], Vec::as_slice);
+        Some(ScriptAcross::begin(&command, texts, inputs, host.result_bytes, host.interpreter))
     }
 
-    /// Takes a call of its script, if the transaction has locked the keys.
-    fn admit(&mut self, command: Command, partitioning: &Partitioning) -> Result<(), Setback> {
-        let (mut buffer, before) = (ArgsBuffer::default(), self.whole.len());
-        let args = command.args(&mut buffer);
-        if !may_cross(command.spec, &args) {
+    /// Takes a call of its script, if the batch can have its keys.
+    fn admit(
+        &mut self,
+        command: Command,
+        Terms { partitioning, level, is_whole, .. }: &Terms,
+        suspects: &BTreeSet<PartitionId>,
+    ) -> Result<(), Setback> {
+        if !may_cross(command.spec, &command.args(&mut ArgsBuffer::default()), *level) {
             return Err(self.fail(UNNAMED));
         }
-        let locks =
-            keys_of(command.spec, &args, command.keyspace).map(|it| lock_of(it, partitioning));
-        self.whole.extend(locks.filter(|lock| !self.locks.contains(lock)).map(|lock| lock.0));
-        self.attempt.calls += 1;
-        self.setbacks += usize::from(self.whole.len() > before);
-        if self.attempt.calls > MOST_CALLS || self.setbacks > MOST_SETBACKS {
-            return Err(self.fail(TOO_LARGE));
+        match locks_of(&command, partitioning) {
+            Some(locks) => self.reached.extend(locks.difference(&self.locks).map(|it| it.0)),
+            None => self.reached.extend(command.reach(partitioning)),
+        }
+        if !self.reached.is_disjoint(suspects) {
+            return Err(self.fail(UNAVAILABLE));
         }
         self.attempt.call = Some((command, None));
-        if self.whole.len() > before { Err(Setback) } else { Ok(()) }
+        if *is_whole || self.reached.is_empty() { Ok(()) } else { Err(Setback) }
     }
 
     fn fail(&mut self, error: &str) -> Setback {
@@ -291,7 +343,7 @@ impl Execution {
     /// The reply to EXEC, once all rounds are answered. Adds the messages of its scripts.
     pub(super) fn conclude(
         &mut self,
-        rounds: &Rounds,
+        rounds: &mut Rounds,
         published: &mut Vec<Publication>,
     ) -> Result<Vec<u8>, Setback> {
         assert!(!self.is_open(), "it has made all its calls");
@@ -299,10 +351,11 @@ impl Execution {
         let reply = &mut Reply::new(&mut bytes, self.proto);
         match &self.refusal {
             Some(error) => reply.raw(error),
-            None if self.attempt.is_outdated => reply.null_array(),
+            None if self.attempt.is_outdated == Some(true) => reply.null_array(),
             None => reply.array(self.commands.len()),
         }
-        if self.attempt.replies.iter().any(|pending| pending.put(rounds, reply) != Some(Ok(()))) {
+        let mut all = self.attempt.replies.iter().flatten();
+        if all.any(|pending| pending.put(rounds, reply) != Some(Ok(()))) {
             return Err(self.fail(MALFORMED));
         }
         published.append(&mut self.attempt.published);
@@ -312,4 +365,12 @@ impl Execution {
 
 fn lock_of(key: Key<'_>, partitioning: &Partitioning) -> Lock {
     (partitioning.home_of(key), LockSet::hash(key.name))
+}
+
+/// The locks that a command needs. `None` if it may use other keys than it names.
+fn locks_of(command: &Command, partitioning: &Partitioning) -> Option<BTreeSet<Lock>> {
+    let mut buffer = ArgsBuffer::default();
+    let args = command.args(&mut buffer);
+    let keys = keys_of(command.spec, &args, command.keyspace);
+    names_its_keys(command.spec, &args).then(|| keys.map(|it| lock_of(it, partitioning)).collect())
 }

@@ -3,37 +3,55 @@
 //!
 //! * At the coordinator: a `batch` schedules the `execution` of each transaction, which `spread`s
 //!   its commands into `call`s, and collects these in `rounds`.
-//! * At a participant: a `draft` runs the calls, some of them with `copies` of foreign keys.
-//! * At all replicas: the `operations` of the logs.
+//! * At a participant: a `draft` runs the calls, some with `copies` of foreign keys, some on
+//!   `all_keys`.
+//! * At all replicas: the `operations` of the logs, which apply a `piece`.
+//! * At the client's engine: a `read` makes the same calls without locks.
 
+mod all_keys;
 mod batch;
 mod call;
 mod copies;
 mod draft;
 mod execution;
 mod operations;
+mod pending;
+mod piece;
+mod read;
 mod rounds;
 mod spread;
 
 pub(crate) use batch::{Batch, BatchLimits, Next};
 pub(super) use call::Command;
 pub(crate) use call::each_command;
-pub(crate) use draft::{Draft, DraftLimits};
+pub(crate) use draft::{Draft, DraftLimits, Ran};
 pub(crate) use execution::{Execution, Host};
-pub(crate) use operations::{LOCKED, Piece, Step, meets_locks, refuses_locked};
+pub(crate) use operations::{LOCKED, Step, meets_locks, refuses_locked};
+pub(crate) use piece::{LongPiece, Piece};
+pub(super) use read::CALLS_RO;
+pub(crate) use read::{Pass, ReadAcross};
+pub(crate) use rounds::Site;
 
 use crate::command::operation::names_its_keys;
 use crate::command::spec::Spec;
 use crate::resp::Args;
-
-/// The most bytes of calls, results and built values in a batch. It is also the budget of each
-/// call in a piece, and so part of the format of the log.
-pub(crate) const MOST_BYTES: usize = 16 << 20;
+use crate::ring::Level;
 
 pub(crate) const TOO_LARGE: &str = "ERR the transaction is too large to span partitions; nothing \
     was done. Split it, or give its keys one {hash tag}";
 
-/// Whether a command may use keys of several partitions. Patterns and commands on all keys may not.
-pub(crate) fn may_cross(spec: &Spec, args: &Args<'_>) -> bool {
-    spec.runs_script() || names_its_keys(spec, args)
+/// The reply to a transaction with a failed participant. The engine of its client tries again.
+pub(crate) const UNAVAILABLE: &str =
+    "CLUSTERDOWN A partition of the transaction is unavailable; nothing was done";
+
+/// The most bytes of calls, results and built values that a batch holds at once. Replicas of
+/// release 0.3 give each call of a piece a budget of 16 MB.
+pub(crate) fn most_across(result_bytes: usize, level: Level) -> usize {
+    if level >= Level::RELEASE_0_4 { result_bytes } else { result_bytes.min(16 << 20) }
+}
+
+/// Whether a command may use keys of several partitions.
+pub(crate) fn may_cross(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
+    let is_known = !spec.keys.is_empty() || all_keys::includes(spec);
+    spec.runs_script() || names_its_keys(spec, args) || is_known && level >= Level::RELEASE_0_4
 }

@@ -10,69 +10,25 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u32};
-use crate::command::across::MOST_BYTES;
-use crate::command::across::call::{Call, Runner};
-use crate::command::budget::Budget;
-use crate::command::operation::{items_for, names_its_keys};
-use crate::command::quota::Grant;
+use crate::command::across::piece::Piece;
+use crate::command::guard::Guard;
+use crate::command::operation::{Applied, names_its_keys};
 use crate::command::run::Applying;
 use crate::command::scope::Scope;
 use crate::command::spec::Spec;
 use crate::command::transaction::{Transaction, may_join};
-use crate::ids::{BatchId, Key, Keyspace, PartitionId};
-use crate::resp::{Args, ArgsBuffer, Reply};
-use crate::store::{LockSet, Locks, Store, Text};
+use crate::ids::{BatchId, PartitionId};
+use crate::resp::{Args, Reply};
+use crate::store::{LockSet, Locks, Store};
 
 const LOCK: u8 = 36;
 const FINISH: u8 = 37;
 const KEEP: u8 = 38;
 const REPLY: u8 = 39;
 
-/// Begins the name of the hidden key with a participant's piece. Its id follows.
-const PIECE: &[u8] = b"piece";
-
 /// The reply to a command whose key stays locked.
 pub(crate) const LOCKED: &str =
     "TRYAGAIN A transaction across partitions has locked the key; nothing was done";
-
-/// The writes of a batch in one partition: nothing, or `Unix time u64 | calls`. The time is the
-/// same in all pieces of the batch, and no lock is younger. So an export can cut between batches.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Piece<'a>(pub(crate) &'a [u8]);
-
-impl<'a> Piece<'a> {
-    pub(crate) fn calls(self) -> &'a [u8] {
-        self.0.get(size_of::<u64>()..).unwrap_or_default()
-    }
-
-    /// The piece that partition 0 keeps for a participant, if it is of this batch. A participant
-    /// finishes one batch before it locks the next, so the newest piece is enough.
-    pub(crate) fn kept(store: &Store, partition: PartitionId, batch: BatchId) -> Vec<u8> {
-        let text = with_key(partition, |key| store.get(key)).and_then(|it| it.text().ok());
-        let text = text.filter(|text| batch_of(*text) == Some(batch));
-        let parts = text.into_iter().flat_map(|text| text.range(BatchId::BYTES, text.len()));
-        parts.collect::<Vec<_>>().concat()
-    }
-
-    /// The participants for which partition 0 keeps a piece, each with the batch.
-    pub(crate) fn all_kept(store: &Store) -> Vec<(PartitionId, BatchId)> {
-        let mut all = Vec::new();
-        store.scan(Keyspace::IMPORTS, 0, usize::MAX, &mut |name, value| {
-            let id = name.strip_prefix(PIECE).and_then(|id| Reader::new(id).u32().ok());
-            all.extend(id.map(PartitionId).zip(value.text().ok().and_then(batch_of)));
-        });
-        all.sort_unstable();
-        all
-    }
-}
-
-fn with_key<R>(partition: PartitionId, run: impl FnOnce(Key<'_>) -> R) -> R {
-    run(Key { keyspace: Keyspace::IMPORTS, name: &[PIECE, &partition.0.to_le_bytes()].concat() })
-}
-
-fn batch_of(kept: Text<'_>) -> Option<BatchId> {
-    BatchId::take(&mut Reader::new(kept.pieces().next()?)).ok()
-}
 
 /// An operation of the table above.
 #[derive(Clone, Copy, Debug)]
@@ -118,54 +74,40 @@ impl<'a> Step<'a> {
     }
 
     #[inline(never)]
-    pub(crate) fn apply(self, applying: Applying<'_>, store: &mut Store, reply: &mut Reply<'_>) {
+    pub(crate) fn apply(
+        self,
+        applying: Applying<'_>,
+        store: &mut Store,
+        reply: &mut Reply<'_>,
+    ) -> Applied {
         let Applying { now, version, .. } = applying;
         match self {
             Self::Lock(batch, keys) if keys.is_valid() => {
                 store.lock(Locks { batch, at: now, version, keys });
             }
             Self::Lock(..) => {}
-            Self::Finish(batch, piece) => finish(batch, piece, applying, store),
-            Self::Keep(_, id, Piece([])) => _ = with_key(id, |key| store.remove(key, version)),
-            Self::Keep(batch, id, Piece(piece)) => {
-                let mut value = Vec::with_capacity(BatchId::BYTES + piece.len());
-                batch.put(&mut value);
-                value.extend_from_slice(piece);
-                with_key(id, |key| store.set(key, &value, None, version));
-            }
+            Self::Finish(batch, piece) => return piece.finish(batch, applying, store),
+            Self::Keep(batch, id, piece) => piece.keep(batch, id, version, store),
             Self::Reply(bytes) => reply.raw(bytes),
         }
+        Applied::Whole(0)
     }
 }
 
-/// Runs a piece at the time of its locks, and ends them. It does nothing under other locks.
-fn finish(batch: BatchId, piece: Piece<'_>, applying: Applying<'_>, store: &mut Store) {
-    let Some(locks) = store.locks().filter(|locks| locks.batch == batch) else { return };
-    let (mut runner, applying) =
-        (Runner::new(locks.version), Applying { now: locks.at, ..applying });
-    let (calls, mut buffer) =
-        (Call::list(piece.calls()).unwrap_or_default(), ArgsBuffer::default());
-    // A draft has run these calls. If one is malformed all the same, all replicas stop there.
-    _ = calls.iter().try_for_each(|call| {
-        let (command, budget) =
-            (call.command(&mut buffer)?, Budget::new(MOST_BYTES, Grant::ADMITTED));
-        runner.run((call, &command), store, (applying, &budget), &mut Reply::nowhere())
-    });
-    applying.visited.update(|visited| visited + calls.len() + items_for(piece.0.len()));
-    store.unlock();
-}
-
-/// Whether a command may use one of these keys. Scripts and patterns may use any.
+/// Whether a command may use one of these keys. Patterns may use any. So may a script, unless it
+/// can be handed back at a key that it has not declared.
 #[inline(never)]
 pub(crate) fn meets_locks(spec: &Spec, args: &Args<'_>, keys: LockSet<'_>) -> bool {
     if spec.scope == Scope::Exec {
-        return Transaction::parse(args).is_ok_and(|Transaction { watched, commands }| {
+        return Transaction::parse(args).is_ok_and(|Transaction { watched, commands, .. }| {
             watched.iter().any(|(key, _)| keys.covers(key.name))
                 || commands.iter().any(|it| meets_locks(it.spec, &it.args, keys))
         });
     }
     let mut names = spec.keys_in(args).map(|(at, _)| args.at(at));
-    may_join(spec) && (!names_its_keys(spec, args) || names.any(|name| keys.covers(name)))
+    let stops_in_time = || !keys.covers_all() && Guard::of(spec, args).is_some_and(Guard::is_eager);
+    may_join(spec)
+        && (names.any(|name| keys.covers(name)) || !names_its_keys(spec, args) && !stops_in_time())
 }
 
 /// Whether a command may use a key that a store has locked.

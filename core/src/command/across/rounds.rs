@@ -1,17 +1,19 @@
 //! The calls of a batch. They leave in rounds, and a round begins once the last one is answered.
 //!
-//! **Invariant: a participant's piece is its writing calls, in the order in which it ran them.**
+//! **Invariant: a participant's piece is its writing calls, in the order in which they ran.** A
+//! draft gets the writes that it has missed before any further call.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u32};
-use crate::command::across::MOST_BYTES;
 use crate::command::across::call::{Action, Call};
+use crate::config::Flaw;
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::Proto;
+use crate::ring::Level;
 use crate::time::Span;
 
 /// The numbers of some calls of one round.
@@ -20,117 +22,187 @@ pub(super) type Calls = Range<usize>;
 /// One participant.
 #[derive(Debug, Default)]
 pub(crate) struct Site {
-    /// Its encoded locks, which go with its first round.
+    /// Its encoded locks, which go with its first round. Without any, all its keys are locked.
     pub(crate) locks: Vec<u8>,
-    /// The rounds that it has answered.
+    /// The rounds that its leader has answered.
     pub(crate) round: u32,
-    /// Its calls in the present round, and their numbers.
+    /// Its calls in the present round, and the numbers of those whose results count.
     pub(crate) calls: Vec<u8>,
-    numbers: Vec<usize>,
+    numbers: Vec<Option<usize>>,
     pub(crate) writes: Vec<u8>,
+    /// The bytes of the writes of earlier rounds, and of those that its leader has got.
+    earlier: usize,
+    sent: usize,
 }
 
 impl Site {
-    pub(super) fn new(locks: Vec<u8>) -> Self {
-        Self { locks, ..Self::default() }
-    }
-
     /// Whether the present round needs its results.
     pub(crate) fn is_awaited(&self) -> bool {
         self.round == 0 || !self.numbers.is_empty()
     }
+
+    pub(crate) fn earlier_writes(&self) -> &[u8] {
+        &self.writes[..self.earlier]
+    }
+
+    /// The bytes of its calls, each counted once.
+    fn bytes(&self) -> usize {
+        self.earlier + self.calls.len()
+    }
+}
+
+/// The rules of one attempt.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Terms {
+    pub(super) partitioning: Partitioning,
+    pub(super) level: Level,
+    /// Whether it locks whole partitions. Then it may add any.
+    pub(super) is_whole: bool,
+    /// The most bytes of calls and results that it may hold, and whether participants are told.
+    pub(super) most: usize,
+    pub(super) tells_most: bool,
+    pub(super) flaw: Flaw,
 }
 
 /// All calls of one attempt at a batch.
 #[derive(Debug)]
 pub(super) struct Rounds {
-    pub(super) partitioning: Partitioning,
+    pub(super) terms: Terms,
     pub(super) sites: BTreeMap<PartitionId, Site>,
-    /// By the number of the call. Those of the present round are not valid yet.
-    results: Vec<Vec<u8>>,
+    /// By the number of the call, until they are used.
+    results: BTreeMap<usize, Vec<u8>>,
+    /// The number of calls, and of those in rounds that have ended.
+    calls: usize,
     answered: usize,
-    /// The rounds that have ended, and the bytes of all calls and results.
-    pub(super) count: usize,
+    /// The bytes of the calls and results that it holds, and the most so far.
     pub(super) bytes: usize,
-    /// How long the first round took, if all nodes can read that in a call.
+    pub(super) peak: usize,
+    /// How long it took to lock all participants, if all nodes can read that in a call.
     pub(super) lock_gap: Option<Span>,
 }
 
 impl Rounds {
-    pub(super) fn new(partitioning: &Partitioning, sites: BTreeMap<PartitionId, Site>) -> Self {
-        let (partitioning, results) = (*partitioning, Vec::new());
-        Self { partitioning, sites, results, answered: 0, count: 0, bytes: 0, lock_gap: None }
+    pub(super) fn new(terms: Terms) -> Self {
+        let (sites, results) = (BTreeMap::new(), BTreeMap::new());
+        Self { terms, sites, results, calls: 0, answered: 0, bytes: 0, peak: 0, lock_gap: None }
     }
 
-    /// Tells all participants that the batch may return or build only this many bytes.
-    pub(super) fn limit(&mut self, bytes: usize) {
-        let (words, keyspace) = (&(bytes as u32).to_le_bytes(), Keyspace(0));
-        let call =
-            Call { action: Action::Limit, keyspace, proto: Proto::Resp2, words, copies: &[] };
-        for partition in self.sites.keys().copied().collect::<Vec<_>>() {
-            self.add(partition, &call, false);
+    /// Adds a participant.
+    pub(super) fn join(&mut self, partition: PartitionId, locks: Vec<u8>) {
+        let mut site = Site { locks, ..Site::default() };
+        if self.terms.tells_most {
+            let words = &u32::try_from(self.terms.most).unwrap_or(u32::MAX).to_le_bytes();
+            let (action, keyspace, proto) = (Action::Limit, Keyspace(0), Proto::Resp2);
+            Call { action, keyspace, proto, words, copies: &[] }.put(&mut site.calls);
+            site.numbers.push(None);
         }
+        self.hold(site.bytes());
+        assert!(self.sites.insert(partition, site).is_none(), "a partition is locked once");
+    }
+
+    /// A participant for a call that needs no key.
+    pub(super) fn any_site(&self) -> PartitionId {
+        self.sites.keys().next().copied().unwrap_or(self.terms.partitioning.first())
     }
 
     /// Returns the calls that `add` adds.
     pub(super) fn collect(&mut self, add: impl FnOnce(&mut Self)) -> Calls {
-        let start = self.results.len();
+        let start = self.calls;
         add(self);
-        start..self.results.len()
+        start..self.calls
     }
 
     pub(super) fn add(&mut self, partition: PartitionId, call: &Call<'_>, writes: bool) {
-        let site = self.sites.get_mut(&partition).expect("only locked partitions get calls");
+        if !self.sites.contains_key(&partition) {
+            assert!(self.terms.is_whole, "only locked keys get calls");
+            self.join(partition, Vec::new());
+        }
+        let site = self.sites.get_mut(&partition).expect("it has joined");
         let start = site.calls.len();
-        call.put(&mut site.calls);
+        // The batch restarts anyway.
+        if self.peak <= self.terms.most {
+            call.put(&mut site.calls);
+        }
         if writes {
             site.writes.extend_from_slice(&site.calls[start..]);
         }
-        self.bytes += site.calls.len() - start;
-        site.numbers.push(self.results.len());
-        self.results.push(Vec::new());
+        site.numbers.push(Some(self.calls));
+        let added = site.calls.len() - start;
+        self.calls += 1;
+        self.hold(added);
     }
 
     /// Adds a call that runs no command, but looks at a key.
     pub(super) fn look(&mut self, action: Action, key: Key<'_>, detail: &[u8]) {
         let (keyspace, words) = (key.keyspace, &encode(&[key.name, detail]));
         let call = Call { action, keyspace, proto: Proto::Resp2, words, copies: &[] };
-        self.add(self.partitioning.home_of(key), &call, false);
+        self.add(self.terms.partitioning.home_of(key), &call, false);
     }
 
-    /// The results of some calls, once their round has ended.
-    pub(super) fn results(&self, calls: &Calls) -> Option<&[Vec<u8>]> {
-        self.results[..self.answered].get(calls.clone())
+    fn hold(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        self.peak = self.peak.max(self.bytes);
+    }
+
+    /// Whether it has passed its limit. Then calls and results are missing.
+    pub(super) fn is_too_large(&self) -> bool {
+        self.peak > self.terms.most
+    }
+
+    /// Hands over the results of some calls, once their round has ended.
+    pub(super) fn take_results(&mut self, calls: &Calls) -> Option<Vec<Vec<u8>>> {
+        if calls.end > self.answered {
+            return None;
+        }
+        let results = calls.clone().map(|it| self.results.remove(&it).expect("it is used once"));
+        let results: Vec<_> = results.collect();
+        self.bytes -= results.iter().map(Vec::len).sum::<usize>();
+        Some(results)
     }
 
     pub(super) fn is_waiting(&self) -> bool {
         self.sites.values().any(Site::is_awaited)
     }
 
-    /// Takes the results of a participant's round, unless they are late.
+    /// The rest of the round goes to leaders. They first get the writes that they have missed.
+    pub(super) fn address_leaders(&mut self) {
+        let is_planted = Flaw::DraftMissesWrites.active(self.terms.flaw);
+        for site in self.sites.values_mut().filter(|site| site.is_awaited()) {
+            let missed = &site.writes[site.sent..site.earlier];
+            if !missed.is_empty() && !is_planted {
+                site.numbers.splice(..0, Call::each(missed).map(|_| None));
+                site.calls.splice(..0, missed.iter().copied());
+                self.bytes += missed.len();
+            }
+            site.sent = site.writes.len();
+        }
+    }
+
+    /// Takes the results of a participant's round, unless they are late. Only those of its leader
+    /// have the `number` of the round.
     pub(super) fn take(
         &mut self,
-        (partition, round): (PartitionId, u32),
+        (partition, number): (PartitionId, Option<u32>),
         results: &[u8],
     ) -> Result<(), Malformed> {
-        let site = self.sites.get_mut(&partition);
-        let Some(site) = site.filter(|it| it.is_awaited() && it.round == round) else {
-            return Ok(());
-        };
-        self.bytes += results.len();
-        // Beyond the limit, the batch restarts without a look at its results.
-        if self.bytes <= MOST_BYTES {
-            let mut reader = Reader::new(results);
-            for number in &site.numbers {
-                self.results[*number] = reader.bytes()?.to_vec();
+        let is_due = |it: &&mut Site| it.is_awaited() && number.is_none_or(|n| n == it.round);
+        let Some(site) = self.sites.get_mut(&partition).filter(is_due) else { return Ok(()) };
+        let mut reader = Reader::new(results);
+        let each = site.numbers.iter().map(|number| Ok(number.zip(Some(reader.bytes()?))));
+        let results: Vec<_> = each.collect::<Result<_, Malformed>>()?;
+        reader.end()?;
+        self.bytes = self.bytes - site.bytes() + site.writes.len();
+        (site.locks, site.calls, site.earlier) = (Vec::new(), Vec::new(), site.writes.len());
+        site.numbers.clear();
+        site.round += u32::from(number.is_some());
+        for (number, result) in results.into_iter().flatten() {
+            self.hold(result.len());
+            if !self.is_too_large() {
+                self.results.insert(number, result.to_vec());
             }
-            reader.end()?;
         }
-        *site =
-            Site { round: round + 1, writes: core::mem::take(&mut site.writes), ..Site::default() };
-
         if !self.is_waiting() {
-            (self.answered, self.count) = (self.results.len(), self.count + 1);
+            self.answered = self.calls;
         }
         Ok(())
     }

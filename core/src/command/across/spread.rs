@@ -1,56 +1,49 @@
-//! Turns one command into calls, and their results into its reply. No command has a second
-//! implementation here: participants run its usual function.
+//! Turns one command into calls. No command has a second implementation here: participants run its
+//! usual function.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::bytes::Malformed;
+use crate::bytes::Reader;
 use crate::command::across::call::{Action, Call, Command};
+use crate::command::across::copies;
+use crate::command::across::pending::Pending;
 use crate::command::across::rounds::{Calls, Rounds, encode};
-use crate::command::across::{MOST_BYTES, copies};
 use crate::command::long::keys_of;
-use crate::command::merge::merge;
 use crate::command::operation::check;
+use crate::command::scan::{PLACE_BITS, scan_cursor};
 use crate::command::scope::{Merge, Scope};
+use crate::command::sort::patterns;
 use crate::command::spec::KeySpec;
 use crate::command::spec::access::{ACCESS, DELETE, RO};
 use crate::command::streams::read::places_of_streams;
 use crate::ids::{Key, PartitionId};
-use crate::resp::{Args, ArgsBuffer, Proto, Reply, Value, decode};
+use crate::resp::{Args, ArgsBuffer, Reply};
+use crate::ring::Level;
 
-/// The reply to a command that needs no further calls.
-#[derive(Debug)]
-pub(super) enum Pending {
-    Ready(Vec<u8>),
-    /// Each of these calls gives it.
-    Agreed(Calls),
-    /// The parts of a split command, and the part of each key.
-    Split(Calls, Merge, Vec<usize>),
-    /// One call for each stream.
-    Streams(Calls),
+/// What a command has to know before it can make its last calls.
+#[derive(Debug, Default)]
+pub(super) struct Probe {
+    /// The calls whose results it awaits.
+    calls: Option<Calls>,
+    /// The partition with most bytes of a read.
+    heaviest: Option<PartitionId>,
+    /// The names that the patterns of SORT form.
+    formed: Option<Vec<u8>>,
 }
 
-impl Pending {
-    /// Writes the reply. `None`: its calls have no results yet.
-    pub(super) fn put(
-        &self,
-        rounds: &Rounds,
-        reply: &mut Reply<'_>,
-    ) -> Option<Result<(), Malformed>> {
-        let calls = match self {
-            Self::Ready(bytes) => {
-                reply.raw(bytes);
-                return Some(Ok(()));
-            }
-            Self::Agreed(calls) | Self::Split(calls, ..) | Self::Streams(calls) => calls,
-        };
-        let parts: Vec<&[u8]> = rounds.results(calls)?.iter().map(Vec::as_slice).collect();
-        Some(match self {
-            Self::Split(_, how, order) => merge(*how, &parts, order.iter().copied(), reply),
-            Self::Streams(_) => merge_streams(&parts, reply),
-            _ if parts.iter().any(|part| *part != parts[0]) => Err(Malformed),
-            _ => merge(Merge::First, &parts[..1], core::iter::empty(), reply),
-        })
+impl Probe {
+    /// Lets `add` add calls. When it is asked again after their round, it gives their results.
+    pub(super) fn ask(
+        &mut self,
+        rounds: &mut Rounds,
+        add: impl FnOnce(&mut Rounds),
+    ) -> Option<Vec<Vec<u8>>> {
+        let calls = self.calls.get_or_insert_with(|| rounds.collect(add));
+        let results =
+            if calls.start == calls.end { Vec::new() } else { rounds.take_results(calls)? };
+        self.calls = None;
+        Some(results)
     }
 }
 
@@ -71,12 +64,8 @@ struct Spread<'a> {
     keys: Vec<Named<'a>>,
 }
 
-/// Adds the calls of a command. `None`: it has added a `probe`, and needs its results to go on.
-pub(super) fn spread(
-    command: &Command,
-    probe: &mut Option<Calls>,
-    rounds: &mut Rounds,
-) -> Option<Pending> {
+/// Adds the calls of a command. `None`: it needs the results of its `probe` to go on.
+pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
     let (spec, mut buffer) = (command.spec, ArgsBuffer::default());
     let args = command.args(&mut buffer);
     if command.writes()
@@ -88,27 +77,52 @@ pub(super) fn spread(
     }
     // The one argument of MOVE names two keys.
     let keys = keys_of(spec, &args, command.keyspace).zip(spec.keys_in(&args).cycle());
-    let named = |(key, (at, spec))| Named { key, home: rounds.partitioning.home_of(key), at, spec };
+    let partitioning = &rounds.terms.partitioning;
+    let named = |(key, (at, spec))| Named { key, home: partitioning.home_of(key), at, spec };
     let spread = Spread { command, args, keys: keys.map(named).collect() };
 
     // A read with a wrong count of keys gets its error from any participant.
-    let any = *rounds.sites.keys().next().expect("a transaction has a participant");
-    let first = spread.keys.first().map_or(any, |named| named.home);
-    let pending = match (spec.scope, spec.keys) {
+    let first = spread.keys.first().map_or_else(|| rounds.any_site(), |named| named.home);
+    Some(match (spec.scope, spec.keys) {
+        (Scope::Scan, _) => spread.scan(rounds),
+        (Scope::EveryRead(how) | Scope::EveryWrite(how), _) => spread.run_everywhere(how, rounds),
+        (Scope::RandomKey, _) => spread.run_everywhere(Merge::FirstFound, rounds),
+        _ if !patterns(spec, &args).is_empty() => spread.sort(probe, rounds)?,
         _ if spread.keys.iter().all(|named| named.home == first) => spread.run_at(first, rounds),
         (Scope::SplitRead(how) | Scope::SplitWrite(how), _) => spread.split(how, rounds),
         _ if spec.may_wait_for_entries() => spread.read_streams(probe, rounds)?,
         (_, [keys]) if keys.access & DELETE != 0 => spread.pop_from_first(probe, rounds)?,
         _ => spread.run_with_copies(probe, rounds)?,
-    };
-    *probe = None;
-    Some(pending)
+    })
 }
 
 impl<'a> Spread<'a> {
     fn run_at(&self, home: PartitionId, rounds: &mut Rounds) -> Pending {
         let (call, writes) = (self.command.call(), self.command.writes());
         Pending::Agreed(rounds.collect(|rounds| rounds.add(home, &call, writes)))
+    }
+
+    /// KEYS, FLUSHDB and their like: each partition of the keyspace runs it.
+    fn run_everywhere(&self, how: Merge, rounds: &mut Rounds) -> Pending {
+        let (command, homes) = (self.command, self.command.reach(&rounds.terms.partitioning));
+        let add = |rounds: &mut Rounds| {
+            homes.for_each(|id| rounds.add(id, &command.call(), command.writes()));
+        };
+        let calls = rounds.collect(add);
+        Pending::Split(calls, how, Vec::new())
+    }
+
+    /// SCAN goes on in the partition of its cursor. After a resharding, it begins again.
+    fn scan(&self, rounds: &mut Rounds) -> Pending {
+        let (partitioning, mut words) =
+            (rounds.terms.partitioning, Vec::from_iter(self.args.iter()));
+        let mut id = PartitionId((scan_cursor(words[1]).unwrap_or(0) >> PLACE_BITS) as u32);
+        if !partitioning.has(id) {
+            words[1] = if id.0 == 0 { words[1] } else { b"0" };
+            id = partitioning.whole(self.command.keyspace).unwrap_or(partitioning.first());
+        }
+        let call = Call { words: &encode(&words), ..self.command.call() };
+        Pending::Step(rounds.collect(|rounds| rounds.add(id, &call, false)), id)
     }
 
     /// MGET, DEL and their like: each partition gets its own keys.
@@ -131,7 +145,7 @@ impl<'a> Spread<'a> {
 
     /// XREAD and XREADGROUP: one call for each stream. No stream may deliver if another one fails,
     /// so the write is tried first.
-    fn read_streams(&self, probe: &mut Option<Calls>, rounds: &mut Rounds) -> Option<Pending> {
+    fn read_streams(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
         let writes = self.command.writes();
         let Some(places) = places_of_streams(&self.args, writes) else {
             return Some(self.run_at(self.keys[0].home, rounds));
@@ -141,66 +155,142 @@ impl<'a> Spread<'a> {
                 let stream = [key.name, self.args.at(at + places.len())];
                 let words: Vec<_> = self.args.iter().take(places.start).chain(stream).collect();
                 let call = Call { action, words: &encode(&words), ..self.command.call() };
-                if rounds.bytes <= MOST_BYTES {
-                    rounds.add(*home, &call, writes && action == Action::Run);
+                rounds.add(*home, &call, writes && action == Action::Run);
+                if rounds.is_too_large() {
+                    break;
                 }
             }
         };
         if writes {
-            let tries = probe.get_or_insert_with(|| rounds.collect(|it| add_all(Action::Try, it)));
-            if let Some(error) = rounds.results(tries)?.iter().find(|it| it.starts_with(b"-")) {
-                return Some(Pending::Ready(error.clone()));
+            let tries = probe.ask(rounds, |rounds| add_all(Action::Try, rounds))?;
+            if let Some(error) = tries.into_iter().find(|it| it.starts_with(b"-")) {
+                return Some(Pending::Ready(error));
             }
         }
         Some(Pending::Streams(rounds.collect(|rounds| add_all(Action::Run, rounds))))
     }
 
     /// BLPOP and its like stop at the first key that exists. So its partition needs no other.
-    fn pop_from_first(&self, probe: &mut Option<Calls>, rounds: &mut Rounds) -> Option<Pending> {
+    fn pop_from_first(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
         let look = |rounds: &mut Rounds| {
             self.keys.iter().for_each(|named| rounds.look(Action::CopyType, named.key, b""));
         };
-        let types = probe.get_or_insert_with(|| rounds.collect(look));
-        let first = rounds.results(types)?.iter().position(|copy| !copy.is_empty());
+        let first = probe.ask(rounds, look)?.iter().position(|copy| !copy.is_empty());
         Some(self.run_at(self.keys[first.unwrap_or(0)].home, rounds))
     }
 
-    /// Each partition that the command writes runs it, with copies of the other keys. For a read,
-    /// the partition of the first key does.
-    fn run_with_copies(&self, probe: &mut Option<Calls>, rounds: &mut Rounds) -> Option<Pending> {
-        let written = self.keys.iter().filter(|named| named.spec.access & RO == 0);
-        let mut runners: BTreeSet<PartitionId> = written.map(|named| named.home).collect();
-        runners.extend(runners.is_empty().then_some(self.keys[0].home));
-        let is_needed = |named: &&Named<'_>| runners.iter().any(|runner| *runner != named.home);
-        let needed: BTreeMap<_, _> =
-            self.keys.iter().filter(is_needed).map(|it| (it.key, it)).collect();
-        let look = |rounds: &mut Rounds| {
-            for named in needed.values() {
-                let (action, member) = self.copy_of(named);
-                rounds.look(action, named.key, member);
+    /// Each partition that the command writes runs it, with copies of the other keys. A read runs
+    /// where most of its bytes are.
+    fn run_with_copies(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
+        let mut runners = self.written_homes();
+        if runners.is_empty()
+            && probe.heaviest.is_none()
+            && rounds.terms.level >= Level::RELEASE_0_4
+        {
+            let homes: BTreeMap<_, _> = self.keys.iter().map(|it| (it.key, it.home)).collect();
+            let look = |rounds: &mut Rounds| {
+                homes.keys().for_each(|key| rounds.look(Action::CopySmall, *key, b""));
+            };
+            let (found, mut bytes) = (probe.ask(rounds, look)?, BTreeMap::new());
+            for (home, copy) in homes.values().zip(&found) {
+                *bytes.entry(*home).or_insert(0) +=
+                    copies::size_in(copy).unwrap_or(copy.len() as u64);
             }
-        };
-        let looks = probe.get_or_insert_with(|| rounds.collect(look));
-        let found = rounds.results(looks)?.to_vec();
+            let runner = bytes.into_iter().max_by_key(|it| it.1).expect("it has keys").0;
+            let foreign = homes.iter().zip(found).filter(|((_, home), _)| **home != runner);
+            let foreign: BTreeMap<_, _> = foreign.map(|((key, _), copy)| (*key, copy)).collect();
+            if foreign.values().all(|copy| copies::size_in(copy).is_none()) {
+                return Some(self.run_beside(&foreign, &[runner].into(), rounds));
+            }
+            probe.heaviest = Some(runner);
+        }
+        runners.extend(runners.is_empty().then(|| probe.heaviest.unwrap_or(self.keys[0].home)));
+        let copies = self.copy(&runners, &[], probe, rounds)?;
+        Some(self.run_beside(&copies, &runners, rounds))
+    }
 
-        Some(Pending::Agreed(rounds.collect(|rounds| {
-            for runner in &runners {
-                let (mut words, mut foreign) = (self.args.iter().collect::<Vec<_>>(), Vec::new());
+    /// SORT with patterns gets copies of all keys that they form, wherever those lie.
+    fn sort(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
+        let (source, call) = (self.keys[0], Call { action: Action::Formed, ..self.command.call() });
+        let formed = match probe.formed.take() {
+            Some(formed) => formed,
+            None => probe.ask(rounds, |rounds| rounds.add(source.home, &call, false))?.remove(0),
+        };
+        let mut reader = Reader::new(&formed);
+        let names = core::iter::from_fn(|| reader.short().ok());
+        let keys: Vec<_> = names.map(|name| Key { name, ..source.key }).collect();
+        let runners = [self.written_homes().first().copied().unwrap_or(source.home)].into();
+        let copies = self.copy(&runners, &keys, probe, rounds);
+        let pending = copies.map(|copies| self.run_beside(&copies, &runners, rounds));
+        probe.formed = Some(formed);
+        pending
+    }
+
+    fn written_homes(&self) -> BTreeSet<PartitionId> {
+        self.keys.iter().filter(|it| it.spec.access & RO == 0).map(|it| it.home).collect()
+    }
+
+    /// Copies of the named keys that some runner lacks, and of the `formed` ones.
+    fn copy<'k>(
+        &self,
+        runners: &BTreeSet<PartitionId>,
+        formed: &[Key<'k>],
+        probe: &mut Probe,
+        rounds: &mut Rounds,
+    ) -> Option<BTreeMap<Key<'k>, Vec<u8>>>
+    where
+        'a: 'k,
+    {
+        let mut needed: BTreeMap<Key<'k>, (Action, &[u8])> = BTreeMap::new();
+        for named in self.keys.iter().filter(|it| runners.iter().any(|runner| *runner != it.home)) {
+            // A key may be both the source and the destination.
+            let (new, known) = (self.copy_of(named), needed.get(&named.key));
+            needed.insert(
+                named.key,
+                known.copied().filter(|_| new.0 == Action::CopyType).unwrap_or(new),
+            );
+        }
+        let unnamed = formed.iter().filter(|key| self.keys.iter().all(|it| it.key != **key));
+        needed.extend(unnamed.map(|key| (*key, (Action::CopyValue, &b""[..]))));
+        let look = |rounds: &mut Rounds| {
+            needed.iter().for_each(|(key, (action, member))| rounds.look(*action, *key, member));
+        };
+        let found = probe.ask(rounds, look)?;
+        Some(needed.into_keys().zip(found).collect())
+    }
+
+    /// Lets each runner run the command, with the copies of all keys but its own named ones.
+    fn run_beside(
+        &self,
+        copies: &BTreeMap<Key<'_>, Vec<u8>>,
+        runners: &BTreeSet<PartitionId>,
+        rounds: &mut Rounds,
+    ) -> Pending {
+        Pending::Agreed(rounds.collect(|rounds| {
+            for runner in runners {
+                let (mut words, mut foreign) = (Vec::from_iter(self.args.iter()), Vec::new());
+                let mut own = BTreeSet::new();
+                for named in &self.keys {
+                    if named.home == *runner {
+                        own.insert(named.key);
+                    } else {
+                        // MSETNX needs the values of its own keys only.
+                        words[named.at + 1..named.at + named.spec.step()].fill(b"");
+                    }
+                }
                 if let Some(gap) = rounds.lock_gap {
                     copies::put_gap(gap.as_millis(), &mut foreign);
                 }
-                for (named, copy) in needed.values().zip(&found).filter(|it| it.0.home != *runner) {
-                    copies::put(named.key, copy, &mut foreign);
-                    // MSETNX needs the values of its own keys only.
-                    words[named.at + 1..named.at + named.spec.step()].fill(b"");
+                for (key, copy) in copies.iter().filter(|(key, _)| !own.contains(key)) {
+                    copies::put(*key, copy, &mut foreign);
                 }
                 let call = Call { words: &encode(&words), copies: &foreign, ..self.command.call() };
                 rounds.add(*runner, &call, self.command.writes());
-                if rounds.bytes > MOST_BYTES {
+                if rounds.is_too_large() {
                     break;
                 }
             }
-        })))
+        }))
     }
 
     /// How much of a key the command can notice, and the member if that is all.
@@ -216,28 +306,4 @@ impl<'a> Spread<'a> {
         };
         (action, b"")
     }
-}
-
-/// Joins the replies of XREAD or XREADGROUP for single streams.
-fn merge_streams(parts: &[&[u8]], reply: &mut Reply<'_>) -> Result<(), Malformed> {
-    let (mut served, mut last_ids) = (Vec::new(), Vec::new());
-    for part in parts {
-        match decode(part)?.ok_or(Malformed)?.0 {
-            Value::Array(stream) | Value::Map(stream) => served.push(stream.encoded()),
-            Value::Simple(id) => last_ids.push(core::str::from_utf8(id).map_err(|_| Malformed)?),
-            Value::Null => {}
-            _ => {
-                reply.raw(part);
-                return Ok(());
-            }
-        }
-    }
-    match (served.len(), reply.proto()) {
-        (0, _) if last_ids.is_empty() => reply.null_array(),
-        (0, _) => reply.simple(&last_ids.join(" ")),
-        (count, Proto::Resp2) => reply.array(count),
-        (count, _) => reply.map(count),
-    }
-    reply.raw(&served.concat());
-    Ok(())
 }

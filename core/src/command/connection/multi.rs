@@ -117,10 +117,18 @@ impl Transaction {
         Ok(())
     }
 
-    /// Whether it can run as a read of one partition.
+    /// Whether it can run as a read.
     pub(crate) fn is_read(&self) -> bool {
-        let is_in_one = self.partition.is_some() && !self.is_across && !self.spread;
-        self.open && is_in_one && !self.needs_entry && !self.has_script
+        self.open
+            && self.partition.is_some()
+            && !self.spread
+            && !self.needs_entry
+            && !self.has_script
+    }
+
+    /// Whether its EXEC is on its way, and has left commands without keys.
+    pub(crate) fn awaits_reply(&self) -> bool {
+        !self.open && !self.others.is_empty()
     }
 
     /// Visits all its commands, those on keys first.

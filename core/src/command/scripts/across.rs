@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use crate::command::across::{Command, MOST_BYTES};
+use crate::command::across::Command;
 use crate::command::budget::Budget;
 use crate::command::quota::Grant;
 use crate::command::scripts::calls::{Access, Halt, Publication};
@@ -16,6 +16,12 @@ use crate::command::transaction::Queued;
 use crate::config::Bug;
 use crate::resp::{Proto, Reply};
 use crate::store::{Store, Version};
+use crate::time::Instant;
+
+/// The steps that a millisecond counts while a script waits for its calls. All other transactions
+/// wait too, so the default limit ends that after half a minute. A lower limit allows as long.
+const STEPS_A_MILLISECOND: u64 = 8_000;
+const LEAST_WAIT_MS: u64 = 30_000;
 
 /// Why a script does not go on.
 #[derive(Debug)]
@@ -58,6 +64,8 @@ pub(in crate::command) struct ScriptAcross {
     /// Bounds its messages and its reply.
     budget: Budget,
     exchange: Exchange,
+    /// The time up to which its steps are counted.
+    charged_at: Instant,
 }
 
 impl ScriptAcross {
@@ -65,14 +73,15 @@ impl ScriptAcross {
     pub(in crate::command) fn begin(
         command: &Queued<'_>,
         records: &[u8],
-        (seed, time): (u64, Micros),
+        (seed, time, now): (u64, Micros, Instant),
+        result_bytes: usize,
         interpreter: &mut Interpreter,
     ) -> Result<Self, Vec<u8>> {
         let mut texts = Store::new(0);
         // After malformed records, the text is missing.
         _ = texts.import(records, Version(1));
         let inputs = (seed, Clock::new(time), Bug::None);
-        let begun = Script::begin(command, inputs, MOST_BYTES, &texts, interpreter);
+        let begun = Script::begin(command, inputs, result_bytes, &texts, interpreter);
         let script = begun.map_err(|complaint| {
             let mut bytes = Vec::new();
             Reply::new(&mut bytes, Proto::Resp2).error_bytes(&[&complaint]);
@@ -81,8 +90,9 @@ impl ScriptAcross {
         Ok(Self {
             script,
             texts,
-            budget: Budget::new(MOST_BYTES, Grant::ADMITTED),
+            budget: Budget::new(result_bytes, Grant::ADMITTED),
             exchange: Exchange::default(),
+            charged_at: now,
         })
     }
 
@@ -96,7 +106,9 @@ impl ScriptAcross {
         self.script.report_calls(interpreter);
     }
 
-    pub(in crate::command) fn answer(&mut self, result: Vec<u8>) {
+    pub(in crate::command) fn answer(&mut self, result: Vec<u8>, now: Instant) {
+        let micros = now.since(core::mem::replace(&mut self.charged_at, now)).0 / 1_000;
+        self.script.charge(|most| micros * STEPS_A_MILLISECOND.min(most / LEAST_WAIT_MS) / 1_000);
         self.exchange.result = Some(result);
     }
 
@@ -107,13 +119,13 @@ impl ScriptAcross {
         proto: Proto,
         published: &mut Vec<Publication>,
     ) -> Yield {
-        let (Self { script, texts, budget, exchange }, mut bytes) = (self, Vec::new());
+        let (Self { script, texts, budget, exchange, .. }, mut bytes) = (self, Vec::new());
         let access = &mut Access::Across { store: texts, budget, exchange, published };
         match script.resume(steps, access, &mut Reply::new(&mut bytes, proto)) {
             Progress::Paused => exchange.call.take().map_or(Yield::Paused, Yield::Calls),
             Progress::Ended => Yield::Ended(bytes),
             Progress::Aborted => Yield::Aborted(bytes),
-            Progress::Overdue => unreachable!("it reads no keys here"),
+            Progress::Overdue | Progress::HandedBack(_) => unreachable!("it reads no keys here"),
         }
     }
 }

@@ -36,7 +36,7 @@ use crate::command::spec::Spec;
 use crate::command::spec::flag::{ADMIN, BLOCKING, DENYOOM, NOSCRIPT};
 use crate::command::table::{Unresolved, resolve};
 use crate::command::transaction::{Queued, may_join};
-use crate::command::{exceeds_level, refuses_locked};
+use crate::command::{exceeds_level, keyspaces_of, refuses_locked};
 use crate::ids::Keyspace;
 use crate::resp::{self, Args, ArgsBuffer, Proto, Reply};
 use crate::ring::Level;
@@ -119,6 +119,12 @@ impl From<TooLarge> for Halt {
     }
 }
 
+impl From<Retry> for Halt {
+    fn from(retry: Retry) -> Self {
+        Self::Retry(retry)
+    }
+}
+
 /// Why a call has no answer of its command.
 enum Failed {
     Refused(&'static str),
@@ -155,6 +161,8 @@ pub(super) struct Caller {
     chance: u64,
     pub(super) clock: Clock,
     pub(super) log: CallLog,
+    /// For a planted bug.
+    pub(super) ignores_locks: bool,
     /// Reused memory for a command, and for its answer.
     places: ArgsBuffer,
     words: Vec<u8>,
@@ -181,6 +189,7 @@ impl Caller {
             chance,
             clock,
             log: CallLog::default(),
+            ignores_locks: false,
             places: ArgsBuffer::default(),
             words: Vec::with_capacity(USUAL_BYTES),
             answer: Vec::with_capacity(USUAL_BYTES),
@@ -305,8 +314,9 @@ impl Caller {
             return self.call_across(spec, args, exchange, reply).map(|()| 0);
         }
         self.check_keys(spec, args, access.store())?;
-        if matches!(access, Access::Read { .. }) && refuses_locked(spec, args, access.store()) {
-            return Err(Halt::Overdue.into());
+        if refuses_locked(spec, args, access.store()) && !self.ignores_locks {
+            // Without a guard, only a read begins while keys are locked.
+            return Err(self.envelope.guard.map_or(Halt::Overdue, |_| Retry::Locked.into()).into());
         }
         self.chance = xxhash_rust::xxh3::xxh3_64(&self.chance.to_le_bytes());
         match spec.run {
@@ -328,7 +338,10 @@ impl Caller {
         reply: &mut Reply<'_>,
     ) -> Result<(), Failed> {
         let (keyspace, eventual) = (self.keyspace, self.envelope.eventual);
-        if keys_of(spec, args, keyspace).any(|key| eventual.has(key.keyspace)) {
+        if spec.keys.is_empty() && matches!(spec.run, run::Run::Write(_)) {
+            return Err(NOT_ALLOWED.into());
+        }
+        if keyspaces_of(spec, args, keyspace).any(|keyspace| eventual.has(keyspace)) {
             return Err(EVENTUAL.into());
         }
         if self.lacks_room && spec.has(DENYOOM) {
@@ -393,6 +406,8 @@ impl Caller {
     fn stray(&self, error: &'static str, name: Option<&[u8]>) -> Failed {
         if self.envelope.level < Level::RELEASE_0_3 {
             return error.into();
+        } else if self.envelope.may_leave {
+            return Halt::Retry(Retry::Across).into();
         }
         let (list, keys) =
             (self.envelope.partitioning.colocation(), self.first_key.as_ref().zip(name));

@@ -5,20 +5,25 @@
 //!
 //! | bytes | content |
 //! |---|---|
-//! | 1 | bit 0: a trial; bit 1: it may move; bit 2: a node is full |
+//! | 1 | bit 0: a trial; bit 1: it may move; bit 2: a node is full; bit 3: it has a guard; bit 4: it may leave |
 //! | 1 | the level of the cluster |
 //! | 8 | the most steps |
 //! | 10 or more, 4 | the partitioning, and the partition |
 //! | 2 | the eventual keyspaces |
 //! | 3 strings | the SHA-1 of the text of EVAL; the user; its rules, unless it may do all |
+//! | 15 or none | its [`Guard`] |
 
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_short, put_u16, put_u32, put_u64};
+use crate::command::guard::Guard;
 use crate::ids::PartitionId;
 use crate::placement::{KeyspaceSet, Partitioning};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
+
+const HAS_GUARD: u8 = 8;
+const MAY_LEAVE: u8 = 16;
 
 /// The circumstances of a run.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +34,11 @@ pub(crate) struct Envelope<'a> {
     pub(crate) may_move: bool,
     /// Whether a node of the partition has no room for more.
     pub(crate) is_full: bool,
+    /// With a guard, the script is handed back if it reaches a locked key. Without one, it does not
+    /// begin while any key is locked.
+    pub(crate) guard: Option<Guard>,
+    /// Whether it is handed back if it needs another partition, too. Otherwise it fails.
+    pub(crate) may_leave: bool,
     /// Commands of higher levels are unknown to the script.
     pub(crate) level: Level,
     pub(crate) steps: u64,
@@ -47,10 +57,18 @@ impl<'a> Envelope<'a> {
         last.and_then(|bytes| Self::decode(bytes).ok()).ok_or("ERR malformed call of a script")
     }
 
+    /// The guard in the envelope of a command, without a look at the rest.
+    pub(in crate::command) fn guard_bytes(args: &Args<'a>) -> Option<&'a [u8]> {
+        let bytes = args.get(args.len().saturating_sub(1).max(3))?;
+        let (flags, guard) = bytes.first().zip(bytes.last_chunk::<{ Guard::BYTES }>())?;
+        (flags & HAS_GUARD != 0).then_some(guard)
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(128 + self.user.len() + self.rules.len());
-        let flags = [self.is_trial, self.may_move, self.is_full].map(u8::from);
-        bytes.extend([flags[0] | flags[1] << 1 | flags[2] << 2, self.level.0]);
+        let flags =
+            [self.may_leave, self.guard.is_some(), self.is_full, self.may_move, self.is_trial];
+        bytes.extend([flags.into_iter().fold(0, |all, it| all << 1 | u8::from(it)), self.level.0]);
         put_u64(&mut bytes, self.steps);
         self.partitioning.put(&mut bytes);
         put_u32(&mut bytes, self.partition.0);
@@ -58,6 +76,7 @@ impl<'a> Envelope<'a> {
         for string in [self.sha, self.user, self.rules] {
             put_short(&mut bytes, string);
         }
+        self.guard.inspect(|guard| guard.put(&mut bytes));
         bytes
     }
 
@@ -68,6 +87,7 @@ impl<'a> Envelope<'a> {
             is_trial: flags & 1 != 0,
             may_move: flags & 2 != 0,
             is_full: flags & 4 != 0,
+            may_leave: flags & MAY_LEAVE != 0,
             level: Level(reader.u8()?),
             steps: reader.u64()?,
             partitioning: Partitioning::take(&mut reader)?,
@@ -76,6 +96,10 @@ impl<'a> Envelope<'a> {
             sha: reader.short()?,
             user: reader.short()?,
             rules: reader.short()?,
+            guard: match flags & HAS_GUARD {
+                0 => None,
+                _ => Guard::decode(reader.take(Guard::BYTES)?),
+            },
         };
         reader.end().map(|()| envelope)
     }
@@ -86,26 +110,43 @@ impl<'a> Envelope<'a> {
     }
 }
 
-/// The answer to a read that the engine of the client has to send again. It is a push message,
-/// which no script can return.
+/// The reply to a command that has had no effect, and that the engine of its client has to send
+/// again. It is a push message, which no script can return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Retry {
-    /// The script writes.
+    /// The script ran as a read, and writes.
     AsWrite,
     /// Its first key lies in this partition.
     At(PartitionId),
+    /// It needs keys of another partition.
+    Across,
+    /// It has reached a locked key.
+    Locked,
+    /// The command follows one that was handed back. Guards are broken up to this generation.
+    Behind(u64),
 }
 
 impl Retry {
-    pub(super) fn put(self, reply: &mut Reply<'_>) {
+    pub(crate) fn put(self, reply: &mut Reply<'_>) {
         reply.raw(b">1\r\n");
-        reply.count(if let Self::At(id) = self { id.0.into() } else { 0 });
+        reply.integer(match self {
+            Self::At(id) => id.0.into(),
+            Self::AsWrite => 0,
+            Self::Across => -1,
+            Self::Locked => -2,
+            Self::Behind(generation) => (-3_i64).saturating_sub_unsigned(generation),
+        });
     }
 
     /// Reads an answer, if it is of this kind.
     pub(crate) fn of(answer: &[u8]) -> Option<Self> {
         let number = answer.strip_prefix(b">1\r\n:")?.trim_ascii_end();
-        let id = core::str::from_utf8(number).ok()?.parse().ok()?;
-        Some(if id == 0 { Self::AsWrite } else { Self::At(PartitionId(id)) })
+        Some(match core::str::from_utf8(number).ok()?.parse::<i64>().ok()? {
+            id @ 1.. => Self::At(PartitionId(id.try_into().ok()?)),
+            0 => Self::AsWrite,
+            -1 => Self::Across,
+            -2 => Self::Locked,
+            behind => Self::Behind(behind.unsigned_abs() - 3),
+        })
     }
 }

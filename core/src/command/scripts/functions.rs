@@ -28,6 +28,8 @@ const TOO_MANY_FOR_FLUSH: &str =
     "ERR unknown subcommand or wrong number of arguments for 'flush'. Try FUNCTION HELP.";
 const TOO_MANY_FOR_RESTORE: &str =
     "ERR unknown subcommand or wrong number of arguments for 'restore'. Try FUNCTION HELP.";
+const WRONG_POLICY: &str =
+    "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.";
 const ALL: &str = "O(N) where N is the number of functions.";
 
 const fn change(
@@ -167,12 +169,105 @@ enum Policy {
     Flush,
 }
 
+/// FUNCTION DELETE, LOAD or RESTORE, with its arguments read.
+#[derive(Debug)]
+pub(super) struct Change<'a>(Subject<'a>);
+
+#[derive(Debug)]
+enum Subject<'a> {
+    Delete(&'a [u8]),
+    Load(&'a [u8], Policy),
+    Restore(Vec<Vec<u8>>, Policy),
+}
+
+impl<'a> Change<'a> {
+    pub(super) fn of_delete(args: &Args<'a>) -> Self {
+        Self(Subject::Delete(args.at(2)))
+    }
+
+    pub(super) fn of_load(args: &Args<'a>) -> Result<Self, Stop<'a>> {
+        let (code, mut options) =
+            (args.at(args.len() - 1), args.iter().take(args.len() - 1).skip(2));
+        if let Some(option) = options.find(|option| !option.eq_ignore_ascii_case(b"replace")) {
+            return Err(Stop::ErrorAt("ERR Unknown option given: ", option));
+        }
+        if code.len() > MOST_TEXT {
+            return Err(TOO_LONG.into());
+        }
+        Ok(Self(Subject::Load(code, if args.len() > 3 { Policy::Replace } else { Policy::Append })))
+    }
+
+    pub(super) fn of_restore(args: &Args<'a>) -> Result<Self, Stop<'a>> {
+        let policy = match args.get(3).map(<[u8]>::to_ascii_lowercase).as_deref() {
+            _ if args.len() > 4 => return Err(TOO_MANY_FOR_RESTORE.into()),
+            None | Some(b"append") => Policy::Append,
+            Some(b"replace") => Policy::Replace,
+            Some(b"flush") => Policy::Flush,
+            Some(_) => return Err(WRONG_POLICY.into()),
+        };
+        let codes = rdb::libraries(args.at(2), MOST_BYTES);
+        let codes = codes.map_err(|_| "ERR DUMP payload version or checksum are wrong")?;
+        Ok(Self(Subject::Restore(codes, policy)))
+    }
+
+    /// Changes the libraries, or nothing.
+    pub(super) fn make(&self, keys: &mut Keys<'_>) -> Result<(), Complaint> {
+        match &self.0 {
+            Subject::Delete(name) => {
+                Shelf::Library.get(name, keys.store).ok_or("ERR Library not found")?;
+                remove(|library| library == *name, keys);
+                Ok(())
+            }
+            Subject::Load(code, policy) => add(&[*code], *policy, b"'", keys),
+            Subject::Restore(codes, policy) => {
+                add(&codes.iter().map(Vec::as_slice).collect::<Vec<_>>(), *policy, b"", keys)
+            }
+        }
+    }
+
+    /// Whether the libraries that it names are as it would leave them.
+    pub(super) fn is_in_effect(&self, store: &Store) -> bool {
+        let is_kept = |code: &[u8]| {
+            let name = shebang::of_library(code, Edition::Current).ok();
+            let kept = name.and_then(|(name, _)| Shelf::Library.get(name, store));
+            kept.is_some_and(|kept| kept.to_vec() == code)
+        };
+        match &self.0 {
+            Subject::Delete(name) => Shelf::Library.get(name, store).is_none(),
+            Subject::Load(code, _) => is_kept(code),
+            Subject::Restore(codes, _) => codes.iter().all(|code| is_kept(code)),
+        }
+    }
+
+    pub(super) fn answer(&self, outcome: Result<(), Complaint>, reply: &mut Reply<'_>) {
+        let name = outcome.and_then(|()| match self.0 {
+            Subject::Load(code, _) => shebang::of_library(code, Edition::Current).map(Some),
+            Subject::Delete(_) | Subject::Restore(..) => Ok(None),
+        });
+        match name {
+            Ok(Some((name, _))) => reply.bulk(name),
+            Ok(None) => reply.ok(),
+            Err(complaint) => reply.error_bytes(&[&complaint]),
+        }
+    }
+
+    fn run(&self, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+        self.answer(self.make(&mut apply.keys()?), reply);
+        Ok(())
+    }
+}
+
 fn has_quoted_name(code: &[u8]) -> bool {
     Edition::is_needed(|edition| shebang::of_library(code, edition).is_ok())
 }
 
-/// Adds all of these libraries, or none.
-fn add(codes: &[&[u8]], policy: Policy, keys: &mut Keys<'_>) -> Result<(), Complaint> {
+/// Adds all of these libraries, or none. An error puts a name between two `quote`s.
+fn add(
+    codes: &[&[u8]],
+    policy: Policy,
+    quote: &[u8],
+    keys: &mut Keys<'_>,
+) -> Result<(), Complaint> {
     if codes.iter().map(|code| code.len() + 2 * KEY_BYTES).sum::<usize>() > MOST_BYTES {
         return Err(FULL.into());
     }
@@ -181,7 +276,6 @@ fn add(codes: &[&[u8]], policy: Policy, keys: &mut Keys<'_>) -> Result<(), Compl
         let ((library, _), sha) = (shebang::of_library(code, keys.spec.edition)?, Sha::of(code));
         let is_kept = policy == Policy::Append && Shelf::Library.get(library, keys.store).is_some();
         if is_kept || libraries.contains(&library) {
-            let quote: &[u8] = if keys.spec.name == "function|load" { b"'" } else { b"" };
             return Err([b"ERR Library ", quote, library, quote, b" already exists"].concat());
         }
         let (registered, steps) = functions_of(code, left)?;
@@ -225,11 +319,7 @@ fn remove(goes: impl Fn(&[u8]) -> bool, keys: &mut Keys<'_>) {
 
 /// FUNCTION DELETE library-name.
 fn delete<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (mut keys, name) = (apply.keys()?, args.at(2));
-    Shelf::Library.get(name, keys.store).ok_or("ERR Library not found")?;
-    remove(|library| library == name, &mut keys);
-    reply.ok();
-    Ok(())
+    Change::of_delete(args).run(apply, reply)
 }
 
 /// FUNCTION DUMP.
@@ -287,44 +377,12 @@ fn list<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
 
 /// FUNCTION LOAD [REPLACE] function-code.
 fn load<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (code, mut options) = (args.at(args.len() - 1), args.iter().take(args.len() - 1).skip(2));
-    if let Some(option) = options.find(|option| !option.eq_ignore_ascii_case(b"replace")) {
-        return Err(Stop::ErrorAt("ERR Unknown option given: ", option));
-    }
-    if code.len() > MOST_TEXT {
-        return Err(TOO_LONG.into());
-    }
-    let policy = if args.len() > 3 { Policy::Replace } else { Policy::Append };
-    match add(&[code], policy, &mut apply.keys()?)
-        .and_then(|()| shebang::of_library(code, Edition::Current))
-    {
-        Ok((name, _)) => reply.bulk(name),
-        Err(complaint) => reply.error_bytes(&[&complaint]),
-    }
-    Ok(())
+    Change::of_load(args)?.run(apply, reply)
 }
 
 /// FUNCTION RESTORE serialized-value [FLUSH | APPEND | REPLACE].
 fn restore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let policy = match args.get(3).map(<[u8]>::to_ascii_lowercase).as_deref() {
-        _ if args.len() > 4 => return Err(TOO_MANY_FOR_RESTORE.into()),
-        None | Some(b"append") => Policy::Append,
-        Some(b"replace") => Policy::Replace,
-        Some(b"flush") => Policy::Flush,
-        Some(_) => {
-            return Err(Stop::Error(
-                "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
-            ));
-        }
-    };
-    let codes = rdb::libraries(args.at(2), MOST_BYTES);
-    let codes = codes.map_err(|_| "ERR DUMP payload version or checksum are wrong")?;
-    let codes: Vec<&[u8]> = codes.iter().map(Vec::as_slice).collect();
-    match add(&codes, policy, &mut apply.keys()?) {
-        Ok(()) => reply.ok(),
-        Err(complaint) => reply.error_bytes(&[&complaint]),
-    }
-    Ok(())
+    Change::of_restore(args)?.run(apply, reply)
 }
 
 /// FUNCTION STATS. A read waits for the running script of its partition, so it never sees one.

@@ -2,6 +2,7 @@
 //!
 //! * `envelope`: the argument that an engine adds to each command that runs a script.
 //! * `texts`, `functions`: the scripts and libraries that each partition keeps.
+//! * `repeats`: changes of libraries that a client in cluster mode sends to every master.
 //! * `interpreter`: the compiled texts of an engine. `heaps` bounds its paused scripts.
 //! * `script`: one run of a script. `calls` and `redis_table` answer it, and `values` translates.
 //! * `call_log`: its calls, for operators. `constant`: replies that must not depend on a node.
@@ -24,6 +25,7 @@ mod interpreter;
 mod read;
 mod redis_table;
 mod registration;
+mod repeats;
 mod script;
 mod shebang;
 pub(super) mod texts;
@@ -38,6 +40,8 @@ pub(crate) use clock::Micros;
 pub(crate) use envelope::{Envelope, Retry};
 pub(crate) use interpreter::Interpreter;
 pub(crate) use read::ScriptRead;
+pub(super) use repeats::is_via;
+pub(crate) use repeats::{FUNCTION_VIA, via_node};
 pub(crate) use script::KILLED;
 pub(super) use texts::clear_scripts;
 pub(crate) use texts::{MOST_TEXT, NOT_BUSY, Sha, UNKILLABLE, keeps_script};

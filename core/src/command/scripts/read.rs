@@ -75,6 +75,10 @@ impl ScriptRead {
         reply.bounded(|reply| match script.resume(&mut steps_of_turn(items), access, reply) {
             Progress::Paused => Outcome::Long,
             Progress::Overdue => Outcome::Overdue,
+            Progress::HandedBack(retry) => {
+                retry.put(reply);
+                Outcome::Done
+            }
             Progress::Ended | Progress::Aborted => {
                 script.report_calls(interpreter);
                 Outcome::Done

@@ -46,6 +46,8 @@ pub(super) enum Progress {
     Aborted,
     /// It has met a key that has ended by the clock, but not yet by the log. Nothing is written.
     Overdue,
+    /// It has to be sent again. Nothing is written, and its writes must be undone.
+    HandedBack(Retry),
 }
 
 /// A script that has begun.
@@ -141,6 +143,7 @@ impl Script {
             caller.note_key(args.at(3));
         }
         caller.log.is_monitored = interpreter.calls.is_monitored;
+        caller.ignores_locks = Flaw::ScriptPassesLock.active(interpreter.flaw);
         let loading = (is_function && callback.is_none()).then_some(loading);
         let flaw = interpreter.flaw;
         Ok(Self { run, sha, name, loading, caller, most_heap, flaw, awaited: None })
@@ -167,6 +170,11 @@ impl Script {
     /// Passes its calls on, once it has ended.
     pub(super) fn report_calls(&mut self, interpreter: &mut Interpreter) {
         interpreter.calls.append(self.caller.log.take());
+    }
+
+    /// Counts steps for work elsewhere: `steps_for` gets its limit, and returns their number.
+    pub(super) fn charge(&mut self, steps_for: impl FnOnce(u64) -> u64) {
+        self.run.charge(steps_for(self.caller.most_steps()));
     }
 
     /// Bytes of its Lua heap.
@@ -272,10 +280,7 @@ impl Script {
         let excess = match halt {
             Halt::Overdue => return Progress::Overdue,
             Halt::Awaits => return Progress::Paused,
-            Halt::Retry(retry) => {
-                Retry::put(retry, reply);
-                return Progress::Ended;
-            }
+            Halt::Retry(retry) => return Progress::HandedBack(retry),
             Halt::Quota => {
                 self.put_error(OOM.as_bytes(), self.run.position(), reply);
                 return Progress::Aborted;

@@ -117,6 +117,8 @@ pub(in crate::command) enum Shelf {
     Library = 2,
     /// The description of a function, by its name in lower case.
     Function = 3,
+    /// The nodes through which a change of libraries has come, by the SHA-1 of its arguments.
+    Repeated = 4,
 }
 
 impl Shelf {
@@ -151,7 +153,7 @@ impl Shelf {
         names
     }
 
-    fn each(self, store: &Store, mut visit: impl FnMut(&[u8], Value<'_>)) {
+    pub(super) fn each(self, store: &Store, mut visit: impl FnMut(&[u8], Value<'_>)) {
         store.scan(Keyspace::SCRIPTS, 0, usize::MAX, &mut |key, value| {
             if let Some(name) = key.strip_prefix(&[self as u8]) {
                 visit(name, value);

@@ -2,7 +2,7 @@
 //!
 //! A script changes the store in place, with a journal of the old values. If it needs more than the
 //! steps of a turn, the operation stays unfinished, and the replica applies it again in its next
-//! turn. It goes on where it was.
+//! turn. It goes on where it was. If a script is handed back, the whole operation is undone.
 //!
 //! **Invariant: between turns, an unfinished operation is within a script, and the journal of the
 //! store is open.**
@@ -10,16 +10,19 @@
 use alloc::vec::Vec;
 
 use crate::command::budget::Budget;
+use crate::command::guard::Guard;
+use crate::command::long::keys_of;
 use crate::command::operation::command_of;
 use crate::command::run::{Applying, Run};
 use crate::command::scope::Scope;
 use crate::command::scripts::calls::{Access, Publication};
 use crate::command::scripts::clock::{Clock, Micros};
+use crate::command::scripts::envelope::Retry;
 use crate::command::scripts::interpreter::Interpreter;
 use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::{STEPS_AN_ITEM, steps_of_turn};
 use crate::command::transaction::{Queued, Transaction, answers_most, answers_too_long};
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::resp::{ArgsBuffer, Bounded, Reply};
 use crate::store::Store;
 use crate::time::Stamp;
@@ -55,6 +58,7 @@ struct Turn<'a> {
     applying: Applying<'a>,
     /// The stamp of its entry.
     stamp: Stamp,
+    guard: Option<Guard>,
     /// The steps that are left.
     steps: u64,
     /// The result limit from which that of a heap follows. Only a write with a quota has one.
@@ -94,16 +98,27 @@ impl ScriptWrite {
             Budget::new(command.budget.min(MOST_BUDGET), command.room(store))
         });
         let result_bytes = if budget.has_quota() { command.budget } else { usize::MAX };
-        let turn = &mut Turn { applying, stamp, steps: most, result_bytes, store, interpreter };
-        if spec.scope == Scope::Exec {
-            self.run_transaction(&Transaction::parse(&args).expect(APPLIED), turn, reply);
+        let (guard, steps) = (Guard::of(spec, &args), most);
+        store.open_journal(applying.version);
+        let turn = &mut Turn { applying, stamp, guard, steps, result_bytes, store, interpreter };
+        let done = if spec.scope == Scope::Exec {
+            self.run_transaction(&Transaction::parse(&args).expect(APPLIED), turn, reply)
         } else {
-            self.run_script(&Queued { spec, keyspace, args }, turn, reply);
-        }
+            self.run_script(&Queued { spec, keyspace, args }, turn, reply)
+        };
         if self.is_unfinished() {
+            turn.store.pause_journal();
             // These steps do not count, or the other partitions would never get theirs.
             return None;
         }
+        if let Err(retry) = done {
+            self.effects.published.clear();
+            turn.hand_back();
+            retry.put(reply);
+        }
+        // The leader may have looked for an element while a script had taken it. So undone writes
+        // count too.
+        self.effects.changed.extend(turn.store.close_journal());
         let budget = self.budget.as_ref().expect("the operation has begun");
         budget.settle(applying.now, applying.version, turn.store);
         let items = 1 + ((most - turn.steps) / STEPS_AN_ITEM) as usize;
@@ -116,19 +131,24 @@ impl ScriptWrite {
         transaction: &Transaction<'_>,
         turn: &mut Turn<'_>,
         reply: &mut Reply<'_>,
-    ) {
+    ) -> Result<(), Retry> {
         if !self.is_unfinished() && !transaction.is_current(turn.store, turn.applying.now) {
-            return reply.null_array();
+            reply.null_array();
+            return Ok(());
         }
         let (mut answers, most) = (core::mem::take(&mut self.answers), answers_most(reply.most()));
         for command in &transaction.commands[self.place..] {
             let is_full = answers.len() > most;
             let own = &mut Reply::new(&mut answers, reply.proto()).within(reply.most());
             if command.spec.runs_script() {
-                self.run_script(command, turn, own);
+                if !self.is_unfinished() {
+                    turn.store.set_savepoint();
+                }
+                self.run_script(command, turn, own)?;
             } else if is_full && matches!(command.spec.run, Run::Read(_)) {
                 answers_too_long(most, own);
             } else {
+                turn.save_keys_of(command);
                 let applying = Applying { steps: usize::MAX, ..turn.applying };
                 let budget = self.budget.as_ref().expect("the operation has begun");
                 let done = command.run(self.place, turn.store, applying, budget, None, own);
@@ -136,23 +156,23 @@ impl ScriptWrite {
             }
             if self.is_unfinished() {
                 self.answers = answers;
-                return;
+                return Ok(());
             }
             self.place += 1;
         }
         reply.array(transaction.commands.len());
         reply.raw(&answers);
+        Ok(())
     }
 
-    fn run_script(&mut self, command: &Queued<'_>, turn: &mut Turn<'_>, reply: &mut Reply<'_>) {
-        let Turn {
-            applying,
-            stamp,
-            ref mut steps,
-            ref mut store,
-            ref mut interpreter,
-            result_bytes,
-        } = *turn;
+    fn run_script(
+        &mut self,
+        command: &Queued<'_>,
+        turn: &mut Turn<'_>,
+        reply: &mut Reply<'_>,
+    ) -> Result<(), Retry> {
+        let Turn { applying, stamp, result_bytes, .. } = *turn;
+        let Turn { steps, store, interpreter, .. } = turn;
         let begun = self.paused.take().map_or_else(
             || {
                 let seed = store.chance(applying.version).wrapping_add(self.place as u64);
@@ -173,9 +193,11 @@ impl ScriptWrite {
         );
         let (mut script, mut published) = match begun {
             Ok(begun) => begun,
-            Err(complaint) => return reply.error_bytes(&[&complaint]),
+            Err(complaint) => {
+                reply.error_bytes(&[&complaint]);
+                return Ok(());
+            }
         };
-        store.open_journal(applying.version);
         let budget = self.budget.as_ref().expect("the operation has begun");
         let access = &mut Access::Write { store, applying, budget, published: &mut published };
         let progress = script.resume(steps, access, reply);
@@ -183,19 +205,31 @@ impl ScriptWrite {
             script.report_calls(interpreter);
         }
         match progress {
-            Progress::Paused => {
-                store.pause_journal();
-                self.paused = Some((script, published));
-            }
-            Progress::Aborted if !planted!(AbortedScriptKept, applying.bug) => {
-                // The leader may have looked for an element while the script had taken it.
-                self.effects.changed.extend(store.undo_journal());
-            }
-            Progress::Aborted | Progress::Ended => {
-                self.effects.changed.extend(store.close_journal());
-                self.effects.published.append(&mut published);
-            }
+            Progress::Paused => self.paused = Some((script, published)),
+            Progress::HandedBack(retry) => return Err(retry),
+            Progress::Aborted if !planted!(AbortedScriptKept, applying.bug) => store.undo_journal(),
+            Progress::Aborted | Progress::Ended => self.effects.published.append(&mut published),
             Progress::Overdue => unreachable!("a write knows only the time of the log"),
+        }
+        Ok(())
+    }
+}
+
+impl Turn<'_> {
+    /// A command of a transaction is about to run. A later script may hand all of it back.
+    fn save_keys_of(&mut self, Queued { spec, keyspace, args }: &Queued<'_>) {
+        let is_forgotten = Flaw::HandedBackTransactionKept.active(self.interpreter.flaw);
+        if self.guard.is_some() && matches!(spec.run, Run::Write(_)) && !is_forgotten {
+            keys_of(spec, args, *keyspace).for_each(|key| _ = self.store.save(key));
+        }
+    }
+
+    /// Undoes the operation, and stops the later commands of its connection.
+    fn hand_back(&mut self) {
+        self.store.withdraw_journal();
+        if let Some(guard) = self.guard.filter(|_| !Flaw::GuardHolds.active(self.interpreter.flaw))
+        {
+            guard.breach(self.store, self.applying.version);
         }
     }
 }

@@ -13,17 +13,18 @@ use core::hint::cold_path;
 use core::net::IpAddr;
 
 use crate::command::connection::{ClusterFacts, Connection, NodeAddress, NodeFacts};
-use crate::command::{Scope, Spec};
+use crate::command::{FUNCTION_VIA, Scope, Spec, via_node};
 use crate::config::planted;
 use crate::context::{Context, Origin, Request};
 use crate::engine::clients::Asked;
+use crate::engine::clients::parked::census::is_here;
 use crate::engine::clients::router::Router;
 use crate::engine::partitions::Partitions;
 use crate::eventual::is_first;
 use crate::ids::{EngineId, Keyspace, NodeId, PartitionId};
 use crate::message::{self, Message, Query, Question};
 use crate::placement::{Partitioning, slot_of};
-use crate::resp::{Args, Reply};
+use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::time::Span;
 
 const SEVERAL_SLOTS: &str = "CROSSSLOT Keys in request don't hash to the same slot";
@@ -74,13 +75,18 @@ impl Router {
         *self.leaders.get(partition.0 as usize)?
     }
 
-    /// Whether this node leads a partition, as far as it knows. Of the nodes of an eventual one,
-    /// the first stands for a leader.
+    /// Whether this node leads a partition, as far as it knows. Clients ask only nodes with slots,
+    /// so the leader of its first slot stands for an eventual partition. While that slot has no
+    /// leader, the first node of the eventual partition does.
     pub(super) fn leads_here(&self, partition: PartitionId, context: &Context<'_>) -> bool {
-        if context.ring.is_eventual(partition) {
-            return is_first(partition, context);
+        let own = Some(context.config.node);
+        let eventual = context.ring.eventual_partitioning().filter(|it| it.has(partition));
+        let Some(eventual) = eventual else { return self.leader(partition) == own };
+        let of_slot = context.partitioning.partition_of_slot(eventual.slots_of(partition).0);
+        match self.leader(of_slot) {
+            None if is_here(of_slot, context) => is_first(partition, context),
+            leader => leader == own,
         }
-        self.leader(partition) == Some(context.config.node)
     }
 
     /// The address of a node, whichever protocols it serves.
@@ -170,6 +176,19 @@ impl Router {
         true
     }
 
+    /// Sends a command that [`may_be_repeated`] to all partitions, with the number of this node.
+    #[cold]
+    pub(super) fn route_via_node(
+        &self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let args = via_node(context.config.node, &asked.args, &mut buffer, &mut bytes);
+        self.route(&Asked { spec: &FUNCTION_VIA, args, ..*asked }, partitions, context);
+    }
+
     /// The facts that CLUSTER shows a client. Slots without a known leader, or with one behind a
     /// relay, appear as this node's: it forwards their commands.
     pub(super) fn cluster_facts(
@@ -232,6 +251,15 @@ impl Router {
         let node_port = known.map_or(0, |known| known.node_port);
         NodeAddress { node: config.node, host, port, clients: config.server.port, node_port }
     }
+}
+
+/// Whether a command changes libraries, and its client may send it to the other masters too.
+#[inline]
+pub(super) fn may_be_repeated(asked: &Asked<'_>, context: &Context<'_>) -> bool {
+    let client = || context.sessions.client(asked.ticket.client);
+    asked.spec.refuses_repeats()
+        && context.ring.level() >= FUNCTION_VIA.level
+        && client().is_some_and(|client| client.connection.in_cluster_mode)
 }
 
 /// The key or shard channel by which a client chooses the node for a command.

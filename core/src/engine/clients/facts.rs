@@ -7,8 +7,8 @@ use crate::command::connection::{Buffered, ClientCounts, Facts, Measured, Replic
 use crate::context::Context;
 use crate::engine::clients::Clients;
 use crate::engine::clients::parked::census::is_here;
+use crate::engine::clients::router::Router;
 use crate::engine::partitions::Partitions;
-use crate::eventual::is_first;
 use crate::ids::{Keyspace, NodeId, PartitionId};
 use crate::store::Store;
 use crate::time::Span;
@@ -121,7 +121,7 @@ impl Clients {
                 *behind.entry(*node).or_default() += commit.saturating_sub(matched.0);
             }
         }
-        add_eventual(facts, partitions, context);
+        add_eventual(facts, &self.router, partitions, context);
         for (node, behind) in behind {
             let Some(address) = self.router.anywhere(node) else { continue };
             facts.replicas.push(ReplicaFacts {
@@ -135,12 +135,19 @@ impl Clients {
 }
 
 /// Adds the facts of the eventual replicas.
-fn add_eventual(facts: &mut Facts<'_>, partitions: &Partitions, context: &Context<'_>) {
+fn add_eventual(
+    facts: &mut Facts<'_>,
+    router: &Router,
+    partitions: &Partitions,
+    context: &Context<'_>,
+) {
     facts.eventual_counts = context.counts.eventual;
     for replica in partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica()) {
         let own = replica.facts();
         facts.memory += replica.crdt().memory() as u64;
-        if counts_here(own.partition, is_first(own.partition, context), facts, context) {
+        // The census counts a partition whose replica here is not complete yet.
+        let leads = router.leads_here(own.partition, context) && is_here(own.partition, context);
+        if counts_here(own.partition, leads, facts, context) {
             count_keys(facts, replica.crdt().view());
         }
         facts.eventual.push(own);

@@ -13,7 +13,9 @@ pub(super) mod departed;
 mod eventual;
 mod facts;
 pub(super) mod flushes;
+mod guards;
 mod idle;
+mod learned;
 mod memory;
 mod monitors;
 pub(super) mod node_wide;
@@ -85,6 +87,7 @@ pub(super) struct Clients {
     pub(super) memory: memory::Memory,
     pub(super) departed: departed::Departed,
     scripts: Scripts,
+    guards: guards::Guards,
     pub(super) idle: Idle,
     pub(super) router: Router,
     pub(super) resharding: Resharding,
@@ -125,6 +128,7 @@ impl Clients {
             memory: memory::Memory::default(),
             departed: departed::Departed::default(),
             scripts: Scripts::default(),
+            guards: guards::Guards::default(),
             idle: Idle::new(&settings, now),
             router: Router::default(),
             resharding: Resharding::default(),
@@ -196,15 +200,15 @@ impl Clients {
         if state.is_held() || !state.has_room(&context.out.replies, &context.config.limits) {
             return Admission::Busy;
         }
-        let command = match Offered::resolve(client, args, &state.connection, context) {
+        let command = match Offered::resolve(client, args, state, context) {
             Ok(command) => command,
             Err(unresolved) => {
                 admit::refuse_unresolved(client, args, &unresolved, context);
                 return Admission::Taken;
             }
         };
-        let Self { checks, users, resharding, tracking, .. } = self;
-        let judges = Judges { users, resharding, tracking };
+        let Self { checks, users, resharding, tracking, scripts, .. } = self;
+        let judges = Judges { users, resharding, tracking, scripts };
         match checks.admit(&command, judges, partitions, context) {
             Err(Stop::Wait) => return Admission::Busy,
             Err(Stop::Refuse(bar)) => admit::refuse(command, bar, &mut self.refusals, context),
@@ -249,6 +253,9 @@ impl Clients {
             self.flushes.note_queued(client, spec);
             return self.queue(&asked, partitions, context);
         }
+        if command.is_guarded && self.wraps((command, &asked), partitions, context) {
+            return;
+        }
         if spec.id == RESET {
             self.leave_channels(client, partitions, context);
         }
@@ -291,7 +298,7 @@ impl Clients {
             }
             Scope::Connection => {
                 context.sessions.room.take(asked.args.bytes_len());
-                if census::is_needed(asked, context) {
+                if census::is_needed(asked, &self.router, context) {
                     self.parked.census.begin(asked, &self.router, partitions, context);
                 } else {
                     self.on_connection(asked, &Looked::NotYet, partitions, context);
@@ -304,6 +311,9 @@ impl Clients {
                 self.change_subscriptions(asked, partitions, context);
             }
             _ if asked.spec.runs_script() => self.start_script(asked, partitions, context),
+            _ if cluster_mode::may_be_repeated(asked, context) => {
+                self.router.route_via_node(asked, partitions, context);
+            }
             _ if asked.spec.manages_scripts() => self.manage_scripts(asked, partitions, context),
             _ if blocking::blocks(asked) => self.parked.blocked.begin(asked, &self.router, context),
             Scope::Read if asked.spec.id == WATCH => self.watch(asked, partitions, context),

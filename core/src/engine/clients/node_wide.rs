@@ -151,8 +151,8 @@ impl Clients {
         if matches!(spec.name, "info" | "memory|doctor" | "memory|stats" | "role") {
             self.add_partitions(&mut facts, partitions, context);
             // Only the engine of the client has asked for them.
-            if spec.name == "info" && !connection.in_cluster_mode && connection.id != 0 {
-                self.parked.census.add_to(&mut facts, context);
+            if spec.name == "info" && connection.id != 0 {
+                self.parked.census.add_to(&mut facts, &self.router, context);
             }
         }
         let mut reply = Reply::new(bytes, proto).within(context.config.limits.result_bytes);

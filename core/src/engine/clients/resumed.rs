@@ -32,6 +32,9 @@ impl Clients {
         while let Some(client) = context.sessions.resumed() {
             self.run_rest(client, partitions, context);
         }
+        while let Some((ticket, kept, retry)) = context.sessions.take_handed_back() {
+            self.resend((ticket, *kept, retry), partitions, context);
+        }
         while let Some((ticket, reason)) = context.sessions.take_notice() {
             self.parked.take_notice(ticket.client, reason, &mut self.backups, context);
         }

@@ -182,10 +182,10 @@ impl Router {
         let part = asks_for_part(asked, context);
         let own = partitioning_for(asked.agreed.eventual, context).each_partition();
         let also = context.ring.eventual_partitioning().filter(|_| asked.spec.id == FLUSHALL);
-        let mut ids: Vec<PartitionId> = own
+        let ids = own
             .chain(also.into_iter().flat_map(Partitioning::each_partition))
-            .filter(|id| !part || self.leads_here(*id, context))
-            .collect();
+            .filter(|id| !part || self.leads_here(*id, context));
+        let mut ids: Vec<PartitionId> = ids.collect();
         match ids[..] {
             [] => {
                 return context.reply(asked.ticket, asked.proto, |reply| {
@@ -207,7 +207,34 @@ impl Router {
         // The order may decide which answer counts, so it begins at a random partition.
         let start = context.chance.up_to(ids.len() as u64 - 1) as usize;
         ids.rotate_left(start);
-        for (number, id) in ids.into_iter().enumerate() {
+        self.ask_parts(&ids, asked, partitions, context);
+    }
+
+    /// Ends a FLUSHALL that the consensus partitions have applied.
+    pub(super) fn flush_eventual(
+        &self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let all = context.ring.eventual_partitioning().into_iter();
+        let ids: Vec<_> = all.flat_map(Partitioning::each_partition).collect();
+        // Its first part is done, so an error of the others is partial.
+        let done = Ticket { part: ids.len() as u16, ..asked.ticket };
+        context.sessions.split(asked.ticket, Merge::AllOk, asked.proto, ids.len() + 1, Vec::new());
+        self.ask_parts(&ids, asked, partitions, context);
+        context.reply(done, asked.proto, |reply| reply.ok());
+    }
+
+    /// Asks each of these partitions for a part of the answer.
+    fn ask_parts(
+        &self,
+        ids: &[PartitionId],
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        for (number, &id) in ids.iter().enumerate() {
             let level = context.ring.is_eventual(id).then(|| level_of_flush(asked, context));
             let agreed = Agreed { eventual: asked.agreed.eventual.or(level), ..asked.agreed };
             self.ask(

@@ -1,25 +1,31 @@
-//! Scripts on their way from a client to their partition: their texts and their envelopes. A script
-//! that is not known to write is first tried as a read: see `parked::trial`.
+//! Scripts on their way from a client to their partition: their texts and their envelopes.
+//!
+//! A script that is not known to write is tried as a read. So a script that only reads costs no
+//! entry, and an endless loop can be killed. At its first write it is handed back, and sent as a
+//! write. One that needs another partition is handed back too, and goes to the coordinator.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::budget::Holder;
-use crate::command::{self, Collected, CommandId, Envelope, MOST_TEXT, Sha, Spec};
+use crate::command::{self, Collected, CommandId, Envelope, Guard, MOST_TEXT, Retry, Sha, Spec};
 use crate::config::{Flaw, Size};
 use crate::context::{Context, writes};
-use crate::engine::clients::parked::Parts;
+use crate::engine::clients::admit::Offered;
+use crate::engine::clients::guards;
+use crate::engine::clients::learned::Learned;
 use crate::engine::clients::parked::across;
 use crate::engine::clients::router::partition_of;
 use crate::engine::clients::users::Users;
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, PartitionId};
+use crate::message::Agreed;
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
 use crate::room::Lack;
-use crate::session::Sender;
+use crate::session::{Route, Sender};
 use crate::time::{Instant, Span};
 
 const LOAD: CommandId = CommandId::named("script|load");
@@ -37,17 +43,19 @@ const REFRESH_AFTER: Span = Span::millis(60_000);
 pub(super) struct Scripts {
     /// When each text of EVAL was last sent to all partitions.
     spread: BTreeMap<Sha, Instant>,
+    pub(super) learned: Learned,
 }
 
-/// Where and how a script is sent.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Route {
-    pub(super) partition: PartitionId,
-    /// See [`Envelope::may_move`].
-    pub(super) may_move: bool,
-    pub(super) as_read: bool,
-    /// The SHA-1 of the text of EVAL.
-    pub(super) sha: Option<Sha>,
+impl Scripts {
+    /// Whether a script goes to the partition of its keys as a write.
+    pub(super) fn writes_at_home(&self, command: &Offered<'_>, context: &Context<'_>) -> bool {
+        let Offered { spec, args, keyspace, .. } = *command;
+        let home = partition_of(spec, args, keyspace, context.partitioning);
+        home.is_ok_and(|home| home.or(context.partitioning.whole(keyspace)).is_some())
+            && writes(spec)
+            && self.learned.writes(args)
+            && !self.learned.roams((spec, keyspace, args), context)
+    }
 }
 
 impl Clients {
@@ -59,22 +67,102 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let (Asked { spec, ref args, keyspace, .. }, partitioning) = (*asked, context.partitioning);
+        let learned = &self.scripts.learned;
         let home = match partition_of(spec, args, keyspace, partitioning) {
+            Ok(_)
+                if learned.roams((spec, keyspace, args), context)
+                    && may_leave(asked.ticket.client, context) =>
+            {
+                return self.submit_script(asked, partitions, context);
+            }
             Ok(home) => home.or(partitioning.whole(keyspace)),
             Err(_) if across::crosses(asked, context) => {
-                self.spread_text(spec, args, partitions, context);
-                let mut alone = Collected::of(keyspace, args);
-                self.add_envelopes(&mut alone, asked.ticket.client, None, context);
-                return self.parked.submitter.submit(asked, alone, context);
+                return self.submit_script(asked, partitions, context);
             }
             Err(text) => {
                 return context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
             }
         };
+        let (may_move, first) = (home.is_none(), partitioning.first());
+        let as_read = may_move || !writes(spec) || !learned.writes(args);
+        let is_doubtful = learned.has_roamed((spec, keyspace, args), context);
+        let route = Route { as_read, is_doubtful, may_move, ..Route::to(home.unwrap_or(first)) };
+        self.send_script(asked, route, partitions, context);
+    }
+
+    /// Sends a script again that was handed back.
+    pub(super) fn resend_script(
+        &mut self,
+        asked: &Asked<'_>,
+        (route, retry): (Route, Retry),
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { spec, ref args, keyspace, .. } = *asked;
+        let route = match retry {
+            Retry::At(partition) => Route { partition, may_move: false, ..route },
+            Retry::AsWrite => {
+                self.scripts.learned.note_write(args, context);
+                // Its trial has not shown where it writes.
+                let is_doubtful = may_leave(asked.ticket.client, context);
+                Route { may_move: false, as_read: false, is_doubtful, ..route }
+            }
+            Retry::Locked => Route { awaits_locks: true, ..route },
+            Retry::Across => {
+                self.scripts.learned.note_roaming((spec, keyspace, args), context);
+                return self.submit_script(asked, partitions, context);
+            }
+            Retry::Behind(_) => return self.start_script(asked, partitions, context),
+        };
+        if context.partitioning.has(route.partition) {
+            self.send_script(asked, route, partitions, context);
+        } else {
+            self.start_script(asked, partitions, context);
+        }
+    }
+
+    fn submit_script(
+        &mut self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        self.spread_text(asked.spec, &asked.args, partitions, context);
+        self.parked.waits.await_everywhere(asked.ticket, context);
+        let mut alone = Collected::of(asked.keyspace, &asked.args);
+        self.add_envelopes(&mut alone, asked.ticket.client, (None, None), context);
+        self.parked.submitter.submit(asked, alone, context);
+    }
+
+    fn send_script(
+        &mut self,
+        asked: &Asked<'_>,
+        route: Route,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { spec, ref args, ticket, .. } = *asked;
         let sha = self.spread_text(spec, args, partitions, context);
-        let Self { parked, router, users, resharding, .. } = self;
-        let parts = Parts { router, users, resharding };
-        parked.trials.begin(asked, home, sha, parts, partitions, context);
+        // Only a leader lets a read span turns. A client cannot tell where keys are that it has not
+        // named, so it is not sent away.
+        let moves = asked.agreed.moves && spec.keys_in(args).next().is_some();
+        let agreed = Agreed { stale: false, moves, ..asked.agreed };
+        let is_trial = route.as_read && writes(spec);
+        let guard = self.guards.next((ticket.client, route), true, context);
+        let envelope =
+            envelope(&self.users, ticket.client, (route, guard), (sha, is_trial), context);
+        if route.as_read || guard.is_some() {
+            guards::keep(asked, guards::words_of(args), route, context);
+        }
+        let read_only = is_trial.then(|| [spec.name, "_ro"].concat());
+        let mut words: Vec<&[u8]> = args.iter().chain([&envelope[..]]).collect();
+        words[0] = read_only.as_deref().unwrap_or(spec.name).as_bytes();
+        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let args = buffer.compose(&mut bytes, &words);
+        let spec =
+            if is_trial { command::resolve(&args).expect("it is in the table") } else { spec };
+        let asked = Asked { spec, args, agreed, ..*asked };
+        self.router.ask(route.partition, &asked, 0, &args, partitions, context);
     }
 
     /// Carries out a subcommand of SCRIPT or FUNCTION.
@@ -90,7 +178,7 @@ impl Clients {
                 .reply(ticket, proto, |reply| command::read_without_scripts(spec, args, reply));
         }
         if spec.id == FLUSH {
-            self.parked.trials.forget_writers();
+            self.scripts.learned = Learned::default();
             self.scripts.spread.clear();
         }
         self.router.route(asked, partitions, context);
@@ -101,7 +189,7 @@ impl Clients {
         &self,
         commands: &mut Collected,
         client: ClientId,
-        home: Option<PartitionId>,
+        (home, guard): (Option<PartitionId>, Option<Guard>),
         context: &Context<'_>,
     ) {
         let fullest = || {
@@ -112,8 +200,7 @@ impl Clients {
         let partition = home.or_else(fullest).unwrap_or(context.partitioning.first());
         commands.add_envelopes(|spec, args| {
             let sha = has_text(spec).then(|| Sha::of(args.at(1)));
-            let route = Route { partition, may_move: false, as_read: false, sha };
-            envelope(&self.users, client, route, false, context)
+            envelope(&self.users, client, (Route::to(partition), guard), (sha, false), context)
         });
     }
 
@@ -194,11 +281,11 @@ impl Clients {
 }
 
 /// The last argument of a script: all that its run depends on besides its keys.
-pub(super) fn envelope(
+fn envelope(
     users: &Users,
     client: ClientId,
-    Route { partition, may_move, sha, .. }: Route,
-    is_trial: bool,
+    (Route { partition, may_move, .. }, guard): (Route, Option<Guard>),
+    (sha, is_trial): (Option<Sha>, bool),
     context: &Context<'_>,
 ) -> Vec<u8> {
     let Context { ring, config, .. } = *context;
@@ -212,6 +299,8 @@ pub(super) fn envelope(
         is_trial,
         may_move,
         is_full: is_full(partition, context),
+        guard,
+        may_leave: guard.is_some() && may_leave(client, context),
         level: ring.level().max(Level::SCRIPTS),
         steps: config.limits.script_steps,
         partitioning: *context.partitioning,
@@ -222,6 +311,12 @@ pub(super) fn envelope(
         rules: &rules,
     };
     envelope.encode()
+}
+
+/// Whether the scripts of a client may use undeclared keys of other partitions.
+pub(super) fn may_leave(client: ClientId, context: &Context<'_>) -> bool {
+    guards::are_known(context.ring)
+        && across::is_offered(context.sessions.client(client), context.ring)
 }
 
 /// Whether a node of a partition has no room for more.

@@ -16,7 +16,8 @@ use crate::command::connection::{
 };
 use crate::command::spec::flag::{NO_AUTH, NO_MULTI};
 use crate::command::{
-    EXEC_RO, Merge, SWAPDB, Scope, Spec, answers_most, answers_too_long, may_cross, may_join,
+    Collected, EXEC_RO, Merge, Retry, SWAPDB, Scope, Spec, answers_most, answers_too_long,
+    may_cross, may_join,
 };
 use crate::config::Flaw;
 use crate::context::Context;
@@ -26,14 +27,15 @@ use crate::engine::clients::parked::blocking::put_nothing;
 use crate::engine::clients::parked::exec::join_others;
 use crate::engine::clients::parked::spanning;
 use crate::engine::clients::router::{CROSS_SLOT, homes_of, partition_of};
-use crate::engine::clients::{Asked, Clients};
+use crate::engine::clients::scripts::Scripts;
+use crate::engine::clients::{Asked, Clients, guards};
 use crate::engine::partitions::Partitions;
 use crate::eventual::uses_keys;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::ring::Ring;
-use crate::session::{Client, Parked};
+use crate::session::{Client, Parked, Route, Words};
 
 const ARITY: &str = "ERR wrong number of arguments for 'exec' command";
 const ABORTED_BY_ARITY: &str =
@@ -149,26 +151,88 @@ impl Clients {
             join_others(ticket, transaction.others, b"*0\r\n", context);
             return self.run_rest(ticket.client, partitions, context);
         };
-        if transaction.has_script {
-            let home = Some(home).filter(|_| !transaction.is_across);
-            self.add_envelopes(&mut transaction.collected, ticket.client, home, context);
-        }
-        let (commands, is_across) =
-            (core::mem::take(&mut transaction.collected), transaction.is_across);
-        let has_others = !transaction.others.is_empty();
-        if has_others {
+        let client = context.sessions.client(ticket.client).expect("it has just asked");
+        let is_across = crosses(&transaction, client, &self.scripts, context);
+        let (commands, has_script) =
+            (core::mem::take(&mut transaction.collected), transaction.has_script);
+        if !transaction.others.is_empty() {
             transaction.open = false;
             connection(ticket, context).transaction = Some(transaction);
         }
-        if is_across {
-            return self.parked.submitter.submit(asked, commands, context);
+        let (learned, mut route) = (&self.scripts.learned, Route::to(home));
+        if has_script {
+            commands.each(|spec, keyspace, args| {
+                route.is_doubtful |=
+                    spec.runs_script() && learned.has_roamed((spec, keyspace, args), context);
+            });
         }
+        let route = (!is_across).then_some(route);
+        self.send_transaction(asked, (commands, has_script), route, partitions, context);
+    }
+
+    /// Sends the commands of an EXEC to their partition, or else to the coordinator.
+    fn send_transaction(
+        &mut self,
+        asked: &Asked<'_>,
+        (mut commands, has_script): (Collected, bool),
+        route: Option<Route>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let (ticket, id) = (asked.ticket, asked.ticket.client);
+        let Some(route) = route else {
+            if has_script {
+                self.parked.waits.await_everywhere(ticket, context);
+                self.add_envelopes(&mut commands, id, (None, None), context);
+            }
+            return self.parked.submitter.submit(asked, commands, context);
+        };
+        let Client { connection, keeping, .. } = &*client(ticket, context);
+        let has_others = connection.transaction.as_ref().is_some_and(|it| it.awaits_reply());
+        let is_eager = has_script && commands.may_be_undone();
+        let needs_guard = is_eager || keeping.is_open_in(route.partition);
+        let guard = needs_guard.then(|| self.guards.next((id, route), is_eager, context)).flatten();
         if has_others {
             context.sessions.park(ticket, Parked::Exec);
         }
-        let (write, mut buffer) = (commands.finish_as(asked.spec), ArgsBuffer::default());
+        if guard.is_some() {
+            guards::keep(asked, Words::Transaction(commands.clone()), route, context);
+        }
+        if has_script {
+            let how = (Some(route.partition), guard.filter(|_| is_eager));
+            self.add_envelopes(&mut commands, id, how, context);
+        }
+        let (write, mut buffer) = (commands.finish_as(asked.spec, guard), ArgsBuffer::default());
         let args = buffer.decode(&write).expect("it was encoded here");
-        self.router.ask(home, &Asked { args, ..*asked }, 0, &args, partitions, context);
+        self.router.ask(route.partition, &Asked { args, ..*asked }, 0, &args, partitions, context);
+    }
+
+    /// Sends a transaction again that was handed back.
+    pub(super) fn resend_transaction(
+        &mut self,
+        asked: &Asked<'_>,
+        commands: Collected,
+        (route, retry): (Route, Retry),
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let mut has_script = false;
+        commands.each(|spec, keyspace, args| {
+            has_script |= spec.runs_script();
+            if spec.runs_script() && retry == Retry::Across {
+                self.scripts.learned.note_roaming((spec, keyspace, args), context);
+            }
+        });
+        let route = Route { awaits_locks: route.awaits_locks || retry == Retry::Locked, ..route };
+        // After a resharding, its old partition refuses it.
+        let stays = retry != Retry::Across;
+        self.send_transaction(
+            asked,
+            (commands, has_script),
+            stays.then_some(route),
+            partitions,
+            context,
+        );
     }
 
     /// Whether the user of a client may still run all queued commands. Notes those that it may not.
@@ -244,6 +308,26 @@ impl Clients {
             );
         }
     }
+}
+
+/// Whether a transaction goes to the coordinator: its keys lie apart, or its scripts may leave their
+/// partition, and it is likely to be handed back or could not be.
+pub(super) fn crosses(
+    transaction: &Transaction,
+    client: &Client,
+    scripts: &Scripts,
+    context: &Context<'_>,
+) -> bool {
+    let may_leave =
+        guards::are_known(context.ring) && across::is_offered(Some(client), context.ring);
+    let mut crosses = transaction.is_across;
+    if transaction.has_script && transaction.eventual.is_none() && may_leave && !crosses {
+        crosses = !transaction.collected.may_be_undone();
+        transaction.collected.each(|spec, keyspace, args| {
+            crosses |= spec.runs_script() && scripts.learned.roams((spec, keyspace, args), context);
+        });
+    }
+    crosses
 }
 
 /// Whether a command changes nothing, not even its connection.
@@ -364,7 +448,7 @@ fn home_of(
     let home = partition_of(spec, args, keyspace, partitioning);
     if let Err(error) = home
         && !is_eventual
-        && may_cross(spec, args)
+        && may_cross(spec, args, ring.level())
         && let Some(first) = homes_of(spec, args, keyspace, partitioning).next()
     {
         return Ok(Home::Across(first, error));
@@ -380,6 +464,9 @@ fn home_of(
         home.or(partitioning.whole(keyspace).filter(|_| one || !all)).ok_or(CROSS_SLOT)
     });
     match spec.scope {
+        _ if !is_eventual && home.is_err() && may_cross(spec, args, ring.level()) => {
+            Ok(Home::Across(partitioning.first(), CROSS_SLOT))
+        }
         _ if !is_eventual => home.map(Home::Consensus),
         Scope::Read | Scope::Write if !spanning::is_offered(spec, ring) => {
             home.map(|home| Home::Eventual(Some(home)))

@@ -3,19 +3,16 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 
-use crate::command::{Batch, Host, Next};
+use crate::command::{Batch, Host, Next, UNAVAILABLE};
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
+use crate::engine::transactions::local::LocalDrafts;
 use crate::engine::transactions::send;
 use crate::ids::{BatchId, PartitionId};
 use crate::message::{Order, Report};
 use crate::ring::Level;
 use crate::time::{Instant, Span, WallTime};
-
-/// The reply to a transaction with a failed participant. The engine of its client tries again.
-pub(super) const UNAVAILABLE: &str =
-    "CLUSTERDOWN A partition of the transaction is unavailable; nothing was done";
 
 /// A batch begins no further transactions once it has had its locks for this long.
 const LONG_BATCH: Span = Span::millis(50);
@@ -27,13 +24,15 @@ pub(super) struct Attempt {
     pub(super) batch: Batch,
     /// The Unix time of its youngest locks.
     pub(super) locked_at: WallTime,
-    /// When its first round was answered.
+    /// When its first round began, and when that was answered.
+    locking_since: Option<Instant>,
     locked_since: Option<Instant>,
+    local: LocalDrafts,
     /// Whether calls may say how long that round took.
     tells_gap: bool,
     /// The participants that owe results, and when each was last heard.
     awaited: BTreeMap<PartitionId, Instant>,
-    /// When the round began, and when it is sent again.
+    /// When the round began or was last known to run, and when it is sent again.
     begun: Instant,
     resend_at: Instant,
     /// The time that the bytes of the round may take.
@@ -49,7 +48,9 @@ impl Attempt {
             id,
             batch,
             locked_at: WallTime(0),
+            locking_since: None,
             locked_since: None,
+            local: LocalDrafts::default(),
             tells_gap: false,
             awaited: BTreeMap::new(),
             begun: Instant(0),
@@ -65,32 +66,38 @@ impl Attempt {
         match report {
             Report::Results { batch, number, locked_at, results } if batch == self.id => {
                 self.locked_at = self.locked_at.max(locked_at);
-                self.failed.extend(self.batch.take((from, number), results).err().map(|_| from));
+                let taken = self.batch.take((from, Some(number)), results);
+                self.failed.extend(taken.err().map(|_| from));
                 if !self.batch.sites()[&from].is_awaited() {
                     self.awaited.remove(&from);
-                    if self.locked_since.is_none() && self.tells_gap {
-                        self.batch.note_lock_gap(now.since(self.begun));
-                    }
-                    if self.awaited.is_empty()
-                        && now.since(*self.locked_since.get_or_insert(now)) > LONG_BATCH
+                    if let Some(since) =
+                        self.locking_since.filter(|_| number == 0 && self.tells_gap)
                     {
-                        self.batch.cut_short();
+                        self.batch.note_lock_gap(now.since(since));
                     }
                 }
             }
-            Report::Working { batch } if batch == self.id => *heard_at = now,
+            Report::Working { batch, runs } if batch == self.id => {
+                *heard_at = now;
+                self.begun = if runs { now } else { self.begun };
+            }
             Report::Failed { batch, error } if batch == self.id => self.error = Some(error.into()),
             Report::Refused { batch, .. } if batch == self.id => _ = self.failed.insert(from),
             _ => {}
         }
     }
 
-    /// Begins a round. Returns when it has to be sent again.
-    pub(super) fn send_round(
+    /// Begins a round. Returns when it has to be sent again, unless it is answered already.
+    pub(super) fn begin_round(
         &mut self,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
-    ) -> Instant {
+    ) -> Option<Instant> {
+        if context.ring.level() >= Level::RELEASE_0_4 {
+            self.local.serve((self.id, &mut self.batch), partitions, context);
+        }
+        self.batch.address_leaders();
+        self.locking_since.get_or_insert(context.now.mono);
         let sites = self.batch.sites().iter().filter(|(_, site)| site.is_awaited());
         self.begun = context.now.mono;
         self.tells_gap = context.ring.level() >= Level::RELEASE_0_4
@@ -98,7 +105,7 @@ impl Attempt {
         self.way = context.config.way_of(sites.clone().map(|(_, it)| it.calls.len() as u64).sum());
         self.awaited = sites.map(|(id, _)| (*id, self.begun)).collect();
         self.resend(partitions, context);
-        self.resend_at
+        (!self.awaited.is_empty()).then_some(self.resend_at)
     }
 
     /// When to look again, if a round is on its way and nothing has failed.
@@ -132,17 +139,17 @@ impl Attempt {
     }
 
     /// Goes on after a round has ended, one way or another.
-    pub(super) fn advance(
-        &mut self,
-        suspects: &mut BTreeSet<PartitionId>,
-        host: &mut Host<'_>,
-    ) -> Next {
+    pub(super) fn advance(&mut self, host: &mut Host<'_>) -> Next {
         if !self.failed.is_empty() {
             self.failed.iter().for_each(|id| self.batch.do_without(*id, UNAVAILABLE));
-            suspects.append(&mut self.failed);
+            host.suspects.append(&mut self.failed);
         } else if let Some(error) = &self.error {
             self.batch.bisect(error);
         } else {
+            let since = self.locking_since.map(|_| *self.locked_since.get_or_insert(host.now));
+            if since.is_some_and(|since| host.now.since(since) > LONG_BATCH) {
+                self.batch.cut_short();
+            }
             return self.batch.advance(host);
         }
         Next::Restart

@@ -6,13 +6,14 @@
 //! run. Commits, aborts and recovery all take this one path.
 
 mod attempt;
+mod local;
 mod pace;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::command::{
-    Batch, Execution, Host, Micros, Next, Piece, Publication, Step, steps_of_turn,
+    Batch, Execution, Host, Micros, Next, Piece, Publication, Step, UNAVAILABLE, steps_of_turn,
 };
 use crate::config::{Flaw, Size};
 use crate::context::Context;
@@ -20,8 +21,9 @@ use crate::engine::partitions::Partitions;
 use crate::ids::{BatchId, PartitionId, Term};
 use crate::message::{Order, Query, Question, Report};
 use crate::replica::{Replica, submissions};
+use crate::ring::Level;
 use crate::time::{Instant, Stamp, WallTime};
-use attempt::{Attempt, UNAVAILABLE};
+use attempt::Attempt;
 use pace::Pace;
 
 const RING: PartitionId = PartitionId::RING;
@@ -30,7 +32,9 @@ const RING: PartitionId = PartitionId::RING;
 const BATCH_LEN: Size = Size::new(1_024, 3);
 const BATCH_BYTES: Size = Size::new(1 << 20, 256);
 /// The same for dependent ones, each of which may take rounds of its own.
-const BATCH_DEPENDENT: Size = Size::new(32, 1);
+const BATCH_DEPENDENT: Size = Size::new(128, 1);
+/// The rounds that may end without a message in one turn.
+const LOCAL_ROUNDS: Size = Size::new(512, 2);
 
 /// The times of batches rise, unless a clock was set back by more than this.
 const CLOCK_STEP_MS: i64 = 10_000;
@@ -95,9 +99,15 @@ impl Transactions {
         }
     }
 
-    /// At each heartbeat: asks whether the participants still need their pieces.
+    /// At each heartbeat: asks whether the participants still need their pieces, and whether the
+    /// suspects are back.
     pub(super) fn tick(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let Some(coordinator) = self.follow_leader(partitions) else { return };
+        if context.ring.level() >= Level::RELEASE_0_4 {
+            submissions::reassure(leader(partitions), context);
+        }
+        coordinator.suspects.retain(|id| context.partitioning.has(*id));
+        coordinator.suspects.iter().for_each(|id| send(*id, Order::Probe, partitions, context));
         let mut has_work = false;
         for (id, batch) in Piece::all_kept(&leader(partitions).store) {
             // A partition has no locks when it is sealed.
@@ -190,7 +200,11 @@ impl Coordinator {
         self.sent.retain(|_, (_, until)| now < *until);
         for (id, batch) in core::mem::take(&mut leader(partitions).submissions.locked) {
             assert!(batch <= self.last, "a later leader may have decided a later batch");
-            if Some(batch) != running && self.sent.get(&id).is_none_or(|sent| sent.0 != batch) {
+            if Some(batch) == running {
+                if context.ring.level() >= Level::RELEASE_0_4 {
+                    send(id, Order::Continue { batch }, partitions, context);
+                }
+            } else if self.sent.get(&id).is_none_or(|sent| sent.0 != batch) {
                 let piece = &Piece::kept(&leader(partitions).store, id, batch);
                 self.sent.insert(id, (batch, now.plus(context.config.way_of(piece.len() as u64))));
                 send(id, Order::Finish { batch, piece }, partitions, context);
@@ -208,7 +222,6 @@ impl Coordinator {
         {
             return;
         }
-        self.suspects.retain(|id| context.partitioning.has(*id));
         let (mut all, mut missed, mut bytes, mut dependent) = (Vec::new(), BTreeSet::new(), 0, 0);
         submissions::offer(replica, context.flaw, |request, is_fresh| {
             let seed = context.chance.bits();
@@ -231,7 +244,8 @@ impl Coordinator {
         for id in missed {
             send(id, Order::Probe, partitions, context);
         }
-        self.attempt(Batch::new(all, context.partitioning, pace::limits(context)));
+        let (limits, is_whole) = (pace::limits(context), self.pace.locks_whole());
+        self.attempt(Batch::new(all, (context.ring, context.flaw), limits, is_whole));
     }
 
     fn attempt(&mut self, batch: Batch) {
@@ -246,18 +260,30 @@ impl Coordinator {
             return Some(due);
         }
         self.script_time = self.script_time.follow(Micros::of(Stamp::at(now.wall)));
-        let next = attempt.advance(
-            &mut self.suspects,
-            &mut Host {
+        let limits = &context.config.limits;
+        let (mut steps, mut rounds) =
+            (steps_of_turn(limits.write_steps), LOCAL_ROUNDS.within(limits));
+        let next = loop {
+            let mut host = Host {
                 interpreter: context.interpreter,
-                steps: steps_of_turn(context.config.limits.write_steps),
+                steps,
                 time: &mut self.script_time,
-                flaw: context.flaw,
-            },
-        );
+                now: now.mono,
+                result_bytes: limits.result_bytes,
+                suspects: &mut self.suspects,
+            };
+            let next = attempt.advance(&mut host);
+            (steps, rounds) = (host.steps, rounds - 1);
+            if !matches!(next, Next::Round) {
+                break next;
+            }
+            let due = attempt.begin_round(partitions, context);
+            if due.is_some() || rounds == 0 {
+                return due.or(Some(now.mono));
+            }
+        };
         match next {
-            Next::Round => return Some(attempt.send_round(partitions, context)),
-            Next::Turn => {}
+            Next::Round | Next::Turn => {}
             Next::Restart => {
                 let mut batch = self.end(leader(partitions)).batch;
                 context.sessions.tally.across.restarts += 1;

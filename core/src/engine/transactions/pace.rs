@@ -5,12 +5,11 @@
 
 use alloc::vec::Vec;
 
-use crate::command::{Batch, BatchLimits};
+use crate::command::{Batch, BatchLimits, most_across};
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::context::read_queue::lacks_room;
 use crate::replica::submissions::Submissions;
-use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// All transactions wait with a batch. So it waits only until the clients that do not read are
@@ -24,11 +23,13 @@ pub(super) struct Pace {
     len: usize,
     has_large_replies: bool,
     waits_since: Option<Instant>,
+    /// Whether the last scripts have used undeclared keys.
+    scripts_roam: bool,
 }
 
 impl Default for Pace {
     fn default() -> Self {
-        Self { len: usize::MAX, has_large_replies: false, waits_since: None }
+        Self { len: usize::MAX, has_large_replies: false, waits_since: None, scripts_roam: false }
     }
 }
 
@@ -38,8 +39,14 @@ impl Pace {
         self.len
     }
 
+    /// Whether the next scripts are likely to need whole partitions. That saves them an attempt.
+    pub(super) fn locks_whole(&self) -> bool {
+        self.scripts_roam
+    }
+
     /// A batch is decided.
     pub(super) fn note(&mut self, batch: &Batch, replies: &[Vec<u8>], context: &Context<'_>) {
+        self.scripts_roam = batch.has_roaming_script().unwrap_or(self.scripts_roam);
         if !Flaw::BatchIgnoresRoom.active(context.flaw) {
             self.len = batch.next_len(self.len);
             self.has_large_replies =
@@ -72,8 +79,7 @@ impl Pace {
 pub(super) fn limits(context: &Context<'_>) -> BatchLimits {
     let is_ignored = Flaw::BatchIgnoresRoom.active(context.flaw);
     BatchLimits {
-        alone: context.config.limits.result_bytes,
+        alone: most_across(context.config.limits.result_bytes, context.ring.level()),
         shared: if is_ignored { usize::MAX } else { context.sessions.room.portion() },
-        tells_shared: context.ring.level() >= Level::RELEASE_0_4,
     }
 }

@@ -395,6 +395,10 @@ impl Outbox {
         {
             self.heard(context);
         }
+        // Transactions leave the coordinator's queue one batch at a time.
+        if answer.partition == PartitionId::RING && matches!(fate, Fate::Done | Fate::Running) {
+            self.patient_until = context.now.mono.plus(context.config.timing.patience);
+        }
         match fate {
             Fate::Done if self.keeps(answer, answer.bytes, context) => {}
             Fate::Done | Fate::Early => self.deliver(answer, answer.bytes, context),

@@ -286,6 +286,8 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "followers_behind": behind,
         "leads": leads,
         "cross_partition_transactions": context.status.across(|it| it.transactions),
+        "cross_partition_prefixes": context.status.crossings.per_minute(),
+        "stuck_locks": context.status.crossings.stuck_locks(),
         "lock_waits": context.status.across(|it| it.lock_waits),
         "lag_entries": replicas().map(|replica| replica.lag()).sum::<u64>(),
         "latency": latency(&engines),

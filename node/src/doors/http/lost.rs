@@ -14,6 +14,9 @@ const INTACT: &str = "start their nodes on intact disks, if there are any. Other
 const WAY_OUT: &str = "restart all nodes with `driftless serve --accept-loss` to go on with the best \
                        copies that are left, or save these with `driftless export`";
 
+/// The most partitions that one sentence lists.
+const MOST_NAMED: usize = 8;
+
 /// What an operator can do about partitions that elect no leader by themselves. `nodes` and
 /// `partitions` are as in `GET /live`.
 pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Option<String> {
@@ -48,11 +51,12 @@ pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Opt
     })
 }
 
-/// The founding or the resharding that cannot end, and what it needs.
+/// The founding, resharding or transaction that cannot end, and what it needs.
 pub(super) fn stalls(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Vec<String> {
     stalled_founding(ring, nodes, partitions)
         .into_iter()
         .chain(stalled_cutover(ring, nodes))
+        .chain(stuck_locks(ring, nodes))
         .collect()
 }
 
@@ -86,11 +90,7 @@ fn stalled_founding(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Optio
 /// Only the ring knows whether the old partitions or the new ones have the keys.
 fn stalled_cutover(ring: &Ring, nodes: &[Value]) -> Option<String> {
     ring.pause()?;
-    let voters = ring.row(PartitionId::RING).voters();
-    let is_out =
-        |node: &NodeId| is_down(nodes, *node) || is_damaged(nodes, *node, PartitionId::RING);
-    let missing: Vec<_> = voters.iter().copied().filter(is_out).collect();
-    (2 * missing.len() >= voters.len()).then(|| {
+    missing_majority(ring, nodes).map(|missing| {
         format!(
             "the ring has lost its majority in the cutover of a resharding, and sealed partitions \
              serve no keys: start {} again. If the disks are lost, start empty nodes with their \
@@ -98,6 +98,33 @@ fn stalled_cutover(ring: &Ring, nodes: &[Value]) -> Option<String> {
             named(&missing)
         )
     })
+}
+
+/// Only the leader of the ring knows whether a transaction across partitions has committed.
+fn stuck_locks(ring: &Ring, nodes: &[Value]) -> Option<String> {
+    let reports = nodes.iter().filter_map(|it| it["stats"]["stuck_locks"].as_array());
+    let stuck: BTreeSet<_> = reports.flatten().filter_map(Value::as_u64).collect();
+    let ids: Vec<_> = stuck.iter().take(MOST_NAMED).map(u64::to_string).collect();
+    let place = match stuck.len() {
+        0 => return None,
+        1 => format!("partition {}", ids[0]),
+        2..=MOST_NAMED => format!("partitions {}", ids.join(", ")),
+        all => format!("partitions {} and {} more", ids.join(", "), all - MOST_NAMED),
+    };
+    let cause = match missing_majority(ring, nodes) {
+        Some(missing) => format!("the ring has lost its majority: start {} again", named(&missing)),
+        None => "the leader of the ring does not answer: check its disk and its links".to_owned(),
+    };
+    Some(format!("a transaction keeps keys locked in {place}, because {cause}"))
+}
+
+/// The voters of the ring that are down or damaged, if the others are no majority.
+fn missing_majority(ring: &Ring, nodes: &[Value]) -> Option<Vec<NodeId>> {
+    let voters = ring.row(PartitionId::RING).voters();
+    let is_out =
+        |node: &NodeId| is_down(nodes, *node) || is_damaged(nodes, *node, PartitionId::RING);
+    let missing: Vec<_> = voters.iter().copied().filter(is_out).collect();
+    (2 * missing.len() >= voters.len()).then_some(missing)
 }
 
 fn report_of(nodes: &[Value], node: NodeId) -> Option<&Value> {

@@ -67,7 +67,8 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     overview.problems.extend(stalls);
     overview.problems.extend(state["way_out"].as_str().map(str::to_owned));
     let partitions_under_replicated = replication.under_replicated.len() as u64;
-    let notes = status.ring().advice();
+    let mut notes = status.ring().advice();
+    notes.extend(status.ring().advice_on_prefixes(stats.values().flatten().flat_map(crossings)));
     state["problems"] = json!(overview.problems);
     state["notes"] = json!(notes);
     let details = members
@@ -75,6 +76,12 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
         .map(|node| details(&status.ring(), *node, stats.get(node).and_then(Option::as_ref)));
     let details = details.collect();
     (state, Report { overview, partitions_under_replicated, notes, details })
+}
+
+/// The prefixes that cause transactions across partitions at a node, with their counts.
+fn crossings(stats: &Value) -> impl Iterator<Item = (&str, u64)> {
+    let counts = stats["cross_partition_prefixes"].as_object().into_iter().flatten();
+    counts.filter_map(|(prefix, count)| Some((prefix.as_str(), count.as_u64()?)))
 }
 
 fn details(ring: &Ring, node: NodeId, stats: Option<&Value>) -> NodeDetails {

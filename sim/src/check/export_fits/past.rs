@@ -122,7 +122,10 @@ impl Past {
             parts.extend_from_slice(part.map_or(&[], |(part, _)| part));
             if part.is_none_or(|(_, is_last)| is_last) {
                 let body = if part.is_some() { &parts } else { batch::body_of(&entry.bytes) };
-                _ = batch::each(body, |_, it, _| steps.push(step(it).unwrap_or(Step::Other)));
+                _ = batch::each(body, |_, it, _| {
+                    steps.push(step(it).unwrap_or(Step::Other));
+                    steps.extend(is_flush(it).then_some(Step::Flush));
+                });
                 parts.clear();
             }
             steps
@@ -133,9 +136,7 @@ impl Past {
 
 fn step(operation: &[u8]) -> Option<Step> {
     let mut reader = Reader::new(operation);
-    let kind @ 36..=38 = reader.u8().ok()? else {
-        return is_flush(operation).then_some(Step::Flush);
-    };
+    let kind @ 36..=38 = reader.u8().ok()? else { return None };
     let batch = (reader.u64().ok()?, reader.u64().ok()?);
     match kind {
         36 => Some(Step::Lock(batch)),

@@ -10,18 +10,19 @@ pub(super) mod raising;
 mod refusal;
 pub(super) mod removal;
 
-use crate::command::connection::{Connection, Settings};
+use crate::command::connection::Settings;
 use crate::command::{self, Scope, Spec, Unresolved};
 use crate::context::Context;
 use crate::engine::clients::reshard::Resharding;
+use crate::engine::clients::scripts::Scripts;
 use crate::engine::clients::tracking::Tracking;
 use crate::engine::clients::users::Users;
-use crate::engine::clients::{eventual, kind_of, router, scripts, transaction};
+use crate::engine::clients::{eventual, guards, kind_of, router, scripts, transaction};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::resp::Args;
 use crate::ring::Ack;
-use crate::session::Kind;
+use crate::session::{Client, Kind};
 
 use founding::Founding;
 use full::RoomCheck;
@@ -65,6 +66,8 @@ pub(super) struct Offered<'a> {
     pub(super) queues: bool,
     /// Whether its client tracks keys.
     pub(super) tracks: bool,
+    /// Whether an earlier command of its client may be handed back.
+    pub(super) is_guarded: bool,
     /// Whether its client has subscribed in RESP2, and may not use it.
     disturbs_messages: bool,
 }
@@ -75,7 +78,7 @@ impl<'a> Offered<'a> {
     pub(super) fn resolve(
         client: ClientId,
         args: &'a Args<'a>,
-        connection: &Connection,
+        Client { connection, keeping, .. }: &Client,
         context: &Context<'_>,
     ) -> Result<Self, Unresolved> {
         let (mut spec, keyspace) = (command::resolve(args)?, connection.keyspace);
@@ -94,6 +97,7 @@ impl<'a> Offered<'a> {
             watched: connection.transaction.as_ref().and_then(|own| own.partition),
             queues: connection.queues(spec),
             tracks: connection.tracking.is_some(),
+            is_guarded: keeping.is_open(),
             disturbs_messages: connection.bars_subscriber(spec),
         })
     }
@@ -122,6 +126,7 @@ pub(super) struct Judges<'a> {
     pub(super) users: &'a Users,
     pub(super) resharding: &'a mut Resharding,
     pub(super) tracking: &'a mut Tracking,
+    pub(super) scripts: &'a Scripts,
 }
 
 impl Checks {
@@ -140,7 +145,7 @@ impl Checks {
     pub(super) fn admit(
         &mut self,
         command: &Offered<'_>,
-        Judges { users, resharding, tracking }: Judges<'_>,
+        Judges { users, resharding, tracking, scripts }: Judges<'_>,
         partitions: &Partitions,
         context: &mut Context<'_>,
     ) -> Verdict {
@@ -158,6 +163,7 @@ impl Checks {
         resharding.check(command, context)?;
         self.removals.check(command, context)?;
         self.raising.check_bound(command, context)?;
+        guards::check(command, scripts, context)?;
         self.order.check(command, context)?;
         router::check_queues(command, partitions, context)?;
         tracking.check(command, context)

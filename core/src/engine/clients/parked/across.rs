@@ -1,18 +1,23 @@
-//! Submits the commands and transactions whose keys lie in several partitions to the coordinator.
-//! Each travels as EXEC to partition 0, so it is sent again and answered like any write.
+//! The commands and transactions whose keys lie in several partitions. A read asks the partitions
+//! itself. Any other travels as EXEC to the coordinator, and is sent again and answered like a write.
 //!
 //! **Invariant: such a transaction leaves after the replies to all earlier commands of its client,
 //! and later commands wait for its own.** So the commands of a connection keep their order.
 
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::command::{self, Collected, CommandId, Scope};
+use crate::command::Merge;
+use crate::command::{self, Collected, EXEC, Pass, ReadAcross, Scope, Spec, each_reply, is_flush};
+use crate::config::Flaw;
 use crate::context::Context;
-use crate::engine::clients::Asked;
+use crate::engine::clients::eventual::FLUSHALL;
 use crate::engine::clients::parked::blocking::{is_temporary, put_nothing};
 use crate::engine::clients::parked::exec::take_applied;
-use crate::engine::clients::router::{Router, homes_of};
+use crate::engine::clients::router::{Router, homes_of, partition_of};
+use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
@@ -21,7 +26,8 @@ use crate::ring::{Level, Ring};
 use crate::session::{Client, Parked};
 use crate::time::{Instant, Span};
 
-const EXEC: CommandId = CommandId::named("exec");
+/// A read goes to the coordinator after this many conflicts.
+const MOST_CONFLICTS: u32 = 2;
 
 /// The time before the first retry of a refused transaction. It doubles up to the longest.
 const FIRST_PAUSE: Span = Span::millis(5);
@@ -50,6 +56,16 @@ struct Submission {
     pause: Span,
     /// The earliest time to send it.
     send_at: Instant,
+    /// The attempts that it has left without the coordinator, and the present one.
+    attempts: u32,
+    read: Option<Box<ReadAcross>>,
+    /// A FLUSHALL that goes on in the eventual partitions.
+    flush: Option<StoredCommand>,
+}
+
+/// Whether the cluster runs anything across partitions that it runs within one.
+pub(in crate::engine::clients) fn has_no_limits(ring: &Ring) -> bool {
+    ring.level() >= Level::RELEASE_0_4 && !ring.is_fixed()
 }
 
 /// Whether a client may use keys of several partitions at once.
@@ -58,32 +74,36 @@ pub(in crate::engine::clients) fn is_offered(client: Option<&Client>, ring: &Rin
     is_plain && ring.level() >= Level::RELEASE_0_3 && !ring.is_fixed()
 }
 
-/// Whether a command outside of MULTI needs the coordinator.
+/// Whether a command outside of MULTI has to be atomic across partitions.
 #[inline]
 pub(in crate::engine::clients) fn crosses(asked: &Asked<'_>, context: &Context<'_>) -> bool {
     let Asked { spec, ref args, keyspace, ticket, agreed, .. } = *asked;
     let is_atomic = match spec.scope {
         Scope::Read | Scope::Write => true,
         Scope::SplitRead(_) | Scope::SplitWrite(_) => context.ring.has_atomic_multi_key(),
+        Scope::EveryWrite(_) => is_flush(spec),
         _ => false,
     };
     if !is_atomic || context.partitioning.partitions() == 1 || agreed.eventual.is_some() {
         return false;
     }
-    let mut homes = homes_of(spec, args, keyspace, context.partitioning);
-    homes.next().is_some_and(|first| homes.any(|home| home != first))
-        && command::may_cross(spec, args)
+    if is_flush(spec) {
+        // Otherwise it could fall between the pieces of any client's transaction.
+        return has_no_limits(context.ring) && !Flaw::FlushSplitsTransactions.active(context.flaw);
+    }
+    partition_of(spec, args, keyspace, context.partitioning).is_err()
+        && command::may_cross(spec, args, context.ring.level())
         && is_offered(context.sessions.client(ticket.client), context.ring)
 }
 
-/// The partitions that some commands may use. A script may use any.
+/// The partitions that some commands may use.
 pub(in crate::engine::clients) fn participants(
     commands: &Collected,
     context: &Context<'_>,
 ) -> BTreeSet<PartitionId> {
     let mut all = BTreeSet::new();
     commands.each(|spec, keyspace, args| {
-        if spec.runs_script() {
+        if spec.runs_script() || spec.keys.is_empty() {
             all.extend(context.partitioning.each_partition());
         } else {
             all.extend(homes_of(spec, args, keyspace, context.partitioning));
@@ -115,7 +135,8 @@ pub(super) fn send(
 impl Submitter {
     /// The bytes of the open transactions.
     pub(super) fn memory(&self) -> usize {
-        self.open.values().map(|submission| submission.words.len()).sum()
+        let of_read = |it: &Submission| it.read.as_ref().map_or(0, |read| read.memory());
+        self.open.values().map(|it| it.words.len() + of_read(it)).sum()
     }
 
     /// Takes the commands of EXEC, or the one command that a client has `asked`.
@@ -126,21 +147,29 @@ impl Submitter {
         context: &mut Context<'_>,
     ) {
         let (Asked { ticket, proto, .. }, first) = (*asked, context.partitioning.first());
-        let written = participants(&commands, context);
-        if crate::context::writes(asked.spec) {
+        context.sessions.crossings.note(&commands, context.partitioning, context.now.mono);
+        let writes = crate::context::writes(asked.spec);
+        if writes {
+            let written = participants(&commands, context);
             let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
-            for id in written {
-                client.written.add(id);
-            }
+            written.into_iter().for_each(|id| client.written.add(id));
         }
-        let is_single = asked.spec.scope != Scope::Exec;
-        let watched_under = (commands.watched() > 0).then_some(first);
-        let (words, since, pause) = (commands.submit_under(first), None, FIRST_PAUSE);
+        let goes_on = asked.spec.id == FLUSHALL && context.ring.eventual_partitioning().is_some();
+        let new = Submission {
+            ticket,
+            proto,
+            is_single: asked.spec.scope != Scope::Exec,
+            watched_under: (commands.watched() > 0).then_some(first),
+            words: commands.submit_under(first),
+            since: None,
+            pause: FIRST_PAUSE,
+            send_at: context.now.mono,
+            attempts: if writes { 0 } else { MOST_CONFLICTS },
+            read: None,
+            flush: goes_on.then(|| StoredCommand::new(asked)),
+        };
         context.sessions.park(ticket, Parked::Across);
-        context.sessions.room.take(words.len());
-        let send_at = context.now.mono;
-        let new =
-            Submission { ticket, proto, words, is_single, watched_under, since, pause, send_at };
+        context.sessions.room.take(new.words.len());
         self.open.insert(ticket.client, new);
     }
 
@@ -172,48 +201,107 @@ impl Submitter {
             return;
         }
         let now = context.now.mono;
-        let most = command::MOST_ACROSS.min(context.config.limits.result_bytes);
         self.unsent.retain(|client, at| {
-            let submission = self.open.get_mut(client).expect("an unsent one is open");
-            let Submission { ticket, proto, watched_under, .. } = *submission;
-            if now < *at {
-                return true;
+            if *at <= now {
+                let submission = self.open.get_mut(client).expect("an unsent one is open");
+                submission.send(router, partitions, context);
             }
-            submission.since.get_or_insert(now);
-            if watched_under.is_some_and(|first| first != context.partitioning.first()) {
-                context.reply(ticket, proto, put_nothing);
-            } else if submission.words.len() > most {
-                context.reply(ticket, proto, |reply| reply.error(command::TOO_LARGE));
-            } else {
-                send((ticket, proto), &submission.words, router, partitions, context);
-            }
-            false
+            now < *at
         });
     }
 
-    /// Takes the answer of the coordinator.
-    pub(super) fn take(&mut self, ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
+    /// Takes the answer of the coordinator, or those to a pass of a read.
+    pub(super) fn take(
+        &mut self,
+        ticket: Ticket,
+        answer: &[u8],
+        router: &Router,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
         let mut submission = self.open.remove(&ticket.client).expect("it was parked here");
-        let waited = submission.since.map(|since| context.now.mono.since(since));
-        if answer.strip_prefix(b"-").is_some_and(is_temporary)
-            && waited < Some(context.config.timing.patience)
-        {
+        // A pass of a read ends with any of its parts.
+        let ticket = submission.ticket;
+        let Some(answer) = submission.take(answer, context) else {
             context.sessions.park(ticket, Parked::Across);
-            submission.send_at = context.now.mono.plus(submission.pause);
-            submission.pause = Span(2 * submission.pause.0).min(LONGEST_PAUSE);
             self.open.insert(ticket.client, submission);
             return;
-        }
+        };
+        let Submission { proto, is_single, flush, .. } = submission;
         let is_oom = answer.get(1..).is_some_and(|text| text.starts_with(command::OOM.as_bytes()));
-        if is_oom && !submission.is_single {
-            let client = context.sessions.client_mut(ticket.client).expect("its command is open");
-            client.connection.transaction = None;
-            return context.reply(ticket, submission.proto, |reply| reply.error(command::EXEC_OOM));
+        match flush {
+            Some(flush) if only_reply(&answer) == b"+OK\r\n" => {
+                router.flush_eventual(
+                    &flush.asked(&mut ArgsBuffer::default()),
+                    partitions,
+                    context,
+                );
+            }
+            _ if is_single => context.reply_bytes(ticket, only_reply(&answer)),
+            _ if is_oom => {
+                let client = context.sessions.client_mut(ticket.client).expect("it is open");
+                client.connection.transaction.take_if(|it| it.awaits_reply());
+                context.reply(ticket, proto, |reply| reply.error(command::EXEC_OOM));
+            }
+            _ => take_applied(ticket, &answer, context),
         }
-        take_applied(
-            ticket,
-            if submission.is_single { only_reply(answer) } else { answer },
-            context,
-        );
+    }
+}
+
+impl Submission {
+    /// Sends the next pass of its read, or else itself to the coordinator.
+    fn send(&mut self, router: &Router, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let (&Self { ticket, proto, watched_under, .. }, ring) = (&*self, context.ring);
+        let most = command::most_across(context.config.limits.result_bytes, ring.level());
+        let (first, mut buffer) = (context.partitioning.first(), ArgsBuffer::default());
+        self.since.get_or_insert(context.now.mono);
+        self.read.take_if(|read| read.placed_under() != first);
+        if watched_under.is_some_and(|it| it != first) {
+            return context.reply(ticket, proto, put_nothing);
+        } else if self.words.len() > most {
+            return context.reply(ticket, proto, |reply| reply.error(command::TOO_LARGE));
+        }
+        // The coordinator paces larger replies.
+        let most = most.min(context.sessions.room.portion());
+        if self.read.is_none() && self.attempts > 0 {
+            let args = buffer.decode(&self.words).expect("it was encoded here");
+            self.read = ReadAcross::new((&args, proto), (ring, context.flaw), most).map(Box::new);
+            self.attempts = if self.read.is_some() { self.attempts - 1 } else { 0 };
+        }
+        let Some(read) = &self.read else {
+            return send((ticket, proto), &self.words, router, partitions, context);
+        };
+        let (pass, agreed) = (read.pass(), Agreed::default());
+        let (spec, keyspace): (&Spec, _) = (ReadAcross::ROW, read.keyspace);
+        let gather = context.sessions.split(ticket, Merge::Concat, proto, pass.len(), Vec::new());
+        gather.expect("its client is connected").keep_apart(most);
+        for (part, (id, words)) in (0..).zip(pass) {
+            let args = buffer.decode(&words).expect("it was encoded here");
+            let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
+            router.ask(id, &asked, part, &args, partitions, context);
+        }
+    }
+
+    /// Returns the reply to EXEC, unless it has to be sent again.
+    fn take<'a>(&mut self, answer: &'a [u8], context: &mut Context<'_>) -> Option<Cow<'a, [u8]>> {
+        let now = context.now.mono;
+        let waited = self.since.map_or(Span(0), |since| now.since(since));
+        let is_patient = waited < context.config.timing.patience;
+        let refusal = each_reply(answer).find(|it| it.strip_prefix(b"-").is_some_and(is_temporary));
+        match (self.read.take(), refusal) {
+            (_, Some(refusal)) if !is_patient => return Some(refusal.into()),
+            (_, Some(_)) => {
+                self.send_at = now.plus(self.pause);
+                self.pause = Span(2 * self.pause.0).min(LONGEST_PAUSE);
+            }
+            (None, None) => return Some(answer.into()),
+            (Some(mut read), None) => match read.take(answer, waited) {
+                Pass::Next => self.read = Some(read),
+                Pass::Reply(reply) => return Some(reply.into()),
+                Pass::Conflict => {}
+                Pass::Unfit => self.attempts = 0,
+            },
+        }
+        None
     }
 }

@@ -1,5 +1,5 @@
 //! The keys of partitions that this node does not hold. INFO needs them at the port that looks like
-//! one Redis.
+//! one Redis. In cluster mode, it needs those of the eventual partitions that this node stands for.
 //!
 //! The engine asks for them with DBSIZE, and parks INFO meanwhile. INFO must also work in an
 //! outage. So it waits only briefly, and a silent partition counts with its last answer.
@@ -42,14 +42,17 @@ pub(in crate::engine) struct Census {
 
 /// Whether a command shows the number of keys, and other nodes hold some of them.
 #[inline]
-pub(in crate::engine::clients) fn is_needed(asked: &Asked<'_>, context: &Context<'_>) -> bool {
+pub(in crate::engine::clients) fn is_needed(
+    asked: &Asked<'_>,
+    router: &Router,
+    context: &Context<'_>,
+) -> bool {
     asked.spec.id == INFO
         && shows_keyspace(&asked.args)
         && context
             .sessions
             .client(asked.ticket.client)
-            .is_some_and(|it| !it.connection.in_cluster_mode)
-        && !elsewhere(context).is_empty()
+            .is_some_and(|it| !shown(it.connection.in_cluster_mode, router, context).is_empty())
 }
 
 impl Census {
@@ -113,8 +116,13 @@ impl Census {
     }
 
     /// Adds the keys elsewhere to those here.
-    pub(in crate::engine::clients) fn add_to(&self, facts: &mut Facts<'_>, context: &Context<'_>) {
-        for part @ (_, keyspace) in elsewhere(context) {
+    pub(in crate::engine::clients) fn add_to(
+        &self,
+        facts: &mut Facts<'_>,
+        router: &Router,
+        context: &Context<'_>,
+    ) {
+        for part @ (_, keyspace) in shown(facts.in_cluster_mode, router, context) {
             facts.keyspaces[usize::from(keyspace.0)].keys += self.keys.get(&part).unwrap_or(&0);
         }
     }
@@ -127,6 +135,15 @@ pub(in crate::engine::clients) fn is_here(id: PartitionId, context: &Context<'_>
 
 fn level_of(keyspace: Keyspace, context: &Context<'_>) -> Option<Ack> {
     context.ring.eventual_keyspaces().has(keyspace).then_some(Ack::Local)
+}
+
+/// The parts elsewhere that INFO shows. A client in cluster mode adds up the figures of all nodes.
+fn shown(in_cluster_mode: bool, router: &Router, context: &Context<'_>) -> BTreeSet<Part> {
+    let mut parts = elsewhere(context);
+    if in_cluster_mode {
+        parts.retain(|(id, _)| context.ring.is_eventual(*id) && router.leads_here(*id, context));
+    }
+    parts
 }
 
 /// The parts that only other nodes hold.

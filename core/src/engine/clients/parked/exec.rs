@@ -40,7 +40,7 @@ pub(in crate::engine::clients) fn take_applied(
     answer: &[u8],
     context: &mut Context<'_>,
 ) {
-    match connection(ticket, context).transaction.take_if(|it| !it.others.is_empty()) {
+    match connection(ticket, context).transaction.take_if(|it| it.awaits_reply()) {
         Some(transaction) => join_others(ticket, transaction.others, answer, context),
         None => context.reply_bytes(ticket, answer),
     }

@@ -12,7 +12,6 @@ pub(super) mod login;
 pub(super) mod questions;
 mod saves;
 pub(super) mod spanning;
-mod trial;
 pub(super) mod wait;
 
 use crate::context::Context;
@@ -31,7 +30,6 @@ use census::Census;
 use login::Logins;
 use saves::Savers;
 use spanning::Spans;
-use trial::Trials;
 use wait::Waits;
 
 /// The parked commands of one engine.
@@ -43,7 +41,6 @@ pub(in crate::engine) struct ParkedCommands {
     pub(in crate::engine) savers: Savers,
     pub(in crate::engine) census: Census,
     pub(in crate::engine) submitter: Submitter,
-    pub(super) trials: Trials,
     pub(super) spans: Spans,
 }
 
@@ -71,8 +68,7 @@ impl ParkedCommands {
             Parked::Users => context.reply_bytes(ticket, reply),
             Parked::Watch => exec::take_watched(ticket, reply, context),
             Parked::Exec => exec::take_applied(ticket, reply, context),
-            Parked::Trial => self.trials.take(ticket, reply, parts, partitions, context),
-            Parked::Across => self.submitter.take(ticket, reply, context),
+            Parked::Across => self.submitter.take(ticket, reply, parts.router, partitions, context),
             Parked::Stage => self.spans.take(ticket, reply, parts.router, partitions, context),
             Parked::Element
             | Parked::Replicas
@@ -105,7 +101,6 @@ impl ParkedCommands {
             | Parked::Census
             | Parked::Watch
             | Parked::Exec
-            | Parked::Trial
             | Parked::Stage => unreachable!("{reason:?} has begun at once"),
         }
     }
@@ -140,7 +135,6 @@ impl ParkedCommands {
             Parked::Login => self.logins.client_gone(client),
             Parked::Save => self.savers.client_gone(client),
             Parked::Census => self.census.client_gone(client),
-            Parked::Trial => self.trials.client_gone(client),
             Parked::Across => self.submitter.client_gone(client),
             Parked::Stage => self.spans.client_gone(client),
             // Their state ends with the session, or their owner looks after all its clients.
@@ -160,7 +154,7 @@ impl ParkedCommands {
 
     /// The bytes that owners keep, except those that count for their clients.
     pub(super) fn memory(&self) -> usize {
-        let Self { logins, census, submitter, trials, spans, .. } = self;
-        logins.memory() + census.memory() + submitter.memory() + trials.memory() + spans.memory()
+        let Self { logins, census, submitter, spans, .. } = self;
+        logins.memory() + census.memory() + submitter.memory() + spans.memory()
     }
 }

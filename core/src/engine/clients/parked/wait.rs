@@ -132,6 +132,19 @@ impl Waits {
         });
     }
 
+    /// A script may reach any partition. If it is of level `all`, it waits for all of them.
+    pub(in crate::engine::clients) fn await_everywhere(
+        &mut self,
+        write: Ticket,
+        context: &Context<'_>,
+    ) {
+        let before = Ticket { sequence: write.sequence.wrapping_sub(1), ..write };
+        if let Some(at) = self.unanswered.iter().position(|wait| wait.ticket == before) {
+            self.unanswered.remove(at);
+            self.await_all(before, &context.partitioning.each_partition().collect(), context);
+        }
+    }
+
     /// Begins to count voters for the writes that were answered in this turn.
     pub(in crate::engine) fn notice_answers(&mut self, context: &mut Context<'_>) {
         if self.unanswered.is_empty() {

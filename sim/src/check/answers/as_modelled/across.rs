@@ -4,11 +4,14 @@
 //! The model runs the commands of the client on the union of the locked keys. It begins at some
 //! write of each piece, since a batch has several transactions. It must give the client's reply,
 //! and leave each partition as a later write of its piece did. So a piece has to repeat its draft.
+//!
+//! A read may have no batch. Then the keys of all its partitions must give its reply at one moment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use driftless_core::PartitionId;
+use driftless_core::command::spec::flag::WRITE;
 use driftless_core::resp::{Value, decode};
 
 use super::fits::Way;
@@ -21,6 +24,7 @@ use super::waits::with_last_ids;
 use crate::check::model::database::{Answer, Bytes, Database, Dumps};
 use crate::check::observe::Moment;
 use crate::excuse::Excuse;
+use crate::generate::script;
 use crate::rare::Rare;
 
 pub(super) type Logs = BTreeMap<PartitionId, Log>;
@@ -62,6 +66,7 @@ impl Reply {
         let forms = vec![self.work.clone()];
         let mut search = Search { reply: self, got: &got, logs, forms, answers: Vec::new() };
         if batches.values().any(|batch| search.is_explained_by(batch))
+            || search.is_read_at_one_moment()
             || Excuse::LogNotFollowed.count_if(logs.values().any(|log| log.is_lost))
         {
             return Ok(());
@@ -138,6 +143,37 @@ impl Search<'_> {
         false
     }
 
+    fn is_read_at_one_moment(&mut self) -> bool {
+        let Reply { work, span: [sent, answered], way, .. } = self.reply;
+        let is_read = work.requests.iter().all(|it| it.names_its_keys() && !it.spec.has(WRITE));
+        let logs = self.logs.values().filter(|log| is_read && !log.steps.is_empty());
+        let changes = logs.clone().flat_map(|log| &log.steps[log.steps_since(*sent)]);
+        let moments: BTreeSet<_> = changes.map(|(at, _)| *at.max(sent)).collect();
+        let firsts = logs.filter(|log| log.partitioning.is_some_and(|it| it.first() == log.id));
+        for (first, at) in
+            firsts.flat_map(|log| moments.range(..=answered).map(move |at| (log, at)))
+        {
+            let partitioning = first.partitioning.as_ref().expect("it is the first of them");
+            let homes = work.requests.iter().flat_map(|it| it.homes(partitioning));
+            let (mut union, mut participants) = (State::default(), Participants::new());
+            for (id, log) in homes.filter_map(|id| Some((id, self.logs.get(&id)?))) {
+                let earlier = &log.steps[..log.steps.partition_point(|step| step.0 <= *at)];
+                let Some((_, state)) = earlier.last() else { continue };
+                add(&state.database, &mut union.database);
+                union.is_unsure |= state.is_unsure;
+                participants.insert(id, ((state.now, state.skew), None));
+            }
+            let site = Site { across: Some(&participants), ..first.site(partitioning) };
+            let answer = union.run(work, site);
+            if way.fits(&answer, self.got) {
+                Rare::CrossingModelled.count_if(!Excuse::KeysUnsure.count_if(union.is_unsure));
+                return true;
+            }
+            self.answers.push(answer);
+        }
+        false
+    }
+
     /// A state with the scripts on which all participants have agreed since their locks.
     fn without_keys(&self, batch: &[(PartitionId, &Finished)]) -> State {
         let mut state = State { database: Database::default(), ..batch[0].1.states[0].clone() };
@@ -154,7 +190,14 @@ impl Search<'_> {
 
 /// The values that a piece has given to the keys among some words. `None`: the model is unsure.
 fn history(finished: &Finished, work: &Work) -> Vec<Option<Database>> {
-    let is_named = |name: &Bytes| work.requests.iter().any(|it| it.words.contains(name));
+    let is_on_all = |it: &Request| !it.names_its_keys() && !it.spec.runs_script();
+    let calls = |it: &Request| {
+        let calls = script::unwrap(it.args()).filter(|_| it.spec.runs_script());
+        calls.into_iter().flatten().filter_map(|words| it.call(words)).collect::<Vec<_>>()
+    };
+    let needs_all = work.requests.iter().any(|it| is_on_all(it) || calls(it).iter().any(is_on_all));
+    let is_named =
+        |name: &Bytes| needs_all || work.requests.iter().any(|it| it.words.contains(name));
     let named = |it: &State| (!it.is_unsure).then(|| part(&it.database, |it| is_named(&it.1)));
     let mut history: Vec<_> = finished.states.iter().map(named).collect();
     history.dedup();
@@ -173,11 +216,19 @@ pub(super) fn run(
     site: Site<'_>,
 ) -> Answer {
     let mut homes = request.homes(site.partitioning);
+    // A step of SCAN needs only the partition of its cursor.
+    homes.retain(|home| request.spec.name != "scan" || participants.contains_key(home));
     homes.extend(homes.is_empty().then_some(site.partition));
     let (before, mut answers) = (union.clone(), Vec::new());
     for partition in homes {
         let Some(&((now, skew), gap)) = participants.get(&partition) else {
-            return Answer::Error("the partition of a key is not locked");
+            // Wrong arguments need no key.
+            return match State::default().run_one(request, Site { across: None, ..site }, 0) {
+                Answer::Error(text) if !text.contains("no such key") && text.starts_with("ERR") => {
+                    Answer::Error(text)
+                }
+                _ => Answer::Error("the partition of a key is not locked"),
+            };
         };
         let foreign = before.database.iter().filter(|it| site.home_of(it.0) != partition);
         let copies = foreign.map(|(place, item)| {

@@ -42,8 +42,11 @@ impl Locks {
 
     /// Whether the replicas have to refuse a write.
     pub(super) fn refuse(&self, work: &Work, watched: &[Watched]) -> bool {
-        let meets =
-            |it: &Request| !it.names_its_keys() || it.keys().iter().any(|it| self.cover(it));
+        let meets = |it: &Request| {
+            let guard = it.limits.and_then(|limits| limits.guard);
+            let begins = guard.is_some_and(|guard| !guard.awaits_locks) && !self.hashes.is_empty();
+            !it.names_its_keys() && !begins || it.keys().iter().any(|it| self.cover(it))
+        };
         watched.iter().any(|it| self.cover(&it.key.0.1))
             || work.requests.iter().filter(|it| may_join(it.spec)).any(meets)
     }

@@ -385,8 +385,16 @@ impl Log {
                 let named = keys.into_iter().map(|(place, _)| place).collect();
                 self.causes.insert(self.steps.len(), Cause::Eviction(named));
             }
-            Operation::Write(work, watched) => {
-                if state.locks.as_ref().is_some_and(|locks| locks.refuse(&work, &watched)) {
+            Operation::Write(work, watched, guard) => {
+                if guard.is_some_and(|guard| state.broken.stops(guard))
+                    || state.locks.as_ref().is_some_and(|locks| locks.refuse(&work, &watched))
+                {
+                    return None;
+                }
+                if let Some(guard) = guard.filter(|_| self.hands_back(&work, version, state)) {
+                    state.broken.add(guard);
+                    // The keys that it has restored have its version.
+                    self.versions.wrote(version, &work, [&state.database; 2]);
                     return None;
                 }
                 let answer = self.record(at, (version, witness), (&work, &watched), state);
@@ -395,6 +403,16 @@ impl Log {
         }
         self.steps.extend(self.partitioning.map(|_| (at, state.clone())));
         None
+    }
+
+    /// Whether a script of a write is handed back.
+    fn hands_back(&self, work: &Work, version: u64, state: &State) -> bool {
+        let has_script = work.requests.iter().any(|it| it.spec.runs_script());
+        self.partitioning.filter(|_| has_script).is_some_and(|partitioning| {
+            let mut trial = state.clone();
+            trial.run(work, Site { version: Some(version), ..self.site(&partitioning) });
+            trial.is_handed_back
+        })
     }
 
     /// Makes a step of a write, if that concerns the model.

@@ -18,6 +18,7 @@
 mod aborts;
 mod across;
 mod fits;
+mod guards;
 mod judge;
 mod locks;
 mod log;
@@ -40,6 +41,7 @@ use driftless_core::command::spec::flag;
 use driftless_core::command::{Scope, Spec};
 use driftless_core::placement::Partitioning;
 use driftless_core::resp::{Value, decode};
+use driftless_core::ring::Level;
 use driftless_core::{Engine, Key, Keyspace, NodeId, PartitionId, Span, WallTime};
 
 use crate::check::model::connection::NOBODY;
@@ -126,8 +128,8 @@ pub struct AsModelled {
     may_be_full: bool,
     /// Whether the cluster has to accept transactions across partitions.
     pub(crate) must_cross: bool,
-    /// Whether its feature level lets WATCH notice a key that comes and goes.
-    pub(crate) traces_removals: bool,
+    /// The lowest feature level that any engine goes by.
+    pub(crate) level: Option<Level>,
 }
 
 impl AsModelled {
@@ -149,7 +151,7 @@ impl AsModelled {
             drift_ppm: 1_000_000,
             may_be_full: true,
             must_cross: false,
-            traces_removals: false,
+            level: None,
         }
     }
 
@@ -252,8 +254,7 @@ impl AsModelled {
         };
         let words: Command = words.iter().map(|word| word.to_vec()).collect();
         if let Some(spec) = spec {
-            let request =
-                Request { spec, keyspace: 0, words: words.clone(), user: None, limits: None };
+            let request = Request::of(spec, 0, words.clone());
             if spec.has(flag::BLOCKING) {
                 session.waits.push_back(request.keys());
                 self.waits.sent(at, &request);
@@ -289,10 +290,12 @@ impl AsModelled {
         let (user, way) = (session.user.clone(), Way::Direct(session.proto));
         let watched = session.watched.clone();
         self.aborts.extend(session.abort((at, client), sent, answer, &partitionings));
-        if !self.traces_removals {
+        // Before that level, WATCH misses a key that comes and goes.
+        if self.level < Some(Level::RELEASE_0_3) {
             session.watches_all_since = Moment(u64::MAX);
         }
         session.must_cross = self.must_cross && !reader.in_cluster_mode;
+        session.has_no_limits = session.must_cross && self.level >= Some(Level::RELEASE_0_4);
         let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {
             let got =
@@ -318,7 +321,11 @@ impl AsModelled {
                 else {
                     return Ok(());
                 };
-                if !session::spans(work.requests.iter().chain(&watched), &partitionings) {
+                let may_roam = work.requests.iter().any(|it| !it.names_its_keys());
+                if !may_roam
+                    && !session::spans(work.requests.iter().chain(&watched), &partitionings)
+                    || partitionings.iter().all(|it| it.partitions() == 1)
+                {
                     return Err(wrong(shown(), right));
                 }
                 let (span, complaint) = ([sent.at, at], [wrong(shown(), String::new()).1, right]);

@@ -13,6 +13,7 @@ use driftless_core::placement::Partitioning;
 use driftless_core::resp::{Args, ArgsBuffer};
 use driftless_core::{Keyspace, PartitionId};
 
+use super::guards::Guard;
 use super::locks::{BatchId, Call};
 use crate::check::model::database::{Bytes, Place};
 use crate::check::model::permissions::{Denial, User};
@@ -21,10 +22,13 @@ use crate::generate::{Command, script, spec_of};
 /// The rows by the codes that stand for them in a log: the FNV-1a hashes of their names. A
 /// command that release 0.3 has revised has the complement too.
 static CODES: LazyLock<BTreeMap<u32, &'static Spec>> = LazyLock::new(|| {
-    let add = |code: u32, byte| (code ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    let codes = command::every().map(|spec| (spec.name.bytes().fold(0x811C_9DC5, add), spec));
+    let codes = command::every().map(|spec| (code_of(spec.name), spec));
     codes.flat_map(|(code, spec)| [(code, spec), (!code, spec)]).collect()
 });
+
+fn code_of(name: &str) -> u32 {
+    name.bytes().fold(0x811C_9DC5, |code, byte| (code ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+}
 
 /// A command with a known name and a right number of arguments.
 #[derive(Clone, Debug)]
@@ -36,16 +40,21 @@ pub(super) struct Request {
     pub(super) user: Option<Rc<User>>,
     /// The limits of a script, if they are known.
     pub(super) limits: Option<Limits>,
+    /// Whether the log has it as FUNCTION VIA, so that it may repeat a change through another node.
+    pub(super) may_repeat: bool,
 }
 
 /// What a script may run out of.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Limits {
     pub(super) steps: u64,
     /// Whether a node has reached its memory limit.
     pub(super) is_full: bool,
     /// Whether a key of another partition aborts it.
     pub(super) aborts_astray: bool,
+    /// With a guard, a locked key hands it back. If it may leave, so does one of another partition.
+    pub(super) guard: Option<Guard>,
+    pub(super) may_leave: bool,
 }
 
 /// A command without what may differ between its client and the log.
@@ -53,7 +62,17 @@ pub(super) type Fingerprint = Command;
 
 impl Request {
     pub(super) fn new(keyspace: u8, words: Command) -> Option<Self> {
-        Some(Self { spec: spec_of(&words)?, keyspace, words, user: None, limits: None })
+        Some(Self::of(spec_of(&words)?, keyspace, words))
+    }
+
+    pub(super) fn of(spec: &'static Spec, keyspace: u8, words: Command) -> Self {
+        Self { spec, keyspace, words, user: None, limits: None, may_repeat: false }
+    }
+
+    /// The command within the logged arguments of FUNCTION VIA.
+    fn within_via(keyspace: u8, words: &[Bytes]) -> Option<Self> {
+        let words = [&[b"function".to_vec()][..], words.get(3..)?].concat();
+        Some(Self { may_repeat: true, ..Self::new(keyspace, words)? })
     }
 
     /// A command that this script calls.
@@ -164,8 +183,9 @@ impl Request {
             }
             let (_partition, _eventual) = (reader.u32()?, reader.u16()?);
             let (_sha, _name, rules) = (reader.short()?, reader.short()?, reader.short()?);
-            self.limits =
-                Some(Limits { steps, is_full: flags & 4 != 0, aborts_astray: level >= 12 });
+            let (is_full, may_leave) = (flags & 4 != 0, flags & 16 != 0);
+            let (guard, aborts_astray) = (Guard::decode(reader.take(reader.len())?), level >= 12);
+            self.limits = Some(Limits { steps, is_full, aborts_astray, guard, may_leave });
             self.user = (!rules.is_empty()).then(|| Rc::new(User::new(rules)));
         }
         Ok(self)
@@ -247,8 +267,8 @@ pub(super) struct Watched {
 /// An operation of a log.
 #[derive(Debug)]
 pub(super) enum Operation {
-    /// Commands, and the versions that watched keys must have.
-    Write(Work, Vec<Watched>),
+    /// Commands, the versions that watched keys must have, and their guard.
+    Write(Work, Vec<Watched>, Option<Guard>),
     Evict(Vec<(Place, u64)>),
     Seal(bool),
     /// The log is this many milliseconds ahead of Unix time.
@@ -267,16 +287,22 @@ impl Operation {
         let mut reader = Reader::new(bytes);
         Ok(match reader.u8()? {
             1 | 64..=95 => {
-                let (keyspace, spec) = (reader.u8()?, *CODES.get(&reader.u32()?).ok_or(Malformed)?);
+                let (keyspace, code) = (reader.u8()?, reader.u32()?);
                 let mut words = vec![Bytes::new()];
                 while !reader.is_empty() {
                     words.push(reader.short()?.to_vec());
                 }
+                if code == code_of("function|via") {
+                    let request = Request::within_via(keyspace, &words).ok_or(Malformed)?;
+                    return Ok(Self::Write(Work::of(request), Vec::new(), None));
+                }
+                let spec = *CODES.get(&code).ok_or(Malformed)?;
                 if spec.scope == Scope::Exec {
                     return Self::transaction(&words[1..]).ok_or(Malformed);
                 }
-                let request = Request { spec, keyspace, words, user: None, limits: None };
-                Self::Write(Work::of(request.without_envelope()?), Vec::new())
+                let request = Request::of(spec, keyspace, words).without_envelope()?;
+                let guard = request.limits.and_then(|limits| limits.guard);
+                Self::Write(Work::of(request), Vec::new(), guard)
             }
             3 => Self::Seal(reader.u64().and_then(|_epoch| reader.u8())? != 0),
             5 => Self::Evict(crate::check::batch::evicted(bytes).ok_or(Malformed)?),
@@ -298,7 +324,7 @@ impl Operation {
 
     /// Whether it changes only keys whose names are among its bytes.
     pub(super) fn names_its_keys(&self) -> bool {
-        let Self::Write(work, _) = self else { return true };
+        let Self::Write(work, ..) = self else { return true };
         work.requests.iter().all(|it| !(it.spec.keys.is_empty() && it.spec.has(WRITE)))
     }
 
@@ -306,7 +332,9 @@ impl Operation {
     /// keyspace and length.
     fn transaction(mut words: &[Bytes]) -> Option<Self> {
         let (mut watched, mut requests) = (Vec::new(), Vec::new());
-        for _ in 0..Reader::new(words.split_off_first()?).u32().ok()? {
+        let (count, guard) = words.split_off_first()?.split_first_chunk()?;
+        let guard = Guard::decode(guard);
+        for _ in 0..u32::from_le_bytes(*count) {
             let (mut state, name) =
                 (Reader::new(words.split_off_first()?), words.split_off_first()?);
             let key = ((state.u8().ok()?, name.clone()), state.u64().ok()?);
@@ -321,14 +349,22 @@ impl Operation {
                     .ok()?,
             );
         }
-        Some(Self::Write(Work { requests, is_transaction: true }, watched))
+        Some(Self::Write(
+            Work { requests, is_transaction: !guard.is_some_and(|it| it.is_single) },
+            watched,
+            guard,
+        ))
     }
 }
 
-/// Whether an operation of a log has FLUSHDB or FLUSHALL, outside of scripts.
+/// Whether an operation of a log has FLUSHDB or FLUSHALL, outside of the scripts that it runs.
 pub(crate) fn is_flush(operation: &[u8]) -> bool {
-    let Ok(Operation::Write(work, _)) = Operation::decode(operation) else { return false };
-    work.requests.iter().any(|it| it.spec.name.starts_with("flush"))
+    let flushes = |it: &Request| it.spec.name.starts_with("flush");
+    match Operation::decode(operation) {
+        Ok(Operation::Write(work, ..)) => work.requests.iter().any(flushes),
+        Ok(Operation::Finish(_, calls)) => calls.iter().any(|it| flushes(&it.request)),
+        _ => false,
+    }
 }
 
 /// A command for people.

@@ -2,7 +2,7 @@
 
 use driftless_core::command::spec::flag;
 
-use super::request::Request;
+use super::request::{Request, Work};
 use super::state::{Site, State};
 use crate::check::model::database::{Answer, Bytes, Value};
 use crate::excuse::Excuse;
@@ -34,7 +34,11 @@ pub(super) fn run(state: &mut State, request: &Request, site: Site<'_>) -> Answe
     if request.spec.has(flag::READONLY) && body.shebang == Shebang::MayWrite {
         return Answer::Error("ERR Can not execute a script with write flag");
     }
-    let is_full = request.limits.is_some_and(|limits| limits.is_full);
+    let mut is_full = request.limits.is_some_and(|limits| limits.is_full);
+    // No log tells whether the coordinator has had room.
+    if site.across.is_some() && std::mem::take(&mut is_full) {
+        state.doubt(Excuse::ScriptNearLimit, site);
+    }
     if is_full && body.shebang == Shebang::MayWrite && site.version.is_some() {
         return Answer::Error("OOM");
     }
@@ -46,6 +50,10 @@ pub(super) fn run(state: &mut State, request: &Request, site: Site<'_>) -> Answe
         .into_iter()
         .map(|words| {
             let error = abort((request, body), words, site);
+            let may_leave = request.limits.is_some_and(|limits| limits.may_leave);
+            let is_locked = error.is_none() && meets_lock(state, (request, body), words, site);
+            state.is_handed_back |= is_locked || error.is_some() && may_leave;
+            let error = error.or(is_locked.then_some("TRYAGAIN"));
             is_aborted = error.is_some();
             error.map_or_else(|| call(state, (request, body), words, lacks_room, site), Err)
         })
@@ -77,6 +85,20 @@ fn abort(
 ) -> Option<&'static str> {
     let call = script.call(words).filter(|_| script.limits.is_some_and(|it| it.aborts_astray))?;
     refusal(&call, only_reads(script, body), site).filter(|error| ASTRAY.contains(error))
+}
+
+/// Whether a script of the log reaches a locked key.
+fn meets_lock(
+    state: &State,
+    (script, body): (&Request, &Body),
+    words: &[Bytes],
+    site: Site<'_>,
+) -> bool {
+    let has_guard = script.limits.is_some_and(|limits| limits.guard.is_some());
+    let call =
+        script.call(words).filter(|it| refusal(it, only_reads(script, body), site).is_none());
+    let locks = state.locks.as_ref().filter(|_| has_guard);
+    locks.zip(call).is_some_and(|(locks, call)| locks.refuse(&Work::of(call), &[]))
 }
 
 fn only_reads(script: &Request, body: &Body) -> bool {

@@ -61,6 +61,8 @@ pub(super) struct Session {
     pub(super) may_be_full: bool,
     /// Whether it may use keys of several partitions at once, at any node.
     pub(super) must_cross: bool,
+    /// Whether that also goes for patterns, undeclared keys and commands on all keys.
+    pub(super) has_no_limits: bool,
     connection: Connection,
     pub(super) watched: Vec<Request>,
     /// When it sent the first of these.
@@ -81,6 +83,7 @@ impl Default for Session {
             outdated: 0,
             may_be_full: false,
             must_cross: false,
+            has_no_limits: false,
             user: "default".into(),
             connection,
             watched: Vec::new(),
@@ -250,7 +253,12 @@ impl Session {
             let steps = steps.and_then(|it| it.parse().ok()).unwrap_or(u64::MAX);
             let aborts_astray =
                 text.contains("; nothing was changed") && !text.contains("ERR the script ");
-            request.limits = Some(Limits { steps, is_full: self.may_be_full, aborts_astray });
+            request.limits = Some(Limits {
+                steps,
+                is_full: self.may_be_full,
+                aborts_astray,
+                ..Limits::default()
+            });
         }
         Due::Answer(Work::of(request), answer.to_vec())
     }
@@ -269,7 +277,8 @@ impl Session {
         let is_atomic = is_joined
             || matches!(request.spec.scope, Scope::Read | Scope::Write)
             || request.spec.name == "swapdb";
-        let may_cross = request.names_its_keys() && !request.keys().is_empty();
+        let may_cross = request.names_its_keys() && !request.keys().is_empty()
+            || self.has_no_limits && request.spec.name != "swapdb";
         answer.starts_with(b"-")
             && !(self.must_cross && may_cross)
             && partitionings.iter().any(|partitioning| {
@@ -284,6 +293,22 @@ impl Session {
             })
     }
 
+    /// Whether the coordinator may give this reply to a transaction, and run nothing of it.
+    fn is_refused_across(&self, work: &Work, answer: &[u8]) -> bool {
+        let is_unnamed = |it: &Request| may_join(it.spec) && !it.names_its_keys();
+        work.requests.iter().any(|request| match script::parse(request.args()) {
+            Some((body, _)) if is_error(answer, &[TOO_MANY_STEPS]) => {
+                Excuse::ScriptNearLimit.count_if(!matches!(body.ending(), Ending::Never));
+                true
+            }
+            _ if self.has_no_limits || !is_error(answer, &["CROSSSLOT"]) => false,
+            Some((_, calls)) => {
+                calls.iter().filter_map(|it| request.call(it)).any(|it| is_unnamed(&it))
+            }
+            None => is_unnamed(request),
+        })
+    }
+
     fn executed(
         &mut self,
         answer: &[u8],
@@ -292,6 +317,8 @@ impl Session {
     ) -> Due {
         let Transaction { queued, has_failed } = self.transaction.take().unwrap_or_default();
         let of_keys = queued.iter().filter(|it| may_join(it.spec));
+        let may_roam = of_keys.clone().any(|it| !it.names_its_keys())
+            && partitionings.iter().any(|it| it.partitions() > 1);
         let is_across = spans(of_keys.chain(&self.watched), partitionings);
         // A resharding changes watched keys, and ends a transaction that cannot span partitions.
         let (has_resharded, watches) =
@@ -312,11 +339,11 @@ impl Session {
         let is_modelled = requests.iter().any(|it| KEYSPACES.contains(&it.keyspace));
         let mut work = Work { requests, is_transaction: true };
         // No log has the limits of a script that the coordinator runs.
-        if is_across && self.may_be_full {
-            let limits = Some(Limits { steps: 0, is_full: false, aborts_astray: false });
+        if (is_across || may_roam) && self.may_be_full {
+            let limits = Some(Limits::default());
             work.requests.iter_mut().for_each(|request| request.limits = limits);
         }
-        if is_across && !has_failed && is_refused_across(&work, watches, answer) {
+        if !has_failed && (is_across || may_roam) && self.is_refused_across(&work, answer) {
             return Due::Refused(queued);
         }
         let mut answers = match decode(answer) {
@@ -326,8 +353,11 @@ impl Session {
                 Excuse::TransactionResharded.count_if(is_modelled);
                 return Due::Nothing;
             }
-            // No log has such a transaction, so only its [`Abort`] is judged.
-            Ok(Some((Value::Null, _))) if watches && work.is_reading_transaction() => {
+            Ok(Some((Value::Null, _))) if watches && is_across => return Due::Refused(queued),
+            // No log may have such a transaction, so only its [`Abort`] is judged.
+            Ok(Some((Value::Null, _)))
+                if watches && (may_roam || work.is_reading_transaction()) =>
+            {
                 return Due::Nothing;
             }
             _ if !is_modelled => {
@@ -398,24 +428,6 @@ pub(super) fn spans<'a>(
     let requests: Vec<_> = requests.collect();
     let homes = |all| requests.iter().flat_map(|it| it.homes(all)).collect::<BTreeSet<_>>();
     partitionings.iter().any(|all| homes(all).len() > 1)
-}
-
-/// Whether the coordinator may give this reply to a transaction, and run nothing of it.
-fn is_refused_across(work: &Work, watches: bool, answer: &[u8]) -> bool {
-    let is_unnamed = |it: &Request| may_join(it.spec) && !it.names_its_keys();
-    let explains = |request: &Request| match script::parse(request.args()) {
-        Some((body, _)) if is_error(answer, &[TOO_MANY_STEPS]) => {
-            Excuse::ScriptNearLimit.count_if(!matches!(body.ending(), Ending::Never));
-            true
-        }
-        _ if !is_error(answer, &["CROSSSLOT"]) => false,
-        Some((_, calls)) => {
-            calls.iter().filter_map(|it| request.call(it)).any(|it| is_unnamed(&it))
-        }
-        None => is_unnamed(request),
-    };
-    let is_nil = matches!(decode(answer), Ok(Some((Value::Null, _))));
-    work.requests.iter().any(explains) || watches && is_nil
 }
 
 fn excused(reason: Excuse) -> Due {

@@ -7,6 +7,7 @@ use driftless_core::placement::Partitioning;
 use driftless_core::{Key, Keyspace, PartitionId};
 
 use super::across::{self, Participants};
+use super::guards::Broken;
 use super::locks::{BatchId, Locks};
 use super::request::{Request, Work};
 use super::scripts;
@@ -30,6 +31,9 @@ pub(super) struct State {
     /// The locks of transactions across partitions, and the last batch that has asked for some.
     pub(super) locks: Option<Rc<Locks>>,
     pub(super) last_batch: BatchId,
+    /// The broken guards, and whether the operation that is being applied breaks its own.
+    pub(super) broken: Broken,
+    pub(super) is_handed_back: bool,
     /// Whether the keys may differ from those of the replicas, for a reason that the manual allows.
     pub(super) is_unsure: bool,
     /// The writes of the operation that is being applied. The log takes them when it ends.

@@ -51,7 +51,19 @@ impl Texts {
         }
     }
 
+    /// The model does not know through which nodes a change has come, so it allows any repeat.
     pub(super) fn run(&mut self, request: &Request) -> Answer {
+        match self.run_once(request) {
+            refusal @ Answer::Error(_) if request.may_repeat => {
+                let is_load = request.spec.name == "function|load";
+                let done = if is_load { Answer::bulk(LIBRARY) } else { Answer::OK };
+                Answer::OneOf(vec![refusal, done])
+            }
+            answer => answer,
+        }
+    }
+
+    fn run_once(&mut self, request: &Request) -> Answer {
         let has = |text: &str| request.args().iter().any(|word| word == text.as_bytes());
         match request.spec.name {
             "script|load" | "script|cache" if let Some(body) = Body::named(&request.args()[0]) => {

@@ -2,7 +2,8 @@
 //! serial order, whichever partitions hold the keys. A request comes after each one that was
 //! answered before it was sent, and a refused one has no effect.
 //!
-//! Two pipelined requests keep their order if they share a key, or if one spans partitions.
+//! Two pipelined requests keep their order if they share a key, or if one spans partitions. A script
+//! with undeclared keys holds back only the requests that span partitions or use its declared key.
 //!
 //! An EXEC gets nil only after a resharding, or a write that names a watched key.
 //!
@@ -67,6 +68,8 @@ struct Request {
     reply: Option<Vec<Numbers>>,
     /// Whether it has certainly run as a transaction across partitions.
     spans: bool,
+    /// The only key that it declares, if it is a script with undeclared keys.
+    declared: Option<usize>,
 }
 
 /// The requests on each family of keys by their numbers, without the refused ones.
@@ -123,11 +126,16 @@ impl StrictlySerializable {
         steps: &[Step],
     ) -> RequestId {
         self.requests += 1;
-        let steps = steps.to_vec();
+        let (steps, reply, declared) = (steps.to_vec(), None, None);
         let request =
-            Request { connection, form, steps, sent, ended: NEVER, reply: None, spans: false };
+            Request { connection, form, steps, sent, ended: NEVER, reply, spans: false, declared };
         self.families[family].insert(self.requests, request);
         RequestId(family, self.requests)
+    }
+
+    /// The script that was just sent declares only this key.
+    pub(crate) fn declares_only(&mut self, RequestId(family, number): RequestId, key: usize) {
+        self.families[family].get_mut(&number).expect("it was just sent").declared = Some(key);
     }
 
     /// A reply leaves a node. `are_apart` tells whether some keys span partitions. Returns whether
@@ -167,9 +175,11 @@ impl StrictlySerializable {
         for (step, reply) in request.steps.iter().zip(&mut replies) {
             *reply = sorted_if_set(*step, std::mem::take(reply));
         }
+        // A script that ends early may never reach its undeclared keys.
+        let is_cut = request.declared.is_some() && replies.last().is_some_and(|it| *it == [ERROR]);
         let names: Vec<_> = request.keys().map(|key| step::name(family, key)).collect();
         // BLPOP may be an ordinary pop of its first key.
-        request.spans = !blocks && are_apart(&names);
+        request.spans = !blocks && !is_cut && are_apart(&names);
         (request.reply, request.ended) = (Some(replies), at);
         Ok(true)
     }
@@ -256,6 +266,10 @@ impl Request {
         self.steps.iter().flat_map(|step| step.keys())
     }
 
+    fn declared_keys(&self) -> impl Iterator<Item = usize> {
+        self.keys().filter(|key| self.declared.is_none_or(|only| only == *key))
+    }
+
     fn writes(&self) -> bool {
         self.steps.iter().any(|step| !step.is_read())
     }
@@ -267,10 +281,12 @@ impl Request {
 
     /// Whether a request that was sent later must wait for this one, even without its reply.
     fn holds_back(&self, later: &Self) -> bool {
-        let shares_key = || self.keys().any(|key| later.keys().any(|other| key == other));
+        let is_later = |key| later.declared_keys().any(|other| key == other);
         self.connection == later.connection
             && self.form != Form::Backup
-            && (self.spans || later.spans || shares_key())
+            && (self.spans && self.declared.is_none()
+                || later.spans
+                || self.declared_keys().any(is_later))
     }
 
     fn show(&self, family: usize) -> String {

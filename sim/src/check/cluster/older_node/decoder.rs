@@ -193,8 +193,10 @@ impl Decoder {
         match (name, args) {
             ("exec" | "exec_ro", [watched, rest @ ..]) => {
                 let (count, partition) = watched.split_at_checked(4).ok_or(Malformed)?;
-                if !partition.is_empty() {
-                    self.knows(Some(12), format_args!("a transaction across partitions"))?;
+                match partition.len() {
+                    0 => {}
+                    4 => self.knows(Some(12), format_args!("a transaction across partitions"))?,
+                    _ => self.knows(Some(13), format_args!("a guard"))?,
                 }
                 self.transaction(number(count), rest)
             }

@@ -194,7 +194,7 @@ pub(super) const WATCHED: Format =
     &[Fixed(9), IfAny(&[OneOf("version of a missing key", &[([0, 255], 12, &[Fixed(7)])])])];
 /// The last argument of a script.
 pub(super) const ENVELOPE: Format = &[
-    OneOf("script flags", &[([0, 7], 9, &[])]),
+    OneOf("script flags", &[([0, 7], 9, &[]), ([8, 31], 13, &[])]),
     Field::Level,
     Fixed(8),
     Partitioning,
@@ -202,6 +202,7 @@ pub(super) const ENVELOPE: Format = &[
     Short,
     Short,
     Short,
+    IfAny(&[OneOf("guard", &[([0, 255], 13, &[Fixed(14)])])]),
 ];
 
 /// The keys that a resharding copies.
@@ -302,6 +303,7 @@ pub(super) fn level_of_hidden(name: &[u8]) -> Option<u8> {
         | b"retention"
         | b"script time"
         | [_, _, _] => Some(12),
+        [b'g', b'u', b'a', b'r', b'd', _, _, _, _, _, _] => Some(13),
         _ => None,
     }
 }

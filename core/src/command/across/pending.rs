@@ -1,0 +1,98 @@
+//! Turns the results of a command's calls into its reply.
+
+use alloc::vec::Vec;
+
+use crate::bytes::Malformed;
+use crate::command::across::rounds::{Calls, Rounds};
+use crate::command::merge::merge;
+use crate::command::scan::{PLACE_BITS, scan_cursor};
+use crate::command::scope::Merge;
+use crate::ids::PartitionId;
+use crate::resp::{Proto, Reply, Value, decode, put_decimal};
+
+/// The reply to a command that needs no further calls.
+#[derive(Debug)]
+pub(super) enum Pending {
+    Ready(Vec<u8>),
+    /// Each of these calls gives it.
+    Agreed(Calls),
+    /// The parts of a split command, and the part of each key.
+    Split(Calls, Merge, Vec<usize>),
+    /// One call for each stream.
+    Streams(Calls),
+    /// A step of SCAN in this partition.
+    Step(Calls, PartitionId),
+}
+
+impl Pending {
+    /// Writes the reply, once. `None`: its calls have no results yet.
+    pub(super) fn put(
+        &self,
+        rounds: &mut Rounds,
+        reply: &mut Reply<'_>,
+    ) -> Option<Result<(), Malformed>> {
+        let calls = match self {
+            Self::Ready(bytes) => {
+                reply.raw(bytes);
+                return Some(Ok(()));
+            }
+            Self::Agreed(it) | Self::Split(it, ..) | Self::Streams(it) | Self::Step(it, _) => it,
+        };
+        let results = rounds.take_results(calls)?;
+        let parts: Vec<&[u8]> = results.iter().map(Vec::as_slice).collect();
+        Some(match self {
+            Self::Split(_, how, order) => merge(*how, &parts, order.iter().copied(), reply),
+            Self::Streams(_) => merge_streams(&parts, reply),
+            Self::Step(_, id) => put_step(parts[0], *id, rounds.terms.partitioning.end(), reply),
+            _ if parts.iter().any(|part| *part != parts[0]) => Err(Malformed),
+            _ => merge(Merge::First, &parts[..1], core::iter::empty(), reply),
+        })
+    }
+}
+
+/// Replies with a step of SCAN, and names its partition or the next one in the cursor.
+fn put_step(
+    step: &[u8],
+    id: PartitionId,
+    end: PartitionId,
+    reply: &mut Reply<'_>,
+) -> Result<(), Malformed> {
+    let Value::Array(mut items) = decode(step)?.ok_or(Malformed)?.0 else {
+        reply.raw(step);
+        return Ok(());
+    };
+    let Some(Value::Bulk(place)) = items.next() else { return Err(Malformed) };
+    let cursor = match scan_cursor(place).map_err(|_| Malformed)? {
+        0 if id.0 + 1 == end.0 => 0,
+        0 => u64::from(id.0 + 1) << PLACE_BITS,
+        place => u64::from(id.0) << PLACE_BITS | place,
+    };
+    reply.array(2);
+    reply.bulk_with(|out| put_decimal(out, cursor));
+    reply.raw(items.encoded());
+    Ok(())
+}
+
+/// Joins the replies of XREAD or XREADGROUP for single streams.
+fn merge_streams(parts: &[&[u8]], reply: &mut Reply<'_>) -> Result<(), Malformed> {
+    let (mut served, mut last_ids) = (Vec::new(), Vec::new());
+    for part in parts {
+        match decode(part)?.ok_or(Malformed)?.0 {
+            Value::Array(stream) | Value::Map(stream) => served.push(stream.encoded()),
+            Value::Simple(id) => last_ids.push(core::str::from_utf8(id).map_err(|_| Malformed)?),
+            Value::Null => {}
+            _ => {
+                reply.raw(part);
+                return Ok(());
+            }
+        }
+    }
+    match (served.len(), reply.proto()) {
+        (0, _) if last_ids.is_empty() => reply.null_array(),
+        (0, _) => reply.simple(&last_ids.join(" ")),
+        (count, Proto::Resp2) => reply.array(count),
+        (count, _) => reply.map(count),
+    }
+    reply.raw(&served.concat());
+    Ok(())
+}

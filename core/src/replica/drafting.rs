@@ -1,0 +1,122 @@
+//! The draft of a locked leader: it runs each round once, and only after all earlier ones.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use crate::command::{Draft, Ran};
+use crate::context::{Context, Done};
+use crate::ids::PartitionId;
+use crate::message::Report;
+use crate::outputs::Work;
+use crate::replica::apart::LongCommands;
+use crate::store::Store;
+use crate::time::Instant;
+
+/// A draft and its last round.
+#[derive(Debug)]
+pub(super) struct Drafting {
+    draft: Place,
+    /// The number of rounds that have begun, and how far the last one has come.
+    rounds: u32,
+    last: Ran,
+    /// Until then, its results may still be on their way.
+    travel_until: Instant,
+}
+
+/// Where a draft is.
+#[derive(Debug)]
+enum Place {
+    Here(Box<Draft>),
+    /// On another thread, under this number.
+    Apart(u64),
+}
+
+impl Drafting {
+    pub(super) fn new(draft: Draft) -> Self {
+        let (draft, last) = (Place::Here(draft.into()), Ran::Done(Vec::new()));
+        Self { draft, rounds: 0, last, travel_until: Instant(0) }
+    }
+
+    /// Whether it has got all rounds before the one with this number.
+    pub(super) fn may_run(&self, number: u32) -> bool {
+        number < self.rounds || number == self.rounds && !self.is_running()
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        matches!(self.last, Ran::Long)
+    }
+
+    pub(super) fn is_apart(&self) -> bool {
+        matches!(self.draft, Place::Apart(_))
+    }
+
+    /// Bytes of the results that it keeps for the coordinator.
+    pub(super) fn result_bytes(&self) -> usize {
+        if let Ran::Done(results) = &self.last { results.len() } else { 0 }
+    }
+
+    /// Begins a round, unless it is an old one.
+    pub(super) fn begin(&mut self, number: u32, calls: &[u8]) {
+        if let (Place::Here(draft), Ran::Done(_)) = (&mut self.draft, &self.last)
+            && number == self.rounds
+        {
+            draft.begin(calls.to_vec());
+            (self.rounds, self.last, self.travel_until) = (number + 1, Ran::Long, Instant(0));
+        }
+    }
+
+    /// Goes on with its round. What takes longer than a turn may goes to another thread.
+    pub(super) fn run(
+        &mut self,
+        (partition, store): (PartitionId, &Store),
+        long: &mut LongCommands,
+        context: &mut Context<'_>,
+    ) {
+        let (Place::Here(draft), Ran::Long) = (&mut self.draft, &self.last) else { return };
+        let steps = (context.config.limits.write_steps, &0.into());
+        self.last = draft.run(store, &mut context.peers.rooms.drafted, steps);
+        if matches!(self.last, Ran::Long) {
+            draft.prepare(store);
+            let number = long.begin(context);
+            if let Place::Here(mut draft) =
+                core::mem::replace(&mut self.draft, Place::Apart(number))
+            {
+                context.out.work.push(Work::new(move || {
+                    draft.run_apart();
+                    Done::Draft { partition, number, draft }
+                }));
+            }
+        }
+    }
+
+    /// Takes the draft back from another thread, unless it is of other locks.
+    pub(super) fn take_back(&mut self, number: u64, draft: Box<Draft>) {
+        if matches!(self.draft, Place::Apart(own) if own == number) {
+            self.draft = Place::Here(draft);
+        }
+    }
+
+    /// What the coordinator is to hear of a round.
+    pub(super) fn report(
+        &mut self,
+        number: u32,
+        store: &Store,
+        context: &Context<'_>,
+    ) -> Report<'_> {
+        let (locks, now) = (store.locks().expect("they are applied"), context.now.mono);
+        let batch = locks.batch;
+        match &self.last {
+            Ran::Failed(error) => Report::Failed { batch, error },
+            Ran::Done(results) if number + 1 == self.rounds && self.travel_until <= now => {
+                self.travel_until = now.plus(context.config.way_of(results.len() as u64));
+                Report::Results {
+                    batch,
+                    number,
+                    locked_at: locks.at.shifted(-store.skew()),
+                    results,
+                }
+            }
+            last => Report::Working { batch, runs: matches!(last, Ran::Long) },
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! Commands that a partition may hand back with a [`Retry`]. Their slots keep them until the reply.
+//!
+//! **Invariant: handed-back commands run again in their order, one at a time, and before any later
+//! command of their client begins.**
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::command::{Collected, Retry, Spec};
+use crate::ids::{ClientId, Keyspace, PartitionId};
+use crate::message::{Agreed, Ticket};
+use crate::outputs::Buffers;
+use crate::resp::Proto;
+use crate::session::{Client, Sessions, Slot, State};
+use crate::time::Instant;
+
+/// All that it takes to send a command again.
+#[derive(Debug)]
+pub(crate) struct Kept {
+    pub(crate) spec: &'static Spec,
+    pub(crate) keyspace: Keyspace,
+    pub(crate) proto: Proto,
+    pub(crate) agreed: Agreed,
+    pub(crate) words: Words,
+    pub(crate) route: Route,
+}
+
+/// A command as its client has sent it.
+#[derive(Debug)]
+pub(crate) enum Words {
+    /// [`crate::resp::Args::put`].
+    Command(Vec<u8>),
+    Transaction(Collected),
+}
+
+/// Where and how a command is sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Route {
+    pub(crate) partition: PartitionId,
+    /// Whether it is a script that runs as a read.
+    pub(crate) as_read: bool,
+    /// Whether it is a script that writes for the first time, or has left its partition before.
+    pub(crate) is_doubtful: bool,
+    /// Whether that script may move to the partition of its first key.
+    pub(crate) may_move: bool,
+    /// Whether its scripts have reached a locked key.
+    pub(crate) awaits_locks: bool,
+}
+
+impl Route {
+    pub(crate) fn to(partition: PartitionId) -> Self {
+        Self { partition, as_read: false, is_doubtful: false, may_move: false, awaits_locks: false }
+    }
+
+    /// Whether it is likely to be handed back, so that later commands wait in all partitions.
+    fn is_trial(self) -> bool {
+        self.as_read || self.is_doubtful
+    }
+}
+
+impl Kept {
+    fn memory(&self) -> usize {
+        size_of::<Self>()
+            + match &self.words {
+                Words::Command(words) => words.capacity(),
+                Words::Transaction(commands) => commands.memory(),
+            }
+    }
+}
+
+/// The kept commands of one client.
+#[derive(Debug, Default)]
+pub(crate) struct Keeping {
+    /// The number of those without a reply, by partition.
+    open: BTreeMap<PartitionId, usize>,
+    trials: usize,
+    handed_back: usize,
+    pub(super) bytes: usize,
+    /// The generation of their guards, and when the last script among them was sent.
+    pub(crate) generation: u64,
+    pub(crate) script_at: Instant,
+}
+
+impl Keeping {
+    /// Whether some command may still be handed back.
+    #[inline]
+    pub(crate) fn is_open(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    pub(crate) fn is_open_in(&self, partition: PartitionId) -> bool {
+        self.open.contains_key(&partition)
+    }
+
+    /// Whether the next command of the client has to wait.
+    #[inline]
+    pub(super) fn holds(&self) -> bool {
+        self.trials + self.handed_back > 0
+    }
+
+    /// A command has its reply.
+    fn close(&mut self, kept: &Kept) {
+        let count = self.open.get_mut(&kept.route.partition).expect("it was counted");
+        *count -= 1;
+        if *count == 0 {
+            self.open.remove(&kept.route.partition);
+        }
+        self.trials -= usize::from(kept.route.is_trial());
+    }
+}
+
+impl Client {
+    /// The slot at a place has got this reply. Returns whether its command was handed back.
+    /// Otherwise the slot is as it was before it kept the command.
+    fn settle_kept(&mut self, at: usize, reply: &[u8]) -> bool {
+        let state = &mut self.slots[at].state;
+        let State::Kept(kept, is_caught) = core::mem::replace(state, State::Waiting) else {
+            unreachable!("the caller has seen it");
+        };
+        self.keeping.close(&kept);
+        if let Some(retry) = Retry::of(reply) {
+            *state = State::HandedBack(kept, retry);
+            self.keeping.handed_back += 1;
+            return true;
+        }
+        self.keeping.bytes -= kept.memory();
+        *state = if is_caught { State::Caught } else { State::Waiting };
+        false
+    }
+
+    /// The place of the handed-back command that can run again now. Later commands in other
+    /// partitions do not count: their replies may wait for room until this one is out.
+    fn next_handed_back(&self) -> Option<usize> {
+        let is_kept = |slot: &Slot| matches!(slot.state, State::Kept(..) | State::HandedBack(..));
+        let at = self.slots.iter().position(is_kept)?;
+        let State::HandedBack(kept, _) = &self.slots[at].state else { return None };
+        let is_next = self.parked_ticket().is_none_or(|it| it.sequence == self.first + at as u64);
+        (is_next && !self.keeping.is_open_in(kept.route.partition)).then_some(at)
+    }
+}
+
+impl Sessions {
+    /// Keeps an open command that is about to be sent.
+    pub(crate) fn keep(&mut self, ticket: Ticket, kept: Kept) {
+        self.room.take(kept.memory());
+        let client = self.client_mut(ticket.client).expect("its command is open");
+        *client.keeping.open.entry(kept.route.partition).or_default() += 1;
+        client.keeping.trials += usize::from(kept.route.is_trial());
+        client.keeping.bytes += kept.memory();
+        let state = &mut client.slots[(ticket.sequence - client.first) as usize].state;
+        *state = State::Kept(Box::new(kept), matches!(state, State::Caught));
+    }
+
+    /// Takes the reply to a kept command.
+    #[inline(never)]
+    pub(super) fn answer_kept(
+        &mut self,
+        ticket: Ticket,
+        reply: Vec<u8>,
+        buffers: &mut Buffers,
+        closes: &mut Vec<ClientId>,
+    ) {
+        let client = self.client_mut(ticket.client).expect("its command is open");
+        if client.settle_kept((ticket.sequence - client.first) as usize, &reply) {
+            self.resending.insert(ticket.client);
+        } else {
+            self.answer(ticket, buffers, closes, |out| out.extend_from_slice(&reply));
+        }
+        self.lost = reply;
+    }
+
+    /// A command gets a long reply, which does not hand it back.
+    pub(super) fn settle_if_kept(&mut self, ticket: Ticket) {
+        if self.slot(ticket).is_some_and(|slot| matches!(slot.state, State::Kept(..))) {
+            let client = self.client_mut(ticket.client).expect("it has a slot");
+            client.settle_kept((ticket.sequence - client.first) as usize, &[]);
+        }
+    }
+
+    /// A client with a handed-back command that can run again now, and the place of that.
+    pub(super) fn ready_to_resend(&self) -> Option<(ClientId, usize)> {
+        self.resending.iter().find_map(|id| Some((*id, self.client(*id)?.next_handed_back()?)))
+    }
+
+    /// Takes that command. It is not parked any more.
+    #[inline]
+    pub(crate) fn take_handed_back(&mut self) -> Option<(Ticket, Box<Kept>, Retry)> {
+        let (id, at) = self.ready_to_resend()?;
+        let client = self.client_mut(id).expect("it was just seen");
+        let state = core::mem::replace(&mut client.slots[at].state, State::Waiting);
+        let State::HandedBack(kept, retry) = state else { unreachable!("it was just seen") };
+        client.keeping.handed_back -= 1;
+        client.keeping.bytes -= kept.memory();
+        let (generation, sequence) = (client.generation, client.first + at as u64);
+        let (ticket, parked) =
+            (Ticket { client: id, generation, sequence, part: 0 }, client.parked());
+        if client.keeping.handed_back == 0 {
+            self.resending.remove(&id);
+        }
+        if let Some(reason) = parked {
+            self.resume(ticket, reason);
+        }
+        Some((ticket, kept, retry))
+    }
+}
