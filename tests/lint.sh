@@ -38,7 +38,8 @@ lint ruff check --no-cache sim/mutants.py
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null sim/mutants.py
 lint shellcheck sim/coverage.sh tests/lint.sh tests/ordinary_clients.sh
 cd tests/ordinary_clients
-lint ruff check --no-cache {applications,busy,celery_jobs,failovers,nodes,pipelines,queues}.py
+lint ruff check --no-cache {applications,busy,cached_models,celery_jobs,dramatiq_jobs}.py \
+    {failovers,nodes,pipelines,queues,spread}.py
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null {failovers,nodes,pipelines}.py
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null --follow-imports skip busy.py
 lint "$tools/node_modules/.bin/eslint" {bullmq,eslint.config,locks,pipelines,sentinel}.cjs

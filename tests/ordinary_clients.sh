@@ -11,7 +11,8 @@
 #
 # The queues and the batch calls of Django and redis-py also run on a cluster that grows from three
 # nodes and one partition to five and 16. There, each node is killed in turn, and so is the coordinator
-# of transactions. With the argument `--partitions`, only this part runs.
+# of transactions. Dramatiq, django-cacheops and BullMQ under a prefix that is not colocated run there
+# too, and BullMQ drains 5,000 jobs. With the argument `--partitions`, only this part runs.
 #
 # First run `tests/ordinary_clients.sh --install`, which installs the libraries in target/clients,
 # or in the folder that CLIENTS names.
@@ -24,10 +25,10 @@ installed=${CLIENTS:-$PWD/target/clients}
 if [[ ${1:-} == --install ]]; then
     mkdir -p "$installed"
     python3 -m venv "$installed/python"
-    "$installed/python/bin/pip" install --quiet redis django celery rq packaging
+    "$installed/python/bin/pip" install --quiet redis django celery rq packaging dramatiq django-cacheops
     npm install --silent --prefix "$installed" ioredis socket.io socket.io-client @socket.io/redis-adapter \
         bullmq redlock@4 rate-limiter-flexible
-elif [[ ! -x $installed/python/bin/python || ! -d $installed/node_modules/bullmq ]]; then
+elif [[ ! -x $installed/python/bin/dramatiq || ! -d $installed/node_modules/bullmq ]]; then
     echo "The clients are not installed: run \`tests/ordinary_clients.sh --install\`. This needs python3 and npm." >&2
     exit 1
 fi
@@ -63,6 +64,7 @@ if [[ ${1:-} != --failovers ]]; then
     "$driftless" cluster start --nodes 3 --first-port "$port" --data-dir "$data" --detach >/dev/null
     spread=("$installed/python/bin/python" tests/ordinary_clients/spread.py "$driftless" "$data" "$port")
     "${spread[@]}" 2 grow
+    REDIS_URL=redis://127.0.0.1:$((port + 3)) node tests/ordinary_clients/bullmq.cjs scattered drain 0 5000
     "${spread[@]}" 5 kill 1 2 3 4
     "${spread[@]}" 1 kill 5
     [[ ${1:-} != --partitions ]] || exit 0

@@ -58,16 +58,17 @@ class Rq:
 
 
 class BullMq:
-    worker = ("node", "bullmq.cjs", "work")
+    prefix = "bull"
+    worker = ("node", "bullmq.cjs", prefix, "work")
 
     def __init__(self, client):
         self.client = client
 
     def add(self, numbers):
-        run("node", "bullmq.cjs", "add", str(numbers.start), str(numbers.stop))
+        run("node", "bullmq.cjs", self.prefix, "add", str(numbers.start), str(numbers.stop))
 
     def completed(self):
-        ids = self.client.zrange("bull:echo:completed", 0, -1)
+        ids = self.client.zrange(f"{self.prefix}:echo:completed", 0, -1)
         return [int(name.removeprefix(b"job-")) for name in ids]
 
 

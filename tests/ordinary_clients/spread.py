@@ -1,4 +1,4 @@
-"""Queues, Django's cache and redis-py's pipeline, all at once in keyspace 0 of 16 partitions.
+"""Queues, Django's caches and redis-py's pipeline, all at once in keyspace 0 of 16 partitions.
 
 Arguments: the program, the directory and the first port of a running cluster, the number of the
 node that the clients use, and then `grow`, or `kill` with the numbers of other nodes.
@@ -45,6 +45,53 @@ class Batches:
         return self.done
 
 
+class Dramatiq:
+    """Its script declares only the key `dramatiq`."""
+
+    worker = (sys.executable, "-m", "dramatiq", "dramatiq_jobs", "--processes=1", "--threads=4")
+
+    def __init__(self, client):
+        # The module reads the address when it is imported.
+        from dramatiq_jobs import echo
+
+        self.client, self.actor = client, echo
+
+    def add(self, numbers):
+        for number in numbers:
+            self.actor.send_with_options(args=(number,), delay=500 if number % 100 == 99 else None)
+
+    def completed(self):
+        return [int(number) for number in self.client.lrange("completed:dramatiq", 0, -1)]
+
+
+class ScatteredBullMq(queues.BullMq):
+    """Its prefix is not colocated, so each of its scripts spans partitions."""
+
+    prefix = "scattered"
+    worker = ("node", "bullmq.cjs", prefix, "work")
+
+
+class Cacheops:
+    """Cached queries, and their invalidation."""
+
+    worker = None
+
+    def __init__(self, _client):
+        # The module reads the address when it is imported.
+        import cached_models
+
+        cached_models.create_table()
+        self.check, self.done = cached_models.check_invalidation, []
+
+    def add(self, numbers):
+        for number in numbers:
+            self.check(number)
+            self.done.append(number)
+
+    def completed(self):
+        return self.done
+
+
 class Feeder:
     """Keeps a program busy until `stop` is set. Then each job must have run exactly once."""
 
@@ -84,7 +131,7 @@ def main(program, data, first_port, own, action, *victims):
     os.environ["REDIS_URL"] = os.environ["RQ_REDIS_URL"] = url(port)
     client, stop = redis.Redis.from_url(url(port)), threading.Event()
     client.flushall()
-    kinds = [*queues.KINDS, Batches]
+    kinds = [*queues.KINDS, Batches, Dramatiq, ScatteredBullMq, Cacheops]
     with ThreadPoolExecutor(len(kinds)) as threads:
         feeders = [Feeder(kind, stop, threads) for kind in kinds]
         try:

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use driftless_tests::cluster::{Cluster, SEVERAL, until};
 use driftless_tests::http::get;
 use driftless_tests::info::connect;
+use driftless_tests::ring;
 use redis::Commands as _;
 use redis::cluster::ClusterClient;
 use redis::{Connection, RedisResult, cmd};
@@ -86,6 +87,31 @@ fn an_unmodified_cluster_client_finds_the_leaders_and_survives_their_crashes() {
         // outcome.
         assert!((3..10).contains(&count), "count{key} is {count}");
     }
+}
+
+#[test]
+fn the_masters_together_have_all_eventual_keys() {
+    let cluster = Cluster::start(5, &["--partitions", "16", "--eventual", "0"]);
+    let mut plain = open(cluster.address(0));
+    for key in 0..200 {
+        until("the node takes the key", || plain.set::<_, _, ()>(key, 1).ok());
+    }
+    // Now only two nodes have slots, but all five hold eventual keys.
+    ring::change(&cluster, &["set", "partitions", "2"]);
+    until("the replies of the masters add up", || {
+        let ports: BTreeSet<u16> =
+            slots(cluster.cluster_address(0)).iter().map(|it| it.2).collect();
+        let all = (0..5).map(|at| cluster.cluster_address(at));
+        let mut sums = [0; 3];
+        for mut master in all.filter(|it| ports.contains(&it.port())).map(open) {
+            let info: String = cmd("INFO").arg("keyspace").query(&mut master).ok()?;
+            let keys = info.split_once("db0:keys=").and_then(|(_, rest)| rest.split_once(','));
+            sums[0] += keys.map_or(0, |(count, _)| count.parse::<usize>().expect("a number"));
+            sums[1] += cmd("DBSIZE").query::<usize>(&mut master).ok()?;
+            sums[2] += cmd("KEYS").arg("*").query::<Vec<String>>(&mut master).ok()?.len();
+        }
+        (sums == [200; 3]).then_some(())
+    });
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn undeclared_keys_of_a_queue_survive_growth_and_the_error_helps_other_prefixes(
     let error = count(client, "jobs:mail:").expect_err("its keys are apart").to_string();
     assert_eq!(cmd("GET").arg("jobs:mail:").query(client), Ok(1), "{error}");
     let advice: Vec<_> = error.split('`').nth(1).expect("it names a command").split(' ').collect();
-    assert_eq!(advice[4], "_kombu.,bull:,dramatiq:,jobs:,rq:,unacked");
+    assert_eq!(advice[4], "_kombu.,bull:,dramatiq,jobs:,rq:,unacked");
     ring::change(&cluster, &advice[2..]);
     assert_eq!(count(client, "jobs:mail:"), Ok(40));
 
@@ -57,12 +57,34 @@ fn undeclared_keys_of_a_queue_survive_growth_and_the_error_helps_other_prefixes(
 fn a_new_cluster_colocates_from_its_first_command_and_sends_no_cluster_client_away() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     assert_eq!(count(&mut connect(&cluster.url(2)).unwrap(), "rq:"), Ok(20));
+    assert_eq!(count(&mut connect(&cluster.url(1)).unwrap(), "dramatiq"), Ok(20));
     for at in 0..3 {
         let client = &mut open(&format!("redis://{}", cluster.cluster_address(at)));
         for job in 1..=20 {
             assert_eq!(cmd("GET").arg(format!("rq:{job}")).query(client), Ok(1));
         }
     }
+}
+
+#[test]
+fn the_status_says_which_prefix_to_colocate() {
+    let cluster = Cluster::start(3, &["--partitions", "16"]);
+    let notes = || http::get(cluster.http_address(0), "/status").json()["notes"].to_string();
+    // No node alone sees enough of them, and the node that is asked sees none.
+    for at in [1, 2] {
+        let client = &mut open(&cluster.url(at));
+        let mut pipeline = redis::pipe();
+        for prefix in ["jobs:", "<b>:", "bull:", ""].repeat(290) {
+            pipeline.cmd("SINTER").arg(["a", "b", "c"].map(|it| format!("{prefix}{it}")).to_vec());
+        }
+        pipeline.exec(client).unwrap();
+    }
+    let note =
+        until("the status has advice", || Some(notes()).filter(|it| it.contains("colocate")));
+    let advice: Vec<_> = note.split('`').nth(3).expect("it names a command").split(' ').collect();
+    assert_eq!(advice[4], "_kombu.,bull:,dramatiq,jobs:,rq:,unacked", "{note}");
+    ring::change(&cluster, &advice[2..]);
+    assert!(!notes().contains("colocate"), "{}", notes());
 }
 
 #[test]
