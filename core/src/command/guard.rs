@@ -1,13 +1,13 @@
 //! Keeps the order of a connection when one of its scripts has to run again.
 //!
-//! A script may turn out to need another partition, or a locked key. Then it is rolled back, and its
-//! engine sends it to the coordinator. Later commands of its connection may be in the log already.
-//! So all of them carry a *guard*, which the rollback *breaks*.
+//! A script may turn out to need another partition, or a locked key. Then it is rolled back, and
+//! its engine sends it to the coordinator. Later commands of its connection may be in the log
+//! already. So all of them carry a *guard*, which the rollback *breaks*.
 //!
 //! **Invariant: once an operation has been handed back, so is each later one that follows it under
 //! the same guard.** A hidden key holds the highest broken generation, which only rises.
 //!
-//! A guard is `node u32 | engine u8 | lane u8 | generation u64 | flags u8`. It ends the envelope
+//! A guard is `node u32 | engine u8 | group u8 | generation u64 | flags u8`. It ends the envelope
 //! of a script, or the first argument of EXEC. Other commands travel in a transaction of their own.
 
 use alloc::vec::Vec;
@@ -22,13 +22,13 @@ use crate::resp::Args;
 use crate::store::{Store, Version};
 
 /// The connections of an engine share this many hidden keys in each partition. A broken guard also
-/// hands back the commands of others in its lane, which only costs them time.
-const LANES: u32 = 64;
+/// hands back the commands of others in its group, which only costs them time.
+const GROUPS: u32 = 64;
 
 /// The guard of some commands of one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Guard {
-    lane: [u8; 6],
+    group: [u8; 6],
     generation: u64,
     /// Whether an earlier command under it may be open in the partition.
     follows: bool,
@@ -47,8 +47,8 @@ impl Guard {
         follows: bool,
     ) -> Self {
         let [a, b, c, d] = node.0.to_le_bytes();
-        let lane = [a, b, c, d, engine.0, (client.0 % LANES) as u8];
-        Self { lane, generation, follows, is_single: false, awaits_locks: false }
+        let group = [a, b, c, d, engine.0, (client.0 % GROUPS) as u8];
+        Self { group, generation, follows, is_single: false, awaits_locks: false }
     }
 
     /// Whether its scripts begin while keys are locked that they have not declared.
@@ -66,18 +66,18 @@ impl Guard {
     }
 
     pub(super) fn put(self, bytes: &mut Vec<u8>) {
-        bytes.extend(self.lane);
+        bytes.extend(self.group);
         put_u64(bytes, self.generation);
         let flags = [self.awaits_locks, self.is_single, self.follows];
         bytes.push(flags.into_iter().fold(0, |all, it| all << 1 | u8::from(it)));
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        let (lane, rest) = bytes.split_first_chunk()?;
+        let (group, rest) = bytes.split_first_chunk()?;
         let (generation, &[flags]) = rest.split_first_chunk()? else { return None };
         let [follows, is_single, awaits_locks] = [1, 2, 4].map(|bit| flags & bit != 0);
-        let (lane, generation) = (*lane, u64::from_le_bytes(*generation));
-        Some(Self { lane, generation, follows, is_single, awaits_locks })
+        let (group, generation) = (*group, u64::from_le_bytes(*generation));
+        Some(Self { group, generation, follows, is_single, awaits_locks })
     }
 
     /// Its operation is handed back.
@@ -86,14 +86,14 @@ impl Guard {
         self.with_key(|key| store.set(key, &broken.to_le_bytes(), None, version));
     }
 
-    /// The highest generation that is broken in its lane.
+    /// The highest generation that is broken in its group.
     fn broken(self, store: &Store) -> Option<u64> {
         Reader::new(self.with_key(|key| store.get(key))?.text().ok()?.whole()?).u64().ok()
     }
 
     fn with_key<R>(self, run: impl FnOnce(Key<'_>) -> R) -> R {
         let mut name = *b"guard......";
-        name[5..].copy_from_slice(&self.lane);
+        name[5..].copy_from_slice(&self.group);
         run(Key { keyspace: Keyspace::IMPORTS, name: &name })
     }
 }

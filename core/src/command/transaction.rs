@@ -8,8 +8,8 @@
 //! |---|---|
 //! | 1 | the number of watched keys, u32; then a [`Guard`], or the first partition, u32, if any |
 //! | 2 for each of them | its state: keyspace u8, then [`Watched`]; its name |
-//! | 1 for each command | keyspace u8, the number of its arguments u32; `1` u8 before SET with a comparison |
-//! | ... | these arguments, the name first |
+//! | 1 for each command | keyspace u8, the number of its arguments u32; `1` u8 before SET with a
+//! comparison | | ... | these arguments, the name first |
 
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -163,8 +163,8 @@ impl Collected {
         }
     }
 
-    /// Whether it can be rolled back and run again. The journal cannot undo a write of all keys, and
-    /// a rollback gives watched keys new versions.
+    /// Whether it can be rolled back and run again. The journal cannot undo a write of all keys,
+    /// and a rollback gives watched keys new versions.
     pub(crate) fn may_be_undone(&self) -> bool {
         let mut may = self.watched == 0;
         self.each(|spec, _, _| may &= spec.only_answers() || !spec.keys.is_empty());

@@ -182,6 +182,10 @@ pub enum Flaw {
     DraftMissesWrites,
     /// Commands of a transaction share a round although they share a key.
     CommandsPassEachOther,
+    /// Later commands see an element of a transaction across partitions before a client that waits.
+    PieceClaimsNothing,
+    /// A point-in-time export includes a flush across partitions of the second before its time.
+    UntilIncludesFlush,
 }
 
 impl Flaw {

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::command::{Spec, consulted, reads_any, written};
+use crate::command::{Scope, Spec, consulted, reads_any, written};
 use crate::ids::{ClientId, EngineId};
 use crate::resp::Args;
 
@@ -15,6 +15,9 @@ pub(crate) struct Written(BTreeSet<(Client, Option<u64>)>);
 impl Written {
     /// Adds the keys that a command of a client writes.
     pub(crate) fn add(&mut self, client: Client, spec: &Spec, args: &Args<'_>) {
+        if spec.scope == Scope::WriteUsers {
+            return;
+        }
         written(spec, args, |name| {
             self.0.insert((client, name.map(xxhash_rust::xxh3::xxh3_64)));
         });

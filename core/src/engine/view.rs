@@ -299,7 +299,8 @@ impl Engine {
     }
 
     /// The key prefixes that have lately caused most transactions across partitions here, each
-    /// with a lower bound of their number in a minute. See [`crate::ring::Ring::advice_on_prefixes`].
+    /// with a lower bound of their number in a minute. See
+    /// [`crate::ring::Ring::advice_on_prefixes`].
     pub fn crossing_prefixes(&self) -> Vec<(String, u64)> {
         self.shared.sessions.crossings.per_minute(self.shared.now.mono)
     }

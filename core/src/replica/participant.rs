@@ -229,7 +229,11 @@ pub(super) fn unlock(replica: &mut Replica, context: &mut Context<'_>) {
     let index = propose(replica, Step::Finish(batch, Piece(&piece)), context);
     replica.touched.note_locks(LockSet(&keys), index);
     replica.blocked.end_offers_across(LockSet(&keys), index);
-    command::each_command(Piece(&piece).calls(), |Queued { spec, args, .. }| {
+    let claims = replica.waiting_clients() > 0 && !Flaw::PieceClaimsNothing.active(context.flaw);
+    command::each_command(Piece(&piece).calls(), |Queued { spec, keyspace, args }| {
+        if claims {
+            command::uses(spec, *keyspace, args, |one| replica.claim_added(one, context));
+        }
         command::written(spec, args, |name| match name {
             Some(name) => replica.blocked.note(index, name, false),
             None => replica.blocked.note_all(index),

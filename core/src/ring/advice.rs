@@ -61,8 +61,8 @@ impl Ring {
     }
 
     /// The command that colocates the prefixes with many transactions across partitions, in a
-    /// sentence. `counts` are those of [`crate::Engine::crossing_prefixes`], from all engines of the
-    /// cluster. Only letters, digits and `:./_-` of a prefix ever reach the sentence.
+    /// sentence. `counts` are those of [`crate::Engine::crossing_prefixes`], from all engines of
+    /// the cluster. Only letters, digits and `:./_-` of a prefix ever reach the sentence.
     pub fn advice_on_prefixes<'a>(
         &self,
         counts: impl IntoIterator<Item = (&'a str, u64)>,

@@ -123,6 +123,8 @@ const WITNESSES: &[Witness] = &[
     witness!(FlushSplitsTransactions, "AsDocumented", "across_flush_splits_no_transaction"),
     witness!(DraftMissesWrites, "AsDocumented", "across_draft_gets_the_writes_it_has_missed"),
     witness!(CommandsPassEachOther, "AsDocumented", "across_commands_on_one_key_keep_their_order"),
+    witness!(PieceClaimsNothing, "AsDocumented", "across_waiting_client_comes_first"),
+    witness!(UntilIncludesFlush, "ExportFits", "export_until_stops_before_a_flush"),
 ];
 
 thread_local! {

@@ -21,19 +21,17 @@ fn count(client: &mut Connection, key: &str) -> RedisResult<u32> {
 }
 
 #[test]
-fn undeclared_keys_of_a_queue_survive_growth_and_the_error_helps_other_prefixes() {
+fn undeclared_keys_of_a_queue_survive_growth_whether_its_prefix_is_colocated_or_not() {
     let mut cluster = Cluster::start(1, &[]);
     let client = &mut open(&cluster.url(0));
     assert_eq!([count(client, "bull:mail:"), count(client, "jobs:mail:")], [Ok(20), Ok(20)]);
     ring::change(&cluster, &["set", "partitions", "16"]);
     assert_eq!(count(client, "bull:mail:"), Ok(40));
 
-    let error = count(client, "jobs:mail:").expect_err("its keys are apart").to_string();
-    assert_eq!(cmd("GET").arg("jobs:mail:").query(client), Ok(1), "{error}");
-    let advice: Vec<_> = error.split('`').nth(1).expect("it names a command").split(' ').collect();
-    assert_eq!(advice[4], "_kombu.,bull:,dramatiq,jobs:,rq:,unacked");
-    ring::change(&cluster, &advice[2..]);
     assert_eq!(count(client, "jobs:mail:"), Ok(40));
+    let prefixes = "_kombu.,bull:,dramatiq,jobs:,rq:,unacked";
+    ring::change(&cluster, &["set", "colocate", prefixes]);
+    assert_eq!(count(client, "jobs:mail:"), Ok(60));
 
     let get = |path| http::get(cluster.http_address(0), path).json();
     let commands = || {
@@ -48,9 +46,9 @@ fn undeclared_keys_of_a_queue_survive_growth_and_the_error_helps_other_prefixes(
     cluster.kill(0);
     cluster.restart(0);
     let client = &mut open(&cluster.url(0));
-    assert_eq!([count(client, "bull:mail:"), count(client, "jobs:mail:")], [Ok(60), Ok(60)]);
+    assert_eq!([count(client, "bull:mail:"), count(client, "jobs:mail:")], [Ok(60), Ok(80)]);
     let (_, settings): (u32, Vec<String>) = cmd("BACKUP").arg("BEGIN").query(client).unwrap();
-    assert!(settings.chunks(2).any(|pair| pair == &advice[3..]), "{settings:?}");
+    assert!(settings.chunks(2).any(|pair| pair == ["colocate", prefixes]), "{settings:?}");
 }
 
 #[test]

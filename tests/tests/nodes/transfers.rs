@@ -1,9 +1,13 @@
 //! Transactions and pipelines across partitions on real nodes.
 
 use std::process::Command;
+use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, binary};
+use driftless_tests::cluster::{Cluster, SEVERAL, binary, until};
+use driftless_tests::http::get;
 use driftless_tests::info::connect;
+use driftless_tests::ring::settled;
+use rustix::process::Signal;
 
 #[test]
 fn an_ordered_pipeline_gets_all_its_replies() {
@@ -25,4 +29,33 @@ fn transfers_keep_their_sum_through_a_kill_a_pause_moves_and_a_resharding() {
     let output = measure.args(words.split(' ')).arg(binary()).output().unwrap();
     let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(output.status.success() && said.contains("resharding to 4"), "{said}");
+}
+
+#[test]
+fn status_names_stuck_locks_and_the_nodes_that_they_wait_for() {
+    let cluster = Cluster::start(5, SEVERAL);
+    let layout = settled(&cluster, 0);
+    // Two replicas of a partition go on, so it keeps a leader while the ring has none.
+    let (kept, paused): (Vec<_>, Vec<_>) = (0..5).partition(|at| layout.held(*at).contains(&1));
+    let (asked, paused) = (kept[0], [&paused[..], &kept[2..]].concat());
+    let problems = || get(cluster.http_address(asked), "/status").json()["problems"].to_string();
+    assert!(!problems().contains("locked"));
+
+    let script = "redis.call('SET', KEYS[1], 1) while true do redis.call('DBSIZE') end";
+    let (mut client, mut reader) =
+        (connect(&cluster.url(asked)).unwrap(), connect(&cluster.url(asked)).unwrap());
+    reader.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
+    let request = redis::cmd("EVAL").arg(script).arg(1).arg("a").get_packed_command();
+    let problems = until("the locks are stuck", || {
+        client.send_packed_command(&request).unwrap();
+        // Commands on all keys wait for any lock.
+        while redis::cmd("KEYS").arg("*").exec(&mut reader).is_ok() {}
+        paused.iter().for_each(|at| cluster.signal(*at, Signal::STOP));
+        let end = Instant::now() + Duration::from_secs(15);
+        let mut seen = std::iter::repeat_with(problems).take_while(|_| Instant::now() < end);
+        let found = seen.find(|it| it.contains("locked") && it.contains("lost its majority"));
+        paused.iter().for_each(|at| cluster.signal(*at, Signal::CONT));
+        found
+    });
+    assert!(problems.contains("a transaction keeps keys locked in partition"), "{problems}");
 }

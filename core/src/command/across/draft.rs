@@ -1,5 +1,5 @@
-//! A draft: the frozen keys of a partition, as the calls of a batch have left them so far. It shares
-//! large values with the store, so any thread can run its calls.
+//! A draft: the frozen keys of a partition, as the calls of a batch have left them so far. It
+//! shares large values with the store, so any thread can run its calls.
 //!
 //! **Invariant: a draft meets all bounds and quotas, so its piece needs none.**
 

@@ -33,8 +33,8 @@ use crate::time::Span;
 /// The stamp of the keys that exist, and that of the missing ones.
 type Stamp = [u8; 32];
 
-/// The read of one pass: `calls_ro numkeys key [key ...] most calls`. Its row is not in the table, so
-/// only an engine can send it.
+/// The read of one pass: `calls_ro numkeys key [key ...] most calls`. Its row is not in the table,
+/// so only an engine can send it.
 pub(in crate::command) static CALLS_RO: Spec = Spec {
     name: "calls_ro",
     arity: -5,

@@ -1,9 +1,9 @@
-//! Changes of libraries by clients in cluster mode. Such a client sends each change to every master,
-//! and fails if one of them refuses it. Here the first node already changes all partitions.
+//! Changes of libraries by clients in cluster mode. Such a client sends each change to every
+//! master, and fails if one of them refuses it. Here the first node already changes all partitions.
 //!
-//! So an engine sends `FUNCTION VIA node LOAD ...`, and each partition notes the nodes through which
-//! its latest changes have come. That row is not in the table, so only an engine can send it. Nodes
-//! know it from the level of release 0.4 on.
+//! So an engine sends `FUNCTION VIA node LOAD ...`, and each partition notes the nodes through
+//! which its latest changes have come. That row is not in the table, so only an engine can send it.
+//! Nodes know it from the level of release 0.4 on.
 //!
 //! **Invariant: a refused change counts as done only if it is in effect, and once for each node.**
 //! So a second load through the same node fails, as it does on a master of Redis.

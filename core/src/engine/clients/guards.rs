@@ -23,8 +23,8 @@ use crate::ring::{Ack, Ring};
 use crate::session::{Client, Kept, Route, Words};
 use crate::time::Span;
 
-/// Guarded commands draw guards onto the next ones. So without further scripts, a client pauses once
-/// after this time.
+/// Guarded commands draw guards onto the next ones. So without further scripts, a client pauses
+/// once after this time.
 const LONGEST_CHAIN: Span = Span::millis(100);
 /// A longer command waits, instead of being kept.
 const MOST_BYTES: usize = 16 << 10;

@@ -310,8 +310,8 @@ impl Clients {
     }
 }
 
-/// Whether a transaction goes to the coordinator: its keys lie apart, or its scripts may leave their
-/// partition, and it is likely to be handed back or could not be.
+/// Whether a transaction goes to the coordinator: its keys lie apart, or its scripts may leave
+/// their partition, and it is likely to be handed back or could not be.
 pub(super) fn crosses(
     transaction: &Transaction,
     client: &Client,

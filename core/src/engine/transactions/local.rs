@@ -1,7 +1,8 @@
-//! Drafts at the coordinator's own replicas. Locked keys are frozen, so any replica that has applied
-//! the locks gives the results of its leader. A script then needs no message for a call.
+//! Drafts at the coordinator's own replicas. Locked keys are frozen, so any replica that has
+//! applied the locks gives the results of its leader. A script then needs no message for a call.
 //!
-//! **Invariant: these drafts decide nothing.** Whatever fails here or takes long goes to the leader.
+//! **Invariant: these drafts decide nothing.** Whatever fails here or takes long goes to the
+//! leader.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -40,7 +40,13 @@ impl Batches {
     }
 
     /// Takes the next step of the log. `index` is that of its entry, unless it is beyond the cut.
-    pub(super) fn add(&mut self, step: Step<'_>, index: Option<Index>, until: WallTime) {
+    /// Returns the time of its batch, if it has a piece.
+    pub(super) fn add(
+        &mut self,
+        step: Step<'_>,
+        index: Option<Index>,
+        until: WallTime,
+    ) -> Option<WallTime> {
         match step {
             Step::Lock(batch, _) if index.is_some() => self.locked = self.locked.max(batch),
             Step::Lock(batch, _) if batch > self.locked && self.late.is_none() => {
@@ -51,8 +57,8 @@ impl Batches {
                 if index.is_none() && batch <= self.locked {
                     self.pieces.entry(batch).or_insert_with(|| piece.to_vec());
                 }
-                let Ok(time) = Reader::new(piece).u64() else { return };
-                if batch > self.locked || WallTime(time) > until {
+                let time = WallTime(Reader::new(piece).u64().ok()?);
+                if batch > self.locked || time > until {
                     self.late.get_or_insert(batch);
                 }
                 self.finished.extend(index.map(|index| (batch, index)));
@@ -60,9 +66,11 @@ impl Batches {
                     let (oldest, _) = self.finished.pop_front().expect("there are many");
                     self.floor = self.floor.max((oldest, true));
                 }
+                return Some(time);
             }
             Step::Lock(..) | Step::Keep(..) | Step::Reply(_) => {}
         }
+        None
     }
 
     /// The first batch that this log rules out.

@@ -104,7 +104,7 @@ impl History {
         ring: &Ring,
         fetch: Fetch<'_>,
     ) {
-        let (source, until) = (self.sources.len(), self.until);
+        let (source, until, flaw) = (self.sources.len(), self.until, self.flaw);
         self.sources.push(config);
         let is_wanted = |id| id <= PartitionId::MOST && !ring.is_eventual(id);
         let stretches = stretch::find((source, files), is_wanted, fetch);
@@ -118,7 +118,8 @@ impl History {
             cursors.push(Cursor { stretch, at, end, state });
         }
         stretch::walk(source, &mut cursors, fetch, |timeline, entry| {
-            timeline.as_mut().expect("the other cursors are at their ends").add(entry, until);
+            let timeline = timeline.as_mut().expect("the other cursors are at their ends");
+            timeline.add(entry, until, flaw);
         });
         let timelines = cursors.into_iter().map(|it| it.state.filter(|_| it.at == it.end));
         let logs = timelines.collect::<Vec<_>>().into_iter().zip(stretches);
@@ -204,10 +205,11 @@ impl History {
 
     /// Only the newest log counts beyond its commit index: the end of another may be outdated.
     fn cuts(&self, partition: PartitionId) -> impl Iterator<Item = Cut> {
+        let cleared = self.cleared(partition);
         self.logs_of(partition).into_iter().filter_map(move |(log, timeline, is_newest)| {
-            let Timeline { begins, cut: last, avoids_flush, .. } = *timeline;
+            let Timeline { begins, base, cut: last, avoids_flush, .. } = *timeline;
             let is_certain = last < self.logs[log].stretch.committed;
-            let covers = begins? <= self.until && (is_certain || is_newest);
+            let covers = begins? <= self.until && base <= cleared && (is_certain || is_newest);
             covers.then_some(Cut {
                 partition,
                 source: self.logs[log].source,
@@ -217,6 +219,17 @@ impl History {
                 last,
                 limit: None,
             })
+        })
+    }
+
+    /// The entries up to here are known to hold no flush of the last second. A snapshot of that
+    /// second does not show whether it follows one, so only another log can vouch for it.
+    fn cleared(&self, partition: PartitionId) -> Index {
+        let mut timelines: Vec<_> = self.logs_of(partition).into_iter().map(|it| it.1).collect();
+        timelines.sort_by_key(|it| it.base);
+        timelines.into_iter().fold(Index(0), |cleared, it| {
+            let is_sure = it.base <= cleared || it.sure_from().is_some_and(|at| at <= self.until);
+            if is_sure { cleared.max(it.cut) } else { cleared }
         })
     }
 
@@ -249,7 +262,7 @@ impl History {
         let mut earliest: Option<WallTime> = None;
         for (_, timeline, is_newest) in self.logs_of(partition) {
             if is_newest || earliest.is_some_and(|from| from < timeline.ends) {
-                earliest = earliest.into_iter().chain(timeline.begins).min();
+                earliest = earliest.into_iter().chain(timeline.sure_from()).min();
             }
         }
         OutOfReach { partition, earliest }

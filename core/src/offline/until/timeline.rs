@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use super::batches::Batches;
 use crate::bytes::Reader;
 use crate::command::{self, Step};
+use crate::config::Flaw;
 use crate::entry::{self, Entry, Kind};
 use crate::ids::Index;
 use crate::store::Store;
@@ -20,6 +21,8 @@ pub(super) const UNCERTAIN_MS: i64 = 1_000;
 pub(super) struct Timeline {
     /// The time of the base, or of entry 1.
     pub(super) begins: Option<WallTime>,
+    /// The last entry of the base.
+    pub(super) base: Index,
     /// The time of the last entry.
     pub(super) ends: WallTime,
     /// The last entry to apply.
@@ -39,11 +42,17 @@ impl Timeline {
         let ends = stamp.wall().shifted(-skew);
         let begins = (index > Index(0)).then_some(ends);
         let batches = Batches::after(store);
-        Self { batches, begins, ends, cut: index, avoids_flush: false, is_past: false, skew, batch }
+        let (base, cut) = (index, index);
+        Self { batches, begins, base, ends, cut, avoids_flush: false, is_past: false, skew, batch }
+    }
+
+    /// The earliest time for which the base cannot hide a flush that the cut must avoid.
+    pub(super) fn sure_from(&self) -> Option<WallTime> {
+        Some(self.begins?.shifted(if self.base > Index(0) { UNCERTAIN_MS } else { 0 }))
     }
 
     /// Takes the next entry.
-    pub(super) fn add(&mut self, logged: LoggedEntry<'_>, until: WallTime) {
+    pub(super) fn add(&mut self, logged: LoggedEntry<'_>, until: WallTime, flaw: Flaw) {
         let Ok(Entry { kind, stamp, body }) = entry::decode(logged.bytes) else { return };
         if matches!(kind, Kind::Part | Kind::Rest) {
             self.batch.extend_from_slice(body);
@@ -57,8 +66,10 @@ impl Timeline {
         let (mut flushes, mut steps) = (false, Vec::new());
         while let Ok(Some(operation)) = entry::take_operation(&mut operations) {
             self.skew = command::offset_in(operation.bytes).map_or(self.skew, |it| it.millis);
-            flushes |= command::has_flush(operation.bytes);
-            steps.extend(Step::take(operation.bytes));
+            match (Step::take(operation.bytes), command::has_flush(operation.bytes)) {
+                (Ok(step), has_flush) => steps.push((step, has_flush)),
+                (Err(_), has_flush) => flushes |= has_flush,
+            }
         }
         self.ends = stamp.wall().shifted(-self.skew);
         self.begins.get_or_insert(self.ends);
@@ -68,8 +79,12 @@ impl Timeline {
         }
         let within = (!self.is_past).then_some(logged.index);
         self.cut = within.unwrap_or(self.cut);
-        for step in steps {
-            self.batches.add(step, within, until);
+        for (step, has_flush) in steps {
+            // All partitions have to agree on a batch, so only its own time counts.
+            let avoids = has_flush && !Flaw::UntilIncludesFlush.active(flaw);
+            let latest = if avoids { until.shifted(-UNCERTAIN_MS) } else { until };
+            let time = self.batches.add(step, within, latest);
+            self.avoids_flush |= time.is_some_and(|time| latest < time && time <= until);
         }
         self.batch.clear();
     }

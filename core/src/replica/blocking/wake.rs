@@ -63,13 +63,19 @@ impl Replica {
                     self.blocked.tell(self.id, waiter, context);
                 }
             }
-            Use::Adds(key, ..) | Use::MayAdd(key) if self.lacks_elements(key, context) => {
-                let waits = self.blocked.waiting(key).take(MOST_COVERED).map(|(_, wait)| wait);
-                let (index, covers) = (self.batch_index(), self.blocked.reach(waits));
-                self.blocked.claims.add_write(index, key.name, covers);
-            }
-            Use::Adds(..) | Use::MayAdd(_) | Use::Sees(_) | Use::SeesAll => {}
+            one => self.claim_added(one, context),
         });
+    }
+
+    /// A write of the batch may add elements. Claims them until it is applied, if clients wait.
+    pub(in crate::replica) fn claim_added(&mut self, one: Use<'_>, context: &Context<'_>) {
+        if let Use::Adds(key, ..) | Use::MayAdd(key) = one
+            && self.lacks_elements(key, context)
+        {
+            let waits = self.blocked.waiting(key).take(MOST_COVERED).map(|(_, wait)| wait);
+            let (index, covers) = (self.batch_index(), self.blocked.reach(waits));
+            self.blocked.claims.add_write(index, key.name, covers);
+        }
     }
 
     /// The value of a key that has not ended.

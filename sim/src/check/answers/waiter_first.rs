@@ -63,6 +63,12 @@ pub const HANDOVERS: &[Handover] = &[
     },
 ];
 
+/// The element comes from `{g}`, which may lie in another partition.
+pub(crate) const FROM_AFAR: Handover = Handover {
+    waiters: &[POP],
+    pipeline: &[("RPUSH {g} x", "1"), ("RPOPLPUSH {g} {h}", "x"), ("LLEN {h}", "0")],
+};
+
 /// Clients that begin to wait one after the other, and the pushes that serve them one by one.
 pub const QUEUE: Handover = Handover {
     waiters: &[

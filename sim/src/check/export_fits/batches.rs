@@ -8,12 +8,14 @@ use super::past::{BatchId, Entry, Step};
 /// A batch in one partition. Places count the entries from 0.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Share {
-    locked: usize,
+    pub(super) locked: usize,
     finished: usize,
     /// Whether its piece has any writes, or is still unknown.
     pub(super) writes: bool,
     /// Whether the piece has certainly changed a key.
     changes_keys: bool,
+    /// Whether the piece has a flush.
+    pub(super) flushes: bool,
 }
 
 impl Share {
@@ -45,6 +47,7 @@ pub(super) fn shares(log: &[Entry], steps: &[Vec<Step>]) -> BTreeMap<BatchId, Sh
                         finished: usize::MAX,
                         writes: true,
                         changes_keys: false,
+                        flushes: false,
                     };
                     shares.entry(batch).or_insert(open);
                 }
@@ -54,7 +57,8 @@ pub(super) fn shares(log: &[Entry], steps: &[Vec<Step>]) -> BTreeMap<BatchId, Sh
                     let is_alone = own.iter().all(|it| it == step || matches!(it, Step::Lock(_)));
                     let digests = log[at.saturating_sub(1)].digest.zip(log[at].digest);
                     let changes_keys = is_alone && digests.is_some_and(|(old, new)| old != new);
-                    *share = Share { finished: at, writes, changes_keys, ..*share };
+                    let flushes = own.windows(2).any(|it| it == [*step, Step::Flush]);
+                    *share = Share { finished: at, writes, changes_keys, flushes, ..*share };
                 }
                 Step::Keep(_) | Step::Flush | Step::Other => {}
             }

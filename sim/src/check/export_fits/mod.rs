@@ -1,10 +1,11 @@
 //! **`ExportFits`**: an export has the keys that running replicas had at one entry of each log.
 //! Unless it warns, it has each write that was committed by its time, and each transaction whole. A
-//! point-in-time export has no later write, within the errors that clocks have had.
+//! point-in-time export has no later write, within the errors that clocks have had, and no
+//! flush of its last second.
 //!
 //! A log may end with entries that are committed later, so the verdict comes at the end.
 //!
-//! Finds: `ExportDropsPieces`, `UntilSplitsTransactions`.
+//! Finds: `ExportDropsPieces`, `UntilSplitsTransactions`, `UntilIncludesFlush`.
 
 mod batches;
 mod past;
@@ -135,6 +136,7 @@ impl Judge<'_> {
     fn fits_time(&self, error_ms: u64) -> Result<(), String> {
         let [from, to] = self.span(error_ms);
         self.export.parts.iter().try_for_each(|part| self.has_no_later_write(part, to))?;
+        self.export.parts.iter().try_for_each(|part| self.has_no_recent_flush(part, to))?;
         let lacks = self.export.parts.iter().try_for_each(|part| self.is_complete(part, from));
         let lacks = lacks.and_then(|()| self.has_whole_batches(from)).and(self.reaches(from));
         lacks.or_else(|what| {
@@ -198,6 +200,22 @@ impl Judge<'_> {
         later.map_or(Ok(()), |(_, entry)| {
             let at = entry.proposed.0 / 1_000;
             Err(format!("an export has a later write; {part} has one of {at} us"))
+        })
+    }
+
+    fn has_no_recent_flush(&self, part: &Part, to: Moment) -> Result<(), String> {
+        if self.export.until.is_none() || self.past.entry(part.id, part.last).is_none() {
+            return Ok(());
+        }
+        let (log, steps) = (self.past.log(part.id), &self.steps[&part.id]);
+        let is_plain = |own: &[Step]| !own.iter().any(|it| matches!(it, Step::Finish(..)));
+        let plain = (0..part.entries()).filter(|at| is_plain(&steps[*at]));
+        let plain = plain.filter(|at| steps[*at].contains(&Step::Flush));
+        let across = shares(log, steps).into_values();
+        let across = across.filter(|it| it.flushes && it.is_in(part, log) == Some(true));
+        let mut begun = plain.chain(across.map(|it| it.locked)).map(|at| log[at].proposed);
+        begun.find(|at| at.plus_ms(FLUSH_MS) > to).map_or(Ok(()), |at| {
+            Err(format!("an export has a recent flush; {part} has one of {} us", at.0 / 1_000))
         })
     }
 

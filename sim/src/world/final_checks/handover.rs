@@ -1,8 +1,9 @@
 //! Clients that wait for an element while another client pushes one, and at once looks for it.
 
+use driftless_core::ring::Level;
 use driftless_core::{PartitionId, Term};
 
-use crate::check::waiter_first::{self, HANDOVERS, Handover, QUEUE, WaiterFirst};
+use crate::check::waiter_first::{self, FROM_AFAR, HANDOVERS, Handover, QUEUE, WaiterFirst};
 use crate::coverage::Situation;
 use crate::machines::chances::Indices as _;
 use crate::queue::{MS, SECOND, Time};
@@ -21,8 +22,10 @@ pub(super) fn check_handover(world: &mut World) {
 }
 
 fn play_handover(world: &mut World) {
-    let chosen = world.machines.chances.queues.index(HANDOVERS.len());
-    let Handover { waiters, pipeline } = HANDOVERS[chosen];
+    let ring = world.machines.rings.newest();
+    let may_cross = ring.level() >= Level::RELEASE_0_4 && !ring.is_fixed();
+    let chosen = world.machines.chances.queues.index(HANDOVERS.len() + usize::from(may_cross));
+    let Handover { waiters, pipeline } = *HANDOVERS.get(chosen).unwrap_or(&FROM_AFAR);
     let partition = world.machines.partitioning().partition_of(b"{h}");
     let Some((term, before)) = waiting_at_leader(world, partition) else { return };
     if world.violation().is_some() {

@@ -1,7 +1,9 @@
-//! `measure hot-keys` and `measure ordered-pipelines`: what atomicity and order cost across
-//! partitions.
+//! `measure hot-keys`, `many-partitions` and `ordered-pipelines`: what atomicity and order cost
+//! across partitions.
 
 use std::path::PathBuf;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use driftless_tests::cluster::{Cluster, SEVERAL, binary, until};
@@ -32,7 +34,7 @@ pub(crate) struct Across {
 /// All clients use the same two keys, with a common tag and without one. One more client writes
 /// other keys meanwhile.
 pub(crate) fn hot_keys(arguments: &Across) -> Result<(), Failure> {
-    let cluster = &arguments.start();
+    let cluster = &arguments.start(SEVERAL);
     let table = Table::new(&["request", "partitions", "per second", "p99 of other keys"], 4);
     let mut results = Vec::new();
     for (name, tag) in [("MULTI", "{a}"), ("MULTI", ""), ("LMOVE", "{b}"), ("LMOVE", "")] {
@@ -74,9 +76,48 @@ pub(crate) fn hot_keys(arguments: &Across) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Requests on several random keys without tags, on one partition and on 16.
+pub(crate) fn many_partitions(arguments: &Across) -> Result<(), Failure> {
+    const TEN_CALLS: &str = "for i = 1, 10 do redis.call('INCR', KEYS[i % 2 + 1]) end";
+    const SETS: usize = 1_000;
+    let loads = [("SINTER", 0.4), ("MSETNX", 0.5), ("script", 0.5), ("MULTI of 10 GETs", 0.7)];
+    let clusters = [&["--partitions", "1"], SEVERAL].map(|flags| arguments.start(flags));
+    for cluster in &clusters {
+        let mut fill = pipe();
+        for at in 0..SETS {
+            fill.sadd(format!("set:{at}"), &[1, 2, at]).set(format!("text:{at}"), at);
+        }
+        fill.exec(&mut connect(&cluster.url(0))?)?;
+    }
+    let table = Table::new(&["request, per second", "1 partition", "16", "share", "goal"], 4);
+    let next = AtomicUsize::new(0);
+    let key = |kind: &str, of: usize| format!("{kind}:{}", next.fetch_add(1, Relaxed) % of);
+    for (name, share) in loads {
+        let request = |connection: &mut Connection, _| match name {
+            "SINTER" => cmd(name).arg(key("set", SETS)).arg(key("set", SETS)).exec(connection),
+            "MSETNX" => cmd(name).arg(&[(); 2].map(|()| (key("new", !0), 1))).exec(connection),
+            "script" => {
+                let keys = [(); 2].map(|()| key("count", SETS));
+                cmd("EVAL").arg(TEN_CALLS).arg(2).arg(&keys).exec(connection)
+            }
+            _ => (0..10).fold(pipe().atomic(), |it, _| it.get(key("text", SETS))).exec(connection),
+        };
+        let mut rates = [0; 2];
+        for (rate, cluster) in rates.iter_mut().zip(&clusters) {
+            let count = arguments.load(cluster, arguments.clients, &request)?.len();
+            *rate = count as u64 / arguments.seconds;
+        }
+        let ([one, many], got) =
+            (rates.map(|it| it.to_string()), rates[1] as f64 / rates[0] as f64);
+        table.row(&[name, &one, &many, &format!("{got:.2}"), &goal(share, got >= share)]);
+        table.step();
+    }
+    Ok(())
+}
+
 /// Clients send pipelines with `ordered-pipelines` off and on.
 pub(crate) fn ordered_pipelines(arguments: &Across) -> Result<(), Failure> {
-    let cluster = &arguments.start();
+    let cluster = &arguments.start(SEVERAL);
     println!("{} clients, pipelines of {DEPTH}, commands per second", arguments.clients);
     let table = Table::new(&["command", "partitions", "by default", "   ordered"], 6);
     for (name, tag, partitions) in [("SET", "{a}", "1"), ("SET", "", "16"), ("GET", "", "16")] {
@@ -106,9 +147,9 @@ pub(crate) fn ordered_pipelines(arguments: &Across) -> Result<(), Failure> {
 }
 
 impl Across {
-    fn start(&self) -> Cluster {
+    fn start(&self, flags: &[&str]) -> Cluster {
         let program = self.program.as_deref().unwrap_or_else(|| binary());
-        let cluster = Cluster::start_program(program, NODES, SEVERAL);
+        let cluster = Cluster::start_program(program, NODES, flags);
         settled(&cluster, 0);
         until("all partitions serve", || {
             cmd("FLUSHALL").exec(&mut connect(&cluster.url(0)).ok()?).ok()

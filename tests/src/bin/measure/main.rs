@@ -66,6 +66,8 @@ enum Command {
     Transfers(presets::Transfers),
     /// Compares transactions on two hot keys in one partition and in two.
     HotKeys(across::Across),
+    /// Compares the rate of requests on several keys with one partition and with 16.
+    ManyPartitions(across::Across),
     /// Measures pipelines with and without `--ordered-pipelines`.
     OrderedPipelines(across::Across),
     /// Nodes join, are drained and die while clients count. Planned changes may cause no error.
@@ -139,7 +141,9 @@ impl Command {
     /// Whether it reports speed or memory. The others check results, with any build.
     fn measures(&self) -> bool {
         match self {
-            Self::HotKeys(it) | Self::OrderedPipelines(it) => it.program.is_none(),
+            Self::HotKeys(it) | Self::ManyPartitions(it) | Self::OrderedPipelines(it) => {
+                it.program.is_none()
+            }
             Self::Crashes(presets::Crashes { program, .. })
             | Self::Counters(presets::Counters { program, .. })
             | Self::Queue(presets::Queue { program, .. })
@@ -190,6 +194,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Counters(preset) => preset.run(),
         Command::Transfers(preset) => preset.run(),
         Command::HotKeys(arguments) => across::hot_keys(&arguments),
+        Command::ManyPartitions(arguments) => across::many_partitions(&arguments),
         Command::OrderedPipelines(arguments) => across::ordered_pipelines(&arguments),
         Command::Elastic(arguments) => elastic::run(&arguments),
         Command::Upgrade(arguments) => upgrade::run(&arguments),

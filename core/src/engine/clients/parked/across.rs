@@ -1,5 +1,6 @@
 //! The commands and transactions whose keys lie in several partitions. A read asks the partitions
-//! itself. Any other travels as EXEC to the coordinator, and is sent again and answered like a write.
+//! itself. Any other travels as EXEC to the coordinator, and is sent again and answered like a
+//! write.
 //!
 //! **Invariant: such a transaction leaves after the replies to all earlier commands of its client,
 //! and later commands wait for its own.** So the commands of a connection keep their order.

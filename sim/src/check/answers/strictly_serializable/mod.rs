@@ -2,8 +2,9 @@
 //! serial order, whichever partitions hold the keys. A request comes after each one that was
 //! answered before it was sent, and a refused one has no effect.
 //!
-//! Two pipelined requests keep their order if they share a key, or if one spans partitions. A script
-//! with undeclared keys holds back only the requests that span partitions or use its declared key.
+//! Two pipelined requests keep their order if they share a key, or if one spans partitions. A
+//! script with undeclared keys holds back only the requests that span partitions or use its
+//! declared key.
 //!
 //! An EXEC gets nil only after a resharding, or a write that names a watched key.
 //!
