@@ -186,6 +186,10 @@ pub enum Flaw {
     PieceClaimsNothing,
     /// A point-in-time export includes a flush across partitions of the second before its time.
     UntilIncludesFlush,
+    /// UNSUBSCRIBE fails without a leader, and closes its client.
+    UnsubscribeNeedsLeader,
+    /// A script across partitions locks further ones at any later time.
+    TimePassesInScript,
 }
 
 impl Flaw {

@@ -125,6 +125,8 @@ const WITNESSES: &[Witness] = &[
     witness!(CommandsPassEachOther, "AsDocumented", "across_commands_on_one_key_keep_their_order"),
     witness!(PieceClaimsNothing, "AsDocumented", "across_waiting_client_comes_first"),
     witness!(UntilIncludesFlush, "ExportFits", "export_until_stops_before_a_flush"),
+    witness!(UnsubscribeNeedsLeader, "AsDocumented", "unsubscribe_succeeds_without_a_leader"),
+    witness!(TimePassesInScript, "AsDocumented", "across_time_stands_still_in_a_script"),
 ];
 
 thread_local! {

@@ -34,10 +34,9 @@ fn transfers_keep_their_sum_through_a_kill_a_pause_moves_and_a_resharding() {
 #[test]
 fn status_names_stuck_locks_and_the_nodes_that_they_wait_for() {
     let cluster = Cluster::start(5, SEVERAL);
-    let layout = settled(&cluster, 0);
-    // Two replicas of a partition go on, so it keeps a leader while the ring has none.
-    let (kept, paused): (Vec<_>, Vec<_>) = (0..5).partition(|at| layout.held(*at).contains(&1));
-    let (asked, paused) = (kept[0], [&paused[..], &kept[2..]].concat());
+    settled(&cluster, 0);
+    // The first three nodes keep the ring. Some partitions have two replicas on the others.
+    let (paused, asked) = ([0, 1], 2);
     let problems = || get(cluster.http_address(asked), "/status").json()["problems"].to_string();
     assert!(!problems().contains("locked"));
 

@@ -23,6 +23,8 @@ pub(super) fn includes(spec: &Spec) -> bool {
 pub(super) struct AllKeys<'a> {
     pub(super) keyspace: Keyspace,
     pub(super) now: WallTime,
+    /// The random number of RANDOMKEY.
+    pub(super) chance: u64,
     pub(super) draft: &'a Store,
     /// The store, unless the draft has flushed the keyspace. Its `fetched` keys do not count.
     pub(super) frozen: Option<&'a Store>,
@@ -120,8 +122,7 @@ impl AllKeys<'_> {
 
     /// Some key, if there is one.
     fn any(self) -> Option<Vec<u8>> {
-        let (Self { keyspace, now, .. }, mut place) = (self, Some(0));
-        let chance = xxhash_rust::xxh3::xxh3_64(&now.0.to_le_bytes());
+        let (Self { keyspace, now, chance, .. }, mut place) = (self, Some(0));
         let chosen = self.frozen.and_then(|frozen| frozen.random(keyspace, chance, now));
         let mut found = chosen.filter(|name| !self.is_fetched(name));
         found = found.or_else(|| self.draft.random(keyspace, chance, now));

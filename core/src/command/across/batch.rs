@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command::across::TOO_LARGE;
+use crate::command::across::copies::SAME_TIME_MS;
 use crate::command::across::execution::{Execution, Host, Setback};
 use crate::command::across::rounds::{Rounds, Site, Terms};
 use crate::command::scripts::Publication;
@@ -58,7 +59,8 @@ impl Batch {
     ) -> Self {
         let is_whole = is_whole && transactions.iter().any(|it| it.has_script);
         let (partitioning, level) = (*ring.partitioning(), ring.level());
-        let terms = Terms { partitioning, level, is_whole, most: 0, tells_most: false, flaw };
+        let seed = transactions.first().map_or(0, |it| it.seed);
+        let terms = Terms { partitioning, level, is_whole, most: 0, tells_most: false, seed, flaw };
         let rounds = Rounds::new(terms);
         let mut batch = Self { transactions, rounds, limits, was_bisected: false };
         batch.restart();
@@ -131,6 +133,12 @@ impl Batch {
     /// All participants have taken their locks within this time.
     pub(crate) fn note_lock_gap(&mut self, gap: Span) {
         self.rounds.lock_gap = Some(gap);
+    }
+
+    /// Its first locks are this old.
+    pub(crate) fn note_age(&mut self, age: Span) {
+        let is_planted = Flaw::TimePassesInScript.active(self.rounds.terms.flaw);
+        self.rounds.has_old_locks = age > Span::millis(SAME_TIME_MS) && !is_planted;
     }
 
     /// Refuses the transactions that need a partition. The batch has to restart.

@@ -6,6 +6,8 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use crate::bytes::{Malformed, Reader, put_bytes};
 use crate::command::across::{copies, may_cross};
 use crate::command::budget::Budget;
@@ -23,6 +25,7 @@ use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::ring::Level;
 use crate::store::{Store, Version};
+use crate::time::WallTime;
 
 /// What a call does with its words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -205,6 +208,12 @@ pub(super) struct Runner {
 impl Runner {
     pub(super) fn new(locked: Version) -> Self {
         Self { seed: locked, place: 0 }
+    }
+
+    /// A random number for a read that it does not run itself.
+    pub(super) fn chance(&mut self, now: WallTime) -> u64 {
+        self.place += 1;
+        xxh3_64_with_seed(&(self.place as u64).to_le_bytes(), self.seed.0 ^ now.0.rotate_left(32))
     }
 
     pub(super) fn run(

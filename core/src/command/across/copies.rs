@@ -19,7 +19,7 @@ use crate::time::WallTime;
 /// Two logs agree on the time if their locks are at most this much further apart than the *gap*,
 /// the time that it took to lock all partitions. Then a copy keeps its Unix expiry times, and
 /// otherwise its TTLs.
-const SAME_TIME_MS: u64 = 100;
+pub(super) const SAME_TIME_MS: u64 = 100;
 /// Begins the copies of a call, before the gap. Entries from before release 0.4 have neither, and
 /// leave the times in streams as they are.
 const GAP: u8 = u8::MAX;
@@ -48,7 +48,9 @@ pub(super) fn make(
     let value = store.get(key).filter(|value| value.ends_at().is_none_or(|at| at > now));
     let Some(value) = value else { return Ok(()) };
     let is_whole = matches!(action, Action::CopyValue | Action::CopySmall);
-    let bytes = if is_whole { value.content.bytes() } else { 0 };
+    // The zeros of a sparse bitmap use no memory, and do not travel.
+    let used = || value.content.bytes().min(store.memory_of(key).unwrap_or(usize::MAX));
+    let bytes = if is_whole { used() } else { 0 };
     if action == Action::CopySmall && bytes > SMALL.min(most / 8) {
         put_u64(out, bytes as u64);
         return Ok(());

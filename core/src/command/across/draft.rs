@@ -15,7 +15,7 @@ use crate::command::closed::CLOSED;
 use crate::command::flush::{FLUSHALL, is_flush};
 use crate::command::long::keys_of;
 use crate::command::quota::{Grant, OOM};
-use crate::command::run::Applying;
+use crate::command::run::{Applying, Run};
 use crate::command::scripts::export_texts;
 use crate::command::sort::formed_keys;
 use crate::command::transaction::{Queued, Watched};
@@ -261,7 +261,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Returns the bytes that the command has built.
+    /// Returns the bytes that a write has built.
     fn run_command(
         &mut self,
         (call, command): (&Call<'_>, &Queued<'_>),
@@ -270,9 +270,10 @@ impl Draft {
     ) -> Result<usize, Unrun> {
         let Queued { spec, keyspace, .. } = *command;
         if all_keys::includes(spec) && !is_flush(spec) {
+            let chance = self.runner.chance(self.now);
             let Self { now, keys: ref draft, ref fetched, .. } = *self;
             let frozen = store.filter(|_| !self.flushed.has(keyspace));
-            AllKeys { keyspace, now, draft, frozen, fetched }.read(command, reply);
+            AllKeys { keyspace, now, chance, draft, frozen, fetched }.read(command, reply);
             return Ok(0);
         }
         // A flush needs the store, so it cannot wait for another thread.
@@ -295,7 +296,8 @@ impl Draft {
             self.flushed = if spec.id == FLUSHALL { all } else { self.flushed.with(keyspace) };
         }
         self.stored += budget.stored();
-        Ok(budget.claimed())
+        // Only writes run again, and then together.
+        Ok(if matches!(spec.run, Run::Write(_)) { budget.claimed() } else { 0 })
     }
 
     /// Appends the result of a call that looks at one key, or at the texts of scripts.

@@ -60,13 +60,15 @@ pub(super) struct Setback;
 #[derive(Debug, Default)]
 pub(crate) struct Execution {
     proto: Proto,
-    seed: u64,
+    pub(super) seed: u64,
     /// The keyspace, name and state of each watched key.
     watched: Vec<(Keyspace, Vec<u8>, Vec<u8>)>,
     commands: Vec<Command>,
     pub(super) locks: BTreeSet<Lock>,
     /// The partitions in which it is known to use other keys than it names.
     pub(super) reached: BTreeSet<PartitionId>,
+    /// Whether it has begun again for a partition that it reached late. The next time, it gets all.
+    was_late: bool,
     pub(super) has_script: bool,
     has_write: bool,
     /// Whether it needs a result before it can make all its calls.
@@ -268,7 +270,7 @@ impl Execution {
             }
             match running.resume(&mut host.steps, self.proto, published) {
                 Yield::Paused => return Ok(None),
-                Yield::Calls(command) => self.admit(command, &rounds.terms, host.suspects)?,
+                Yield::Calls(command) => self.admit(command, rounds, host.suspects)?,
                 Yield::Ended(reply) => {
                     running.report_calls(host.interpreter);
                     *script = None;
@@ -318,9 +320,10 @@ impl Execution {
     fn admit(
         &mut self,
         command: Command,
-        Terms { partitioning, level, is_whole, .. }: &Terms,
+        rounds: &Rounds,
         suspects: &BTreeSet<PartitionId>,
     ) -> Result<(), Setback> {
+        let Terms { partitioning, level, is_whole, .. } = &rounds.terms;
         if !may_cross(command.spec, &command.args(&mut ArgsBuffer::default()), *level) {
             return Err(self.fail(UNNAMED));
         }
@@ -330,6 +333,14 @@ impl Execution {
         }
         if !self.reached.is_disjoint(suspects) {
             return Err(self.fail(UNAVAILABLE));
+        }
+        // Keys expire by the time of their locks, and time has to stand still for a script.
+        if rounds.has_old_locks && !self.reached.iter().all(|id| rounds.sites.contains_key(id)) {
+            if core::mem::replace(&mut self.was_late, true) {
+                self.reached
+                    .extend(partitioning.each_partition().filter(|id| !suspects.contains(id)));
+            }
+            return Err(Setback);
         }
         self.attempt.call = Some((command, None));
         if *is_whole || self.reached.is_empty() { Ok(()) } else { Err(Setback) }

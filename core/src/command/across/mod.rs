@@ -38,7 +38,7 @@ use crate::resp::Args;
 use crate::ring::Level;
 
 pub(crate) const TOO_LARGE: &str = "ERR the transaction is too large to span partitions; nothing \
-    was done. Split it, or give its keys one {hash tag}";
+    was done. Split it, give its keys one {hash tag}, or raise --max-result-bytes";
 
 /// The reply to a transaction with a failed participant. The engine of its client tries again.
 pub(crate) const UNAVAILABLE: &str =

@@ -86,7 +86,8 @@ impl ReadAcross {
             keys.iter().map(|it| it.keyspace).chain(keyspaces).collect();
         let keyspace =
             keyspaces.pop_first().filter(|_| keyspaces.is_empty() && !keys.is_empty())?;
-        let terms = Terms { partitioning, level, is_whole: false, most, tells_most: false, flaw };
+        let terms =
+            Terms { partitioning, level, is_whole: false, most, tells_most: false, seed: 0, flaw };
         let (mut rounds, mut sites) = (Rounds::new(terms), BTreeMap::new());
         for key in keys {
             let (names, _) = sites.entry(partitioning.home_of(key)).or_insert((Vec::new(), None));

@@ -7,6 +7,8 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use crate::bytes::{Malformed, Reader, put_bytes, put_u32};
 use crate::command::across::call::{Action, Call};
 use crate::config::Flaw;
@@ -61,6 +63,7 @@ pub(super) struct Terms {
     /// The most bytes of calls and results that it may hold, and whether participants are told.
     pub(super) most: usize,
     pub(super) tells_most: bool,
+    pub(super) seed: u64,
     pub(super) flaw: Flaw,
 }
 
@@ -79,12 +82,24 @@ pub(super) struct Rounds {
     pub(super) peak: usize,
     /// How long it took to lock all participants, if all nodes can read that in a call.
     pub(super) lock_gap: Option<Span>,
+    /// Whether further locks would have a noticeably later time than the first ones.
+    pub(super) has_old_locks: bool,
 }
 
 impl Rounds {
     pub(super) fn new(terms: Terms) -> Self {
         let (sites, results) = (BTreeMap::new(), BTreeMap::new());
-        Self { terms, sites, results, calls: 0, answered: 0, bytes: 0, peak: 0, lock_gap: None }
+        Self {
+            terms,
+            sites,
+            results,
+            calls: 0,
+            answered: 0,
+            bytes: 0,
+            peak: 0,
+            lock_gap: None,
+            has_old_locks: false,
+        }
     }
 
     /// Adds a participant.
@@ -103,6 +118,11 @@ impl Rounds {
     /// A participant for a call that needs no key.
     pub(super) fn any_site(&self) -> PartitionId {
         self.sites.keys().next().copied().unwrap_or(self.terms.partitioning.first())
+    }
+
+    /// A random number, which changes with each call.
+    pub(super) fn chance(&self) -> usize {
+        xxh3_64_with_seed(&(self.calls as u64).to_le_bytes(), self.terms.seed) as usize
     }
 
     /// Returns the calls that `add` adds.

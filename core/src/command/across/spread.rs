@@ -104,9 +104,14 @@ impl<'a> Spread<'a> {
 
     /// KEYS, FLUSHDB and their like: each partition of the keyspace runs it.
     fn run_everywhere(&self, how: Merge, rounds: &mut Rounds) -> Pending {
-        let (command, homes) = (self.command, self.command.reach(&rounds.terms.partitioning));
+        let command = self.command;
+        let mut homes: Vec<_> = command.reach(&rounds.terms.partitioning).collect();
+        if how == Merge::FirstFound {
+            let first = rounds.chance() % homes.len();
+            homes.rotate_left(first);
+        }
         let add = |rounds: &mut Rounds| {
-            homes.for_each(|id| rounds.add(id, &command.call(), command.writes()));
+            homes.iter().for_each(|id| rounds.add(*id, &command.call(), command.writes()));
         };
         let calls = rounds.collect(add);
         Pending::Split(calls, how, Vec::new())

@@ -6,7 +6,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::command::{ChannelKind, Merge, Scope, is_of_events, put_subscription};
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::{Context, Origin, Request};
 use crate::engine::clients::router::refuses_copies;
 use crate::engine::clients::{Asked, Clients, router};
@@ -75,7 +75,10 @@ impl Clients {
         if counts.is_empty() {
             return context.reply_bytes(ticket, &bytes);
         }
-        context.sessions.split(ticket, Merge::First, proto, 1 + counts.len(), Vec::new());
+        // A subscription has ended here, whether or not its leader learns of that.
+        let may_fail = joins || Flaw::UnsubscribeNeedsLeader.active(context.flaw);
+        let merge = if may_fail { Merge::First } else { Merge::AnyOk };
+        context.sessions.split(ticket, merge, proto, 1 + counts.len(), Vec::new());
         context.reply_bytes(ticket, &bytes);
         self.tell_partitions(ticket, kind, counts, partitions, context);
     }

@@ -147,7 +147,9 @@ impl Attempt {
             self.batch.bisect(error);
         } else {
             let since = self.locking_since.map(|_| *self.locked_since.get_or_insert(host.now));
-            if since.is_some_and(|since| host.now.since(since) > LONG_BATCH) {
+            let age = since.map_or(Span(0), |since| host.now.since(since));
+            self.batch.note_age(age);
+            if age > LONG_BATCH {
                 self.batch.cut_short();
             }
             return self.batch.advance(host);

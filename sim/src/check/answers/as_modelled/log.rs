@@ -322,7 +322,7 @@ impl Log {
     ) {
         let Some(partitioning) = self.partitioning else { return };
         let gap = calls.iter().find_map(|call| call.gap);
-        calls.retain(|call| KEYSPACES.contains(&call.request.keyspace));
+        calls.retain(|call| concerns_model(&call.request));
         let now = std::mem::replace(&mut state.now, locks.now);
         // The witness may have removed a set that has expired since.
         let are_alive = state.database.iter().all(|it| it.1.deadline.is_none_or(|at| at > now));
@@ -424,10 +424,8 @@ impl Log {
         state: &mut State,
     ) -> Answer {
         self.differs_from_sources |= work.requests.iter().any(shifts_times);
-        let concerns_model = work.requests.iter().any(|it| {
-            KEYSPACES.contains(&it.keyspace) || it.spec.keys.is_empty() && it.spec.name != "flushdb"
-        });
-        let Some(partitioning) = &self.partitioning.filter(|_| concerns_model) else {
+        let is_modelled = work.requests.iter().any(concerns_model);
+        let Some(partitioning) = &self.partitioning.filter(|_| is_modelled) else {
             return Answer::Any;
         };
         let (partition, dumps, version) = (self.id, &Rc::clone(&self.dumps), Some(version));
@@ -531,4 +529,10 @@ impl Log {
 fn shifts_times(request: &Request) -> bool {
     let records = request.words.last().filter(|_| request.spec.name == "ring|import");
     records.is_some_and(|it| it.len() > 9 && it[0] == u8::MAX - 1 && it[1..9] != [0; 8])
+}
+
+/// Whether a write may change a keyspace of the model.
+fn concerns_model(request: &Request) -> bool {
+    let Request { spec, keyspace, .. } = request;
+    KEYSPACES.contains(keyspace) || spec.keys.is_empty() && spec.name != "flushdb"
 }

@@ -321,7 +321,7 @@ impl AsModelled {
                 else {
                     return Ok(());
                 };
-                let may_roam = work.requests.iter().any(|it| !it.names_its_keys());
+                let may_roam = work.requests.iter().any(Request::may_roam);
                 if !may_roam
                     && !session::spans(work.requests.iter().chain(&watched), &partitionings)
                     || partitionings.iter().all(|it| it.partitions() == 1)

@@ -98,7 +98,12 @@ impl Request {
         self.with_args(|args| self.spec.keys_in(args).map(|it| self.words[it.0].clone()).collect())
     }
 
-    /// Whether it uses no other keys than those.
+    /// Whether it may need a partition of none of its keys. A wrong count of keys names none.
+    pub(super) fn may_roam(&self) -> bool {
+        !self.names_its_keys() || self.keys().is_empty()
+    }
+
+    /// Whether it uses no other keys than those that it names.
     pub(super) fn names_its_keys(&self) -> bool {
         let has_patterns = self.with_args(|args| !command::patterns(self.spec, args).is_empty());
         !self.spec.keys.is_empty() && !self.spec.runs_script() && !has_patterns

@@ -317,7 +317,7 @@ impl Session {
     ) -> Due {
         let Transaction { queued, has_failed } = self.transaction.take().unwrap_or_default();
         let of_keys = queued.iter().filter(|it| may_join(it.spec));
-        let may_roam = of_keys.clone().any(|it| !it.names_its_keys())
+        let may_roam = of_keys.clone().any(Request::may_roam)
             && partitionings.iter().any(|it| it.partitions() > 1);
         let is_across = spans(of_keys.chain(&self.watched), partitionings);
         // A resharding changes watched keys, and ends a transaction that cannot span partitions.
