@@ -30,6 +30,7 @@ pub mod ports;
 pub mod proto;
 mod recording;
 pub mod runtime_settings;
+mod s3;
 pub mod saves;
 pub mod settings;
 pub mod status;

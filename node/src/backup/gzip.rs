@@ -4,6 +4,7 @@
 //! the padding. So a compressed backup ends with a *seal*: an empty member of gzip, whose comment
 //! has the CRC-64 of all bytes before it.
 
+use std::io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
 use std::io::{self, BufRead, BufReader, Read, Write};
 
 use driftless_core::rdb::checksum;
@@ -76,9 +77,10 @@ impl<R: Read> Read for Expander<R> {
         let at = file.bytes;
         let damaged =
             |why: &str| invalid(format!("byte {at}: the compressed file is cut or damaged: {why}"));
-        let count = outcome.map_err(|error| match error.raw_os_error() {
-            Some(_) => error,
-            None => damaged(&error.to_string()),
+        let count = outcome.map_err(|error| match error.kind() {
+            InvalidData | InvalidInput | UnexpectedEof => damaged(&error.to_string()),
+            // The disk or the network has failed, which says nothing about the file.
+            _ => error,
         })?;
         if count == 0 && !buffer.is_empty() && has_seal {
             let (wanted, mut found) = (seal(file.sum), Vec::new());

@@ -6,7 +6,7 @@
 //! **Invariant: a backup with a cut or a changed bit is refused.** A checksum covers every byte
 //! before it, also in a compressed file. A beginning that is nearly a header counts as damaged.
 //! Only an empty file loads with a warning, because it is a valid backup of 0.1.0.
-//! This module knows no server.
+//! This module knows no node. A path that begins with `s3://` names an object in a bucket.
 
 mod draft;
 mod gzip;
@@ -14,9 +14,11 @@ mod marks;
 mod moment;
 mod read;
 mod script;
+mod sink;
 mod stores;
 #[cfg(test)]
 mod tests;
+mod version;
 mod writer;
 
 pub use moment::Moment;

@@ -7,15 +7,12 @@ use std::path::Path;
 use driftless_core::rdb::{self, Payload, Version, checksum, put_length, put_string};
 
 use crate::answer::put_command;
-use crate::backup::draft::Draft;
 use crate::backup::gzip::Compressor;
-use crate::backup::invalid;
 use crate::backup::marks::{HEADER, Note, OWNER, end_text, opcode, put_mark};
 use crate::backup::script::{Fault, Script};
+use crate::backup::sink::Sink;
+use crate::backup::{invalid, version};
 
-/// Version 11 is the last one that both Redis and Valkey read. Redis takes later forms of values
-/// from such a file too.
-const RDB_HEADER: &[u8] = b"REDIS0011";
 /// Bytes that are collected for one write.
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -55,26 +52,38 @@ impl Format {
 pub struct Writer {
     form: Form,
     out: Output,
-    draft: Option<Draft>,
+    /// The version of RDB that the contents so far need.
+    needs: Version,
     keyspace: Option<u8>,
     keys: u64,
 }
 
 impl Writer {
-    /// Begins a backup of the Unix time `taken_at_ms`. The path `-` is the standard output.
+    /// Begins a backup of the Unix time `taken_at_ms`. The path `-` is the standard output, and
+    /// `s3://BUCKET/KEY` is an object.
     pub fn create(path: &Path, format: Format, taken_at_ms: u64) -> io::Result<Self> {
-        let (file, draft) = Draft::create(path)?;
+        Self::create_via(None, path, format, taken_at_ms)
+    }
+
+    /// The same, with an endpoint of S3 instead of that in the variables.
+    pub fn create_via(
+        s3_endpoint: Option<&str>,
+        path: &Path,
+        format: Format,
+        taken_at_ms: u64,
+    ) -> io::Result<Self> {
+        let sink = Sink::create(path, s3_endpoint)?;
         let file = if format.compressed {
-            Destination::Compressed(Box::new(Compressor::new(file)))
+            Destination::Compressed(Box::new(Compressor::new(sink)))
         } else {
-            Destination::Plain(file)
+            Destination::Plain(sink)
         };
-        Self::begin(format.form, file, draft, taken_at_ms)
+        Self::begin(format.form, file, taken_at_ms)
     }
 
     /// Begins an RDB file that is fetched piece by piece, with [`Writer::take_bytes`].
     pub(crate) fn in_memory(taken_at_ms: u64) -> io::Result<Self> {
-        Self::begin(Form::Rdb, Destination::Memory, None, taken_at_ms)
+        Self::begin(Form::Rdb, Destination::Memory, taken_at_ms)
     }
 
     /// The bytes since the last call.
@@ -83,15 +92,14 @@ impl Writer {
         std::mem::take(&mut self.out.buffer)
     }
 
-    fn begin(
-        form: Form,
-        file: Destination,
-        draft: Option<Draft>,
-        taken_at_ms: u64,
-    ) -> io::Result<Self> {
-        let buffer = if form == Form::Rdb { RDB_HEADER } else { HEADER }.to_vec();
+    fn begin(form: Form, file: Destination, taken_at_ms: u64) -> io::Result<Self> {
+        let buffer = match form {
+            Form::Commands => HEADER.to_vec(),
+            Form::Rdb if file.draft().is_some() => version::header(version::LOWEST),
+            Form::Rdb => version::header(version::STREAMED),
+        };
         let out = Output { buffer, sum: 0, file };
-        let mut writer = Self { form, out, draft, keyspace: None, keys: 0 };
+        let mut writer = Self { form, out, needs: version::LOWEST, keyspace: None, keys: 0 };
         writer.note(Note::Time(taken_at_ms))?;
         Ok(writer)
     }
@@ -109,6 +117,7 @@ impl Writer {
         let (form, body) = open(payload).ok_or_else(unreadable)?;
         self.select(keyspace);
         self.keys += 1;
+        self.needs = self.needs.max(form.version());
         let out = &mut self.out;
         if self.form == Form::Rdb {
             if let Some(at) = expires_at_ms {
@@ -135,6 +144,7 @@ impl Writer {
 
     /// Adds a library of functions.
     pub fn library(&mut self, code: &[u8]) -> io::Result<()> {
+        self.needs = self.needs.max(version::FUNCTIONS);
         let buffer = &mut self.out.buffer;
         match self.form {
             Form::Commands => {
@@ -191,12 +201,11 @@ impl Writer {
     /// Ends the file, syncs it and gives it its name. Returns the number of keys.
     pub fn finish(mut self) -> io::Result<u64> {
         self.put_end()?;
-        let file = match self.out.file {
-            Destination::Plain(file) => file,
-            Destination::Compressed(compressor) => compressor.finish()?,
-            Destination::Memory => return Ok(self.keys),
-        };
-        self.draft.map_or(Ok(()), |draft| draft.publish(&file))?;
+        match self.out.file {
+            Destination::Plain(sink) => sink.publish()?,
+            Destination::Compressed(compressor) => compressor.finish()?.publish()?,
+            Destination::Memory => (),
+        }
         Ok(self.keys)
     }
 
@@ -206,6 +215,10 @@ impl Writer {
         let out = &mut self.out;
         if self.form == Form::Rdb {
             out.buffer.push(opcode::EOF);
+            out.flush()?;
+            if let Some(file) = out.file.draft() {
+                out.sum ^= version::raise(file, file.metadata()?.len(), self.needs)?;
+            }
         }
         let sum = checksum(out.sum, &out.buffer);
         match self.form {
@@ -260,10 +273,17 @@ struct Output {
 
 #[derive(Debug)]
 enum Destination {
-    Plain(File),
-    Compressed(Box<Compressor<File>>),
+    Plain(Sink),
+    Compressed(Box<Compressor<Sink>>),
     /// The bytes stay in the buffer.
     Memory,
+}
+
+impl Destination {
+    /// The file, if its bytes can still be changed.
+    fn draft(&self) -> Option<&File> {
+        if let Self::Plain(sink) = self { sink.draft() } else { None }
+    }
 }
 
 impl Output {

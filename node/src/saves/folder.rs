@@ -1,14 +1,11 @@
 //! The files of one node in a folder of backups. Other nodes and clusters may share the folder.
 
-use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
 
 use driftless_core::WallTime;
 
+use super::shelf::{Shelf, Stored};
 use crate::calendar;
-use crate::status::BackupFile;
 
 const ENDING: &str = ".resp.gz";
 /// The form of a time in a name.
@@ -18,23 +15,21 @@ const DATE_BYTES: usize = 8;
 /// A folder, and the beginning of the names of this node's files.
 #[derive(Debug)]
 pub(super) struct Folder {
-    path: PathBuf,
+    pub(super) shelf: Shelf,
     prefix: String,
 }
 
 impl Folder {
     /// The files of a node of the ring with this id. A cluster that is founded anew has another id,
     /// so it never removes the backups of the one before.
-    pub(super) fn new(path: &Path, cluster: &str, ring: u64, node: u32) -> Self {
+    pub(super) fn new(shelf: Shelf, cluster: &str, ring: u64, node: u32) -> Self {
         let cluster = cluster.replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_");
-        Self { path: path.to_owned(), prefix: format!("{cluster}-{:08x}-node{node}-", ring as u32) }
+        Self { shelf, prefix: format!("{cluster}-{:08x}-node{node}-", ring as u32) }
     }
 
     /// Removes the drafts that a crash has left.
     pub(super) fn remove_drafts(&self) -> io::Result<()> {
-        let is_draft =
-            |end: &str| end.starts_with(ENDING) && end.rsplit('.').next() == Some("part");
-        self.names(is_draft)?.iter().try_for_each(|name| fs::remove_file(self.path.join(name)))
+        self.shelf.remove_drafts(&self.prefix, is_time_and_ending)
     }
 
     /// The name for a backup of this time. Names sort as their times do.
@@ -42,44 +37,30 @@ impl Folder {
         format!("{}{}{ENDING}", self.prefix, utc(time))
     }
 
-    /// The newest backup, and when it was complete.
-    pub(super) fn newest(&self) -> io::Result<Option<(BackupFile, WallTime)>> {
-        let Some(name) = self.names(|end| end == ENDING)?.pop() else { return Ok(None) };
-        let file = fs::metadata(self.path.join(&name))?;
-        let at = WallTime(file.mtime().unsigned_abs() * 1_000);
-        Ok(Some((BackupFile { name, bytes: file.len(), keys: None }, at)))
+    /// The backups of this node, the oldest first.
+    pub(super) fn backups(&self) -> io::Result<Vec<Stored>> {
+        let mut files = self.shelf.list(&self.prefix)?;
+        files.retain(|file| file.name.strip_prefix(&self.prefix).is_some_and(is_time_and_ending));
+        files.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        Ok(files)
     }
 
     /// Removes all backups but the newest `keep`, and the first one of each of the last `days` days
     /// that have any. `latest` stays, whatever the clock said.
     pub(super) fn prune(&self, (keep, days): (usize, usize), latest: &str) -> io::Result<()> {
-        let names = self.names(|end| end == ENDING)?;
+        let names: Vec<_> = self.backups()?.into_iter().map(|file| file.name).collect();
         let date = ..self.prefix.len() + DATE_BYTES;
         let by_day = names.chunk_by(|one, other| one[date] == other[date]);
         let daily: Vec<_> = by_day.rev().take(days).map(|day| &day[0]).collect();
         let older = names.iter().rev().filter(|name| *name != latest).skip(keep - 1);
-        let mut surplus = older.filter(|name| !daily.contains(name));
-        surplus.try_for_each(|name| fs::remove_file(self.path.join(name)))
-    }
-
-    /// The files of this node that have a wanted text behind their time, the oldest first.
-    fn names(&self, is_wanted: impl Fn(&str) -> bool) -> io::Result<Vec<String>> {
-        let mut names = Vec::new();
-        for entry in fs::read_dir(&self.path)? {
-            let name = entry?.file_name().to_string_lossy().into_owned();
-            let rest =
-                name.strip_prefix(&self.prefix).and_then(|it| it.split_at_checked(TIME.len()));
-            if rest.is_some_and(|(time, end)| is_time(time) && is_wanted(end)) {
-                names.push(name);
-            }
-        }
-        names.sort_unstable();
-        Ok(names)
+        older.filter(|name| !daily.contains(name)).try_for_each(|name| self.shelf.remove(name))
     }
 }
 
-fn is_time(text: &str) -> bool {
-    text.replace(|it: char| it.is_ascii_digit(), "0") == TIME
+/// Whether a text is what the name of a backup has behind its prefix.
+fn is_time_and_ending(text: &str) -> bool {
+    let is_time = |time: &str| time.replace(|it: char| it.is_ascii_digit(), "0") == TIME;
+    text.strip_suffix(ENDING).is_some_and(is_time)
 }
 
 /// A time in the basic format of ISO 8601.

@@ -1,15 +1,14 @@
-//! Writes backups of the whole cluster into the folder of this node: by schedule, and for SAVE and
-//! BGSAVE.
+//! Writes backups of the whole cluster into the folder of this node, on a disk or in S3: by
+//! schedule, and for SAVE and BGSAVE.
 //!
 //! **Invariant: a backup that fails harms neither the node nor an older backup.** It runs on a
 //! thread of its own, and leaves the node its room on a shared volume. Older files go only once the
-//! new one is on the disk.
+//! new one is stored.
 
 mod folder;
+mod shelf;
 
-use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,12 +18,12 @@ use tokio::time::sleep;
 
 use crate::backup::{Format, Moment, Writer};
 use crate::clock;
-use crate::disk::create_directory;
 use crate::inbox::{Inbox, Note};
 use crate::local_client::LocalClients;
-use crate::settings::Settings;
+use crate::settings::{Extras, Settings};
 use crate::status::{BackupFile, NodeStatus};
 use folder::Folder;
+use shelf::{Shelf, Stored};
 
 /// Tries of one attempt while the cluster answers `TRYAGAIN`, and the pause between them.
 const TRIES: u32 = 5;
@@ -40,6 +39,7 @@ const SPARE_BYTES: u64 = 128 << 20;
 #[derive(Debug)]
 pub struct Saver {
     path: PathBuf,
+    s3_endpoint: Option<String>,
     cluster: String,
     data_dir: PathBuf,
     every: Option<Duration>,
@@ -62,6 +62,7 @@ impl Saver {
         let own = &settings.own;
         let saver = Self {
             path: path.to_owned(),
+            s3_endpoint: None,
             cluster: settings.shared.cluster.clone(),
             data_dir: own.data_dir.clone(),
             every: (own.backup_every_s > 0).then(|| Duration::from_secs(own.backup_every_s.into())),
@@ -76,16 +77,22 @@ impl Saver {
         saver
     }
 
-    /// Also keeps one backup of each of this many days.
-    pub(crate) fn keeping_daily(self, days: u32) -> Self {
-        Self { keep_daily: days as usize, ..self }
+    /// The same task with the further settings.
+    pub(crate) fn with(self, extras: &Extras) -> Self {
+        let s3_endpoint = extras.s3_endpoint.clone();
+        Self { keep_daily: extras.backup_keep_daily as usize, s3_endpoint, ..self }
     }
 
     /// Writes backups for ever. Files block, so it needs a thread of its own. The node must have
     /// recovered its ring.
     pub async fn run(mut self) {
-        match create_directory(&self.path).and_then(|()| self.folder().newest()) {
-            Ok(newest) => (self.last, self.saves.last_at) = newest.unzip(),
+        match self.folder().and_then(|folder| folder.backups()) {
+            Ok(mut backups) => {
+                if let Some(Stored { name, bytes, written_at }) = backups.pop() {
+                    self.last = Some(BackupFile { name, bytes, keys: None });
+                    self.saves.last_at = Some(written_at);
+                }
+            }
             Err(error) => self.fail(&error),
         }
         self.report();
@@ -130,7 +137,8 @@ impl Saver {
             Ok(file) => {
                 let (folder, BackupFile { name, bytes, keys }) = (self.path.display(), &file);
                 tracing::info!(%folder, file = name, keys, bytes, seconds, "a backup is written");
-                if let Err(error) = self.folder().prune((self.keep, self.keep_daily), name) {
+                let kept = (self.keep, self.keep_daily);
+                if let Err(error) = self.folder().and_then(|it| it.prune(kept, name)) {
                     tracing::warn!(%folder, %error, "cannot remove old backups");
                 }
                 (self.saves.written, self.saves.error) = (self.saves.written + 1, None);
@@ -147,21 +155,26 @@ impl Saver {
         self.saves.error = Some(format!("{folder}: {error}").replace(['\r', '\n'], " "));
     }
 
-    fn folder(&self) -> Folder {
-        Folder::new(&self.path, &self.cluster, self.status.ring().id(), self.status.node.0)
+    fn folder(&self) -> io::Result<Folder> {
+        let shelf = Shelf::open(&self.path, self.s3_endpoint.as_deref())?;
+        Ok(Folder::new(shelf, &self.cluster, self.status.ring().id(), self.status.node.0))
     }
 
     async fn write(&self) -> io::Result<BackupFile> {
-        create_directory(&self.path)?;
-        let shares_volume = fs::metadata(&self.path)?.dev() == fs::metadata(&self.data_dir)?.dev();
-        if let Err(error) = self.folder().remove_drafts() {
+        let folder = self.folder()?;
+        let shares_volume = folder.shelf.shares_volume(&self.data_dir)?;
+        // A moment pauses the writes of the cluster, so a folder that is out of reach fails first.
+        folder.backups()?;
+        if let Err(error) = folder.remove_drafts() {
             tracing::warn!(folder = %self.path.display(), %error, "cannot remove an unfinished backup");
         }
         let mut session = LocalClients::new(self.engines.clone()).open_own();
         let (answer, now) = (session.call(&Moment::BEGIN).await?, clock::wall());
-        let name = self.folder().name_at(now);
-        let path = self.path.join(&name);
-        let mut writer = Writer::create(&path, Format::of_name(&path), now.0)?;
+        // The ring may have got its id only now.
+        let folder = self.folder()?;
+        let name = folder.name_at(now);
+        let (endpoint, path) = (self.s3_endpoint.as_deref(), self.path.join(&name));
+        let mut writer = Writer::create_via(endpoint, &path, Format::of_name(&path), now.0)?;
         let mut moment = Moment::begin(answer, &mut writer)?;
         if let Some(remark) = moment.remark() {
             tracing::warn!(file = name, "{remark}");
@@ -171,7 +184,9 @@ impl Saver {
             reserve.map_or(Ok(()), |bytes| check_room(&self.path, bytes))?;
         }
         let keys = Some(writer.finish()?);
-        Ok(BackupFile { name, bytes: fs::metadata(path)?.len(), keys })
+        let stored = folder.shelf.list(&name)?.into_iter().find(|file| file.name == name);
+        let stored = stored.ok_or_else(|| io::Error::other(format!("{name} is not listed")))?;
+        Ok(BackupFile { name, bytes: stored.bytes, keys })
     }
 
     /// Bytes that the node needs free on its own volume.

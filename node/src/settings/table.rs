@@ -140,7 +140,7 @@ Own {
     /// volume has room for
     max_disk: Bytes = Bytes(0),
         env "DRIFTLESS_MAX_DISK", value "BYTES";
-    /// Directory into which this node writes backups of the whole cluster
+    /// Directory or s3://BUCKET/FOLDER into which this node writes backups of the whole cluster
     backup_dir: PathBuf,
         env "DRIFTLESS_BACKUP_DIR", value "DIR";
     /// Seconds between two backups into backup-dir; 0: only for SAVE and BGSAVE
@@ -357,5 +357,8 @@ Extras {
     /// Bytes of memory for the commands and replies of all clients; 0: by memory
     maxmemory_clients: Bytes = Bytes(0),
         env "DRIFTLESS_MAXMEMORY_CLIENTS", value "BYTES";
+    /// Server for s3:// addresses; without it, that in `AWS_ENDPOINT_URL`, or else Amazon S3
+    s3_endpoint: String,
+        env "DRIFTLESS_S3_ENDPOINT", value "URL";
 }
 }

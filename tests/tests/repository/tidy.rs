@@ -64,7 +64,7 @@ const NODE_LAYERS: [(&str, &[&str]); 8] = [
             "throttle", "unicode",
         ],
     ),
-    ("data", &["inbox", "log", "status", "usage", "value"]),
+    ("data", &["inbox", "log", "s3", "status", "usage", "value"]),
     ("settings", &["settings"]),
     (
         "service",

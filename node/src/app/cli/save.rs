@@ -86,7 +86,8 @@ fn format(cli: &Cli, path: &Path) -> Format {
 /// Returns the number of keys.
 fn save(cli: &Cli, connection: &mut Connection, path: &Path) -> io::Result<u64> {
     let progress = Progress::new("saving", Unit::Keys, "the file");
-    let mut writer = Writer::create(path, format(cli, path), driftless::clock::wall().0)?;
+    let (endpoint, now) = (cli.s3_endpoint.as_deref(), driftless::clock::wall());
+    let mut writer = Writer::create_via(endpoint, path, format(cli, path), now.0)?;
     progress.wait_for("the server or the file");
     if !moment::save(connection, cli.eventual_only, &mut writer, &progress)? {
         scan(connection, &mut writer, &progress)?;

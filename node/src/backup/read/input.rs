@@ -1,4 +1,4 @@
-//! The files behind a path: one file, the standard input, or the parts of an AOF.
+//! The files behind a path: one file, the standard input, an object in S3, or the parts of an AOF.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek as _, SeekFrom};
@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::{Contents, Reading, Target, split};
 use crate::backup::invalid;
+use crate::s3::{Address, Bucket, Download};
 use crate::unicode;
 
 /// The folder in which Redis keeps an AOF by default.
@@ -22,16 +23,34 @@ pub struct Input {
 
 #[derive(Debug)]
 struct Part {
-    file: File,
+    source: Source,
     /// Its name in a manifest.
     name: Option<String>,
-    /// Its bytes when it was opened, so that a load takes only what was checked. A pipe has none.
-    extent: Option<Range<u64>>,
+}
+
+#[derive(Debug)]
+enum Source {
+    /// A file, and its bytes when it was opened. So a load takes only what was checked.
+    File(File, Range<u64>),
+    Pipe(File),
+    Object(Box<Download>),
 }
 
 impl Input {
-    /// Opens a file, the standard input (`-`), or the folder or the manifest of an AOF.
+    /// Opens a file, the standard input (`-`), `s3://BUCKET/KEY`, or the folder or the manifest of
+    /// an AOF.
     pub fn open(path: &Path) -> io::Result<Self> {
+        Self::open_via(None, path)
+    }
+
+    /// The same, with an endpoint of S3 instead of that in the variables.
+    pub fn open_via(s3_endpoint: Option<&str>, path: &Path) -> io::Result<Self> {
+        if Address::is_one(path) {
+            return Ok(Self {
+                parts: vec![Part::of_object(s3_endpoint, path)?],
+                is_aof: is_aof(path),
+            });
+        }
         if path.as_os_str() == "-" {
             let file = io::stdin().as_fd().try_clone_to_owned()?.into();
             return Self::of_file(file);
@@ -42,9 +61,7 @@ impl Input {
         if is_manifest(path) {
             return Self::of_manifest(path);
         }
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let is_aof = name.split('.').skip(1).any(|end| end.eq_ignore_ascii_case("aof"));
-        Ok(Self { parts: vec![Part::new(File::open(path)?, None)?], is_aof })
+        Ok(Self { parts: vec![Part::new(File::open(path)?, None)?], is_aof: is_aof(path) })
     }
 
     /// Takes an open file, from its current position on.
@@ -54,7 +71,7 @@ impl Input {
 
     /// The number of bytes; `None` for an input that can be read only once.
     pub fn bytes(&self) -> Option<u64> {
-        self.parts.iter().map(|part| part.extent.as_ref().map(|it| it.end - it.start)).sum()
+        self.parts.iter().map(|part| part.source.bytes()).sum()
     }
 
     /// Reads everything, only to find damage. `progress` gets the number of bytes of each read.
@@ -84,14 +101,11 @@ impl Input {
 
     fn pass(&mut self, mut reading: Reading<'_>, progress: &dyn Fn(u64)) -> io::Result<Contents> {
         let count = self.parts.len();
-        for (at, Part { file, name, extent }) in self.parts.iter_mut().enumerate() {
+        for (at, Part { source, name }) in self.parts.iter_mut().enumerate() {
             if self.is_aof {
                 reading.begin_aof(name.as_deref())?;
             }
-            if let Some(extent) = extent {
-                file.seek(SeekFrom::Start(extent.start))?;
-            }
-            let file = file.take(extent.as_ref().map_or(u64::MAX, |it| it.end - it.start));
+            let file = source.rewound()?;
             reading.is_last = at + 1 == count;
             reading
                 .file(Counted { file, progress })
@@ -137,9 +151,53 @@ impl Input {
 impl Part {
     fn new(mut file: File, name: Option<String>) -> io::Result<Self> {
         let facts = file.metadata()?;
-        let start = if facts.is_file() { Some(file.stream_position()?) } else { None };
-        Ok(Self { file, name, extent: start.map(|start| start..facts.len().max(start)) })
+        let source = if facts.is_file() {
+            let start = file.stream_position()?;
+            Source::File(file, start..facts.len().max(start))
+        } else {
+            Source::Pipe(file)
+        };
+        Ok(Self { source, name })
     }
+
+    fn of_object(s3_endpoint: Option<&str>, path: &Path) -> io::Result<Self> {
+        if is_manifest(path) {
+            return Err(invalid("an AOF of several files cannot be read from S3: download it"));
+        }
+        let address = Address::of_object(path, s3_endpoint).map_err(io::Error::other)?;
+        let download = Download::open(Bucket::open(&address)?, address.key)?;
+        Ok(Self { source: Source::Object(Box::new(download)), name: None })
+    }
+}
+
+impl Source {
+    fn bytes(&self) -> Option<u64> {
+        match self {
+            Self::File(_, extent) => Some(extent.end - extent.start),
+            Self::Pipe(_) => None,
+            Self::Object(download) => Some(download.length()),
+        }
+    }
+
+    /// All bytes from the first on. A pipe gives those that are left.
+    fn rewound(&mut self) -> io::Result<Box<dyn Read + '_>> {
+        Ok(match self {
+            Self::File(file, extent) => {
+                file.seek(SeekFrom::Start(extent.start))?;
+                Box::new(file.take(extent.end - extent.start))
+            }
+            Self::Pipe(file) => Box::new(file),
+            Self::Object(download) => {
+                download.rewind();
+                Box::new(download)
+            }
+        })
+    }
+}
+
+fn is_aof(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name.split('.').skip(1).any(|end| end.eq_ignore_ascii_case("aof"))
 }
 
 fn is_manifest(path: &Path) -> bool {

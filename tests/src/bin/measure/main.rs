@@ -27,6 +27,7 @@ mod rdb_files;
 mod recording;
 mod redis_server;
 mod restart;
+mod s3;
 mod same_as_redis;
 mod same_lua;
 mod table;
@@ -103,6 +104,8 @@ enum Command {
     DumpRestore(dump_restore::DumpRestore),
     /// Carries keys of all types from redis-server into three nodes and back, by RDB files.
     RdbFiles(rdb_files::RdbFiles),
+    /// Saves backups to a real S3 server and loads them, also while it fails. It needs `weed`.
+    S3(s3::S3),
     /// Follows redis-server under load, through failures. Both sides must end up equal.
     Follow(follow::Follow),
     /// Works on a set of millions of members, and measures how long other clients wait.
@@ -154,6 +157,7 @@ impl Command {
             | Self::Ipv6
             | Self::Certificates
             | Self::DumpRestore(_)
+            | Self::S3(_)
             | Self::Follow(_)
             | Self::Pauses { .. }
             | Self::SameAsRedis(_)
@@ -205,6 +209,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Greedy(preset) => preset.run(),
         Command::DumpRestore(arguments) => dump_restore::run(&arguments),
         Command::RdbFiles(arguments) => rdb_files::run(&arguments),
+        Command::S3(arguments) => s3::run(&arguments),
         Command::Follow(arguments) => follow::run(&arguments),
         Command::BigKey(arguments) => big_key::run(&arguments),
         Command::Pauses { .. } => {

@@ -1,0 +1,52 @@
+//! Where the bytes of a backup go.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+
+use crate::backup::draft::Draft;
+use crate::s3::{Address, Bucket, Upload};
+
+/// A backup in the making. If it is dropped, it leaves no file and no object.
+#[derive(Debug)]
+pub(super) enum Sink {
+    /// A file, or without a draft a pipe or a device.
+    File(File, Option<Draft>),
+    Object(Box<Upload>),
+}
+
+impl Sink {
+    pub(super) fn create(path: &Path, s3_endpoint: Option<&str>) -> io::Result<Self> {
+        if !Address::is_one(path) {
+            return Draft::create(path).map(|(file, draft)| Self::File(file, draft));
+        }
+        let address = Address::of_object(path, s3_endpoint).map_err(io::Error::other)?;
+        Ok(Self::Object(Box::new(Upload::begin(Bucket::open(&address)?, address.key)?)))
+    }
+
+    /// The file, if its bytes can still be changed.
+    pub(super) fn draft(&self) -> Option<&File> {
+        if let Self::File(file, Some(_)) = self { Some(file) } else { None }
+    }
+
+    /// Makes the backup durable, and gives it its name.
+    pub(super) fn publish(self) -> io::Result<()> {
+        match self {
+            Self::File(file, draft) => draft.map_or(Ok(()), |draft| draft.publish(&file)),
+            Self::Object(upload) => upload.finish(),
+        }
+    }
+}
+
+impl Write for Sink {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            Self::File(file, _) => file.write(bytes),
+            Self::Object(upload) => upload.write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
