@@ -20,7 +20,7 @@ use driftless_recording::{Entry, MembershipStart, Recorder};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
-use crate::disk::{Disks, Found};
+use crate::disk::{Disks, Found, Keeping};
 use crate::doors::{self, Context, Doors};
 use crate::error::NodeError;
 use crate::gossip::Gossip;
@@ -82,6 +82,9 @@ pub async fn run_with(
     reserve_files(&settings);
     let tls = Tls::with(&settings, &extras)?;
     net::spawn(tls.clone().reload_on_change());
+    for warning in settings.check_effects(&extras)? {
+        tracing::warn!("{warning}");
+    }
     let found = disks.peek()?;
     // A founder of a cluster that has grown must not found it again, even if its log is lost.
     settings.membership.joined |= !disks.addresses().is_empty();
@@ -94,10 +97,12 @@ pub async fn run_with(
     // Nodes compare their settings before they serve. A node that does not fit into the cluster
     // ends here and leaves the data directory as it was.
     node.accept_nodes(ports.nodes)?;
-    let discovery = node.discover_peers(disks.addresses().into_values());
-    let Some((cluster, silent)) = unless_stopped(&mut stop, discovery).await? else {
-        return Ok(());
-    };
+    let discovery = node.discover_peers(disks.addresses().into_values(), found);
+    let Some(discovered) = unless_stopped(&mut stop, discovery).await? else { return Ok(()) };
+    let (cluster, silent) = discovered?;
+    if disks.changes_engines() {
+        node.links.check_new_settings();
+    }
     check(&mut failed)?;
 
     disks.claim()?;
@@ -111,10 +116,11 @@ pub async fn run_with(
     let Some(started) = unless_stopped(&mut stop, recovery).await? else { return Ok(()) };
     let (engines, recovered) = started?;
     node.log_start(&recovered);
-    let saving = saver.map(|saver| net::run_on_thread("backups".to_owned(), saver.run()));
-    saving.transpose().map_err(NodeError::system("starting a thread"))?;
     node.links.check_rings()?;
     check(&mut failed)?;
+    node.remember(&mut disks);
+    let saving = saver.map(|saver| net::run_on_thread("backups".to_owned(), saver.run()));
+    saving.transpose().map_err(NodeError::system("starting a thread"))?;
 
     let recorder = recording.of_membership();
     let gossip = node.start_gossip((cluster, seed), recorder, ports.gossip, publish, silent);
@@ -223,14 +229,26 @@ impl Node {
     async fn discover_peers(
         &self,
         kept: impl Iterator<Item = SocketAddr>,
-    ) -> (ClusterConfig, Vec<SocketAddr>) {
+        directory: Found,
+    ) -> Result<(ClusterConfig, Vec<SocketAddr>), NodeError> {
         let mut cluster = config::cluster(&self.settings, &self.extras).await;
+        match self.settings.check_reachable_from(&cluster.seeds) {
+            Err(error) if directory.used => tracing::warn!("{error}"),
+            checked => checked?,
+        }
         cluster.seeds.extend(kept);
         let (silent, found) = self.links.discover(&cluster.seeds).await;
         self.links.listen_for_members().await;
         // A peer may be given by the address of any of its doors. Its answer names the right one.
         cluster.seeds = silent.iter().copied().chain(found).collect();
-        (cluster, silent)
+        Ok((cluster, silent))
+    }
+
+    /// Stores the settings that a later start may leave out.
+    fn remember(&self, disks: &mut impl Disks) {
+        if let Err(error) = disks.remember(Keeping::of(&self.settings, &self.extras)) {
+            tracing::warn!(%error, "cannot store retention-s and backup-keep for the next start");
+        }
     }
 
     /// Stores the addresses of the other nodes once the cluster has grown. The settings may name
@@ -260,7 +278,7 @@ impl Node {
     fn saver(&self) -> Option<Saver> {
         let folder = self.settings.own.backup_dir.as_ref()?;
         let saver = Saver::new(folder, &self.settings, self.inboxes.clone(), self.status.clone());
-        Some(saver.keeping_daily(self.extras.backup_keep_daily))
+        Some(saver.with(&self.extras))
     }
 
     /// Writes the first line of the log.

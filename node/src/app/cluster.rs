@@ -1,12 +1,14 @@
 //! `driftless cluster start` and `stop`.
 
+mod plan;
+
 use std::path::Path;
 use std::process::Child;
 use std::time::{Duration, Instant};
 
 use driftless::disk::create_directory;
 use driftless::link::REMOVED;
-use driftless::settings::{EventualKeyspaces, Flags, Settings, Value as _, find};
+use driftless::settings::{EventualKeyspaces, Value as _, find};
 use driftless_core::config::Fsync;
 use indicatif::ProgressFinish;
 use tokio::runtime::{Builder, Runtime};
@@ -45,9 +47,10 @@ pub(crate) struct Start {
     fsync: Option<Fsync>,
     #[command(flatten)]
     tls: LocalFiles,
-    /// Port of the first node for Redis clients; the other nodes use the next ports
-    #[arg(long, default_value_t = 6379, value_name = "PORT")]
-    first_port: u16,
+    /// Port of the first node for Redis clients; the other nodes use the next ports [default:
+    /// 6379]
+    #[arg(long, value_name = "PORT")]
+    first_port: Option<u16>,
     #[command(flatten)]
     at: DataDir,
     /// Use the recipe `primary`: node 1 leads, and the ports for Redis clients take lines too
@@ -61,7 +64,8 @@ pub(crate) struct Start {
 /// Starts a cluster, or those of its nodes that do not run.
 pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
     let dir = &older::folder(&wanted.at.data_dir);
-    let mut cluster = find_or_plan(wanted, dir)?;
+    let mut cluster = plan::find_or_plan(wanted, dir)?;
+    LocalCluster::warn_of_variables();
     let nodes = cluster.nodes.len() as u32;
     create_directory(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let secure = cluster.tls.secure();
@@ -96,9 +100,7 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
             }
             Err(error) => {
                 stop_all(&cluster, &children);
-                let text = error.to_string();
-                let busy = text.contains("the port is in use");
-                return Err(if busy { format!("{text} (--first-port)").into() } else { error });
+                return Err(error);
             }
         }
         cluster.write(dir)?;
@@ -152,6 +154,11 @@ fn await_leaders(cluster: &LocalCluster, secure: &Secure) {
     while led() < all && Instant::now() < until {
         std::thread::sleep(LOOK);
     }
+    // Nodes with a password do not tell.
+    let told: Option<u32> = cluster.members().map(|node| status::led(secure, node)).sum();
+    if let Some(led) = told.filter(|led| *led < all) {
+        eprintln!("{} of {all} partitions have no leader yet: see `driftless status`", all - led);
+    }
 }
 
 /// Stops all nodes.
@@ -168,121 +175,6 @@ pub(crate) fn stop(dir: &Path) -> Result<(), Failure> {
         say!("node {} is stopped", node.node);
     }
     Ok(())
-}
-
-/// The cluster in `dir`, in a format that its nodes can open, or else a new one.
-fn find_or_plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
-    let before = LocalCluster::read(dir)?;
-    older::mention_others(dir, before.is_none());
-    let cluster = match before {
-        Some(mut before) => {
-            note_removals(&mut before, dir);
-            // The nodes inherit the variable, and judge its value.
-            if std::env::var_os(find("rejoin").variable).is_some() {
-                before.nodes.iter_mut().for_each(|node| node.removed = false);
-            }
-            before.check_ports()?;
-            agree(before, wanted, dir)?
-        }
-        None => plan(wanted, dir)?,
-    };
-    older::migrate(&cluster)?;
-    Ok(cluster)
-}
-
-fn plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
-    let (older_nodes, older) = older::nodes_in(dir).map(|(count, it)| (count, it.shared)).unzip();
-    let nodes = wanted.nodes.or(older_nodes).unwrap_or(3);
-    let planned = plan_nodes(nodes, wanted.first_port, dir)?;
-    // Each node checks the same, but only after files were created.
-    let settings = Settings::check(&Flags {
-        total_nodes: Some(nodes),
-        replication_factor: wanted.replication_factor,
-        partitions: older.as_ref().map(|it| it.partitions).or(wanted.partitions),
-        engines: older.map(|it| it.engines).or(wanted.engines),
-        fsync: wanted.fsync,
-        eventual: wanted.eventual,
-        ..Flags::default()
-    })?;
-    Ok(LocalCluster {
-        replication_factor: settings.shared.replication_factor,
-        partitions: settings.shared.partitions,
-        engines: settings.shared.engines,
-        eventual: wanted.eventual.unwrap_or_default(),
-        fsync: settings.own.fsync.show(),
-        tls: wanted.tls.absolute()?,
-        founders: nodes,
-        primary: wanted.primary,
-        nodes: planned,
-    })
-}
-
-/// The ports and directories of all nodes.
-fn plan_nodes(nodes: u32, first_port: u16, dir: &Path) -> Result<Vec<LocalNode>, Failure> {
-    let most = u32::from(u16::MAX) - 10_000 - u32::from(first_port.min(55_000));
-    if nodes == 0 || nodes > most || first_port > 55_000 {
-        let text =
-            format!("setting nodes: {nodes} nodes do not fit into the ports from {first_port}");
-        return Err(text.into());
-    }
-    // Later commands find the nodes from any folder.
-    let dir = std::path::absolute(dir)?;
-    let nodes = (1..=nodes).map(|node| {
-        let port = first_port + (node - 1) as u16;
-        let data_dir = dir.join(format!("node{node}"));
-        // The same distances as between the default ports. The port for gRPC may not exist.
-        LocalNode {
-            node,
-            pid: 0,
-            port,
-            gossip_port: port + 10_000,
-            cluster_port: port + 1_000,
-            lines_port: port + 622,
-            http_port: port + 1_622,
-            grpc_port: port.checked_add(43_672).unwrap_or(0),
-            data_dir,
-            removed: false,
-        }
-    });
-    Ok(nodes.collect())
-}
-
-/// An existing cluster keeps its settings: given ones must be the same. It may get more nodes, and
-/// another number of engines.
-fn agree(mut before: LocalCluster, wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
-    let count = before.nodes.len();
-    before.primary |= wanted.primary;
-    if let Some(nodes) = wanted.nodes.filter(|nodes| *nodes as usize > count) {
-        let first_port = before.nodes.first().map_or(wanted.first_port, |node| node.port);
-        before.nodes.extend(plan_nodes(nodes, first_port, dir)?.split_off(count));
-    }
-    if let Some(engines) = wanted.engines.filter(|engines| *engines != before.engines) {
-        if before.nodes.iter().any(LocalNode::is_running) {
-            return Err("setting engines: stop the cluster before you change it".into());
-        }
-        before.engines = engines;
-    }
-    let differences = [
-        ("nodes", before.nodes.len() as u32, wanted.nodes),
-        ("replication-factor", before.replication_factor, wanted.replication_factor),
-        ("partitions", before.partitions, wanted.partitions),
-    ];
-    for (name, before, wanted) in differences {
-        if let Some(wanted) = wanted.filter(|wanted| *wanted != before) {
-            let text =
-                format!("setting {name}: the cluster in this data-dir has {before}, not {wanted}");
-            return Err(format!("{text}: use {before}, or choose another --data-dir").into());
-        }
-    }
-    if let Some(given) = wanted.eventual.filter(|given| *given != before.eventual) {
-        let first = given.0.iter().find(|keyspace| !before.eventual.0.has(*keyspace));
-        eprintln!(
-            "ignores eventual = {}, because the cluster exists: use `driftless ring set kind.{} eventual`",
-            given.show(),
-            first.map_or_else(|| "N".to_owned(), |keyspace| keyspace.0.to_string())
-        );
-    }
-    Ok(before)
 }
 
 /// From now on, a signal to stop does not end the process. Returns whether one has come already.

@@ -2,17 +2,18 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{BufRead as _, BufReader};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use driftless::disk::CLUSTER_FILE;
+use driftless::disk::{CLUSTER_FILE, Keeping};
 use driftless::settings::{EventualKeyspaces, Value as _, find};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
 use super::Failure;
+use super::arguments::variable_in_use;
 use super::resp::Connection;
 use super::secure::{LocalFiles, Secure};
 
@@ -32,6 +33,22 @@ const NOT_INHERITED: [&str; 10] = [
     "gateway",
     "primary",
     "recipe",
+];
+/// The other settings that each node gets as flags, which override variables.
+const GIVEN: [&str; 13] = [
+    "node-num",
+    "total-nodes",
+    "replication-factor",
+    "partitions",
+    "engines",
+    "fsync",
+    "bind",
+    "port",
+    "gossip-port",
+    "cluster-port",
+    "lines-port",
+    "http-port",
+    "peers",
 ];
 
 /// A cluster on this machine, as its file describes it.
@@ -137,17 +154,35 @@ impl LocalCluster {
         self.nodes.iter().filter(|node| !node.removed)
     }
 
-    /// Fails if another process has the port of a stopped node. It may be a node of a copy of this
-    /// folder, which the other nodes would take for their own.
+    /// Fails if another process listens on a port of a stopped node, so that no node starts in vain.
+    /// It may be a node of a copy of this folder, which the others would take for their own.
     pub(crate) fn check_ports(&self) -> Result<(), Failure> {
-        let is_taken = |node: &&LocalNode| {
-            !node.is_running() && TcpStream::connect(("127.0.0.1", node.gossip_port)).is_ok()
+        // A port that an outgoing connection holds by chance cannot be bound either.
+        let is_taken = |port: &u16| {
+            let address = ("127.0.0.1", *port);
+            TcpListener::bind(address).is_err() && TcpStream::connect(address).is_ok()
         };
-        let Some(LocalNode { node, gossip_port, .. }) = self.members().find(is_taken) else {
-            return Ok(());
-        };
-        let advice = "stop the process that uses it, such as another copy of this cluster";
-        Err(format!("node {node}: port {gossip_port} is in use: {advice}").into())
+        for node in self.members().filter(|node| !node.is_running()) {
+            let LocalNode { port, cluster_port, lines_port, http_port, grpc_port, .. } = *node;
+            let ports = [node.gossip_port, port, cluster_port, lines_port, http_port, grpc_port];
+            if let Some(port) = ports.into_iter().find(is_taken) {
+                return Err(format!(
+                    "node {}: cannot listen on {port}: the port is in use: stop the process that \
+                     uses it, such as another copy of this cluster, or choose others (--first-port)",
+                    node.node
+                )
+                .into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Names the variables that are set, but reach no node.
+    pub(crate) fn warn_of_variables() {
+        let variables = NOT_INHERITED.iter().chain(&GIVEN).map(|name| find(name).variable);
+        for variable in variables.filter_map(variable_in_use) {
+            eprintln!("ignores {variable}: see `driftless cluster start --help` for its settings");
+        }
     }
 
     /// The cluster that `dir` describes.
@@ -172,13 +207,32 @@ impl LocalCluster {
         dir: &Path,
         patience: Duration,
     ) -> Result<Child, Failure> {
+        let log_path = dir.join(format!("node{node}.log"));
+        let log = OpenOptions::new().create(true).append(true).open(&log_path)?;
+        let said_before = log.metadata()?.len();
+        let mut command = self.command(node)?;
+        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log).spawn()?;
+        self.nodes[node as usize - 1].pid = child.id();
+        match await_ready(&mut child, patience) {
+            Ok(()) => Ok(child),
+            Err(why) => {
+                let _ = child.kill();
+                let _ = child.wait();
+                let text = fs::read(&log_path).unwrap_or_default();
+                let said = String::from_utf8_lossy(&text[said_before as usize..]).into_owned();
+                let line = said.lines().rev().find_map(|line| line.strip_prefix("driftless: "));
+                Err(format!("node {node}: {}", line.unwrap_or(&why)).into())
+            }
+        }
+    }
+
+    /// The command line of a node.
+    fn command(&self, node: u32) -> Result<Command, Failure> {
         let peers: Vec<_> = self.nodes.iter().filter(|other| other.node != node).collect();
         let peers: Vec<_> =
             peers.iter().map(|peer| format!("127.0.0.1:{}", peer.gossip_port)).collect();
         let this = &self.nodes[node as usize - 1];
-        let log_path = dir.join(format!("node{node}.log"));
-        let log = OpenOptions::new().create(true).append(true).open(&log_path)?;
-        let said_before = log.metadata()?.len();
+        let is_new = !this.data_dir.join("node.toml").exists();
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("serve");
         let mut flag = |name: &str, value: String| {
@@ -187,7 +241,7 @@ impl LocalCluster {
         flag("node-num", node.to_string());
         flag("total-nodes", self.founders.to_string());
         // Later the ring has the factor, and it may change.
-        if node <= self.founders && !this.data_dir.join("node.toml").exists() {
+        if node <= self.founders && is_new {
             flag("replication-factor", self.replication_factor.to_string());
             flag("eventual", self.eventual.show());
         }
@@ -210,25 +264,20 @@ impl LocalCluster {
         for (name, value) in self.tls.flags() {
             flag(name, value);
         }
+        // A node remembers these settings, and a new one gets those of the first.
+        if let Some(first) = self.members().next().filter(|_| is_new) {
+            let remembered = Keeping::read(&first.data_dir)?.listed();
+            remembered
+                .filter(|(name, _)| variable_in_use(find(name).variable).is_none())
+                .for_each(|(name, value)| flag(name, value.to_string()));
+        }
         // The nodes inherit variables, but these differ from node to node.
         for name in
             NOT_INHERITED.map(|name| find(name).variable).into_iter().chain(LocalFiles::VARIABLES)
         {
             command.env_remove(name);
         }
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log).spawn()?;
-        self.nodes[node as usize - 1].pid = child.id();
-        match await_ready(&mut child, patience) {
-            Ok(()) => Ok(child),
-            Err(why) => {
-                let _ = child.kill();
-                let _ = child.wait();
-                let text = fs::read(&log_path).unwrap_or_default();
-                let said = String::from_utf8_lossy(&text[said_before as usize..]).into_owned();
-                let line = said.lines().rev().find_map(|line| line.strip_prefix("driftless: "));
-                Err(format!("node {node}: {}", line.unwrap_or(&why)).into())
-            }
-        }
+        Ok(command)
     }
 }
 
@@ -320,8 +369,6 @@ impl LocalNode {
 
 #[cfg(test)]
 mod tests {
-    use std::net::TcpListener;
-
     use super::*;
 
     /// A node on whose port nothing listens.

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::CLUSTER_FILE;
 use super::private::{create_directory, private_draft, private_file};
 use super::retention::Retention;
-use super::{Directory, Disk, Disks, Found, engine_folder};
+use super::{Directory, Disk, Disks, Found, Keeping, engine_folder};
 use crate::error::NodeError;
 use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir};
 
@@ -162,6 +162,9 @@ fn change_identity(path: &Path, change: impl FnOnce(&mut Identity)) -> io::Resul
     if identity == before { Ok(()) } else { identity.write(path) }
 }
 
+/// Gives a data directory a number of engines, with its lock and a place for remarks.
+pub type SetEngines = fn(&Path, u8, Option<&File>, &mut dyn FnMut(&str)) -> Result<(), NodeError>;
+
 /// A claim on a data directory, held until it is dropped.
 #[derive(Debug)]
 pub struct Claim {
@@ -169,6 +172,8 @@ pub struct Claim {
     pub(super) identity: Identity,
     lock: Option<File>,
     retention: Arc<Retention>,
+    set_engines: Option<SetEngines>,
+    changes_engines: bool,
 }
 
 impl Claim {
@@ -188,6 +193,8 @@ impl Claim {
             identity,
             lock: None,
             retention: Arc::default(),
+            set_engines: None,
+            changes_engines: false,
         }
     }
 
@@ -195,6 +202,13 @@ impl Claim {
     #[must_use]
     pub fn holding(self, lock: Option<File>) -> Self {
         Self { lock, ..self }
+    }
+
+    /// The same claim, which also takes a directory with another number of engines, and changes
+    /// that. So a start that is refused before the claim has rewritten nothing.
+    #[must_use]
+    pub fn with_any_engines(self, set_engines: SetEngines) -> Self {
+        Self { set_engines: Some(set_engines), ..self }
     }
 
     fn problem(&self, problem: impl Into<String>) -> NodeError {
@@ -219,7 +233,11 @@ impl Claim {
 
     /// Whether the directory belongs to this node already. Fails if it belongs to another one.
     fn check_identity(&mut self) -> Result<bool, NodeError> {
-        let Some(theirs) = Identity::read(&self.path)? else { return Ok(false) };
+        let Some(mut theirs) = Identity::read(&self.path)? else { return Ok(false) };
+        if self.set_engines.is_some() {
+            self.changes_engines = theirs.shared.engines != self.identity.shared.engines;
+            theirs.shared.engines = self.identity.shared.engines;
+        }
         let differs = |((_, kept), (_, given)): &((_, String), (_, String))| kept != given;
         if let Some(((name, kept), (_, given))) =
             theirs.listed().zip(self.identity.listed()).find(differs)
@@ -229,9 +247,21 @@ impl Claim {
         if theirs.membership != self.identity.membership {
             return Err(self.problem("it belongs to another cluster: choose another data-dir"));
         }
-        refuse_unfinished(&self.path, theirs.shared.engines)?;
+        if self.set_engines.is_none() {
+            refuse_unfinished(&self.path, theirs.shared.engines)?;
+        }
         self.identity.instance = theirs.instance;
         Ok(true)
+    }
+
+    fn settle_engines(&self) -> Result<(), NodeError> {
+        let Some(set_engines) = self.set_engines else { return Ok(()) };
+        let tell = &mut |text: &str| tracing::warn!("{text}");
+        set_engines(&self.path, self.identity.shared.engines, self.lock.as_ref(), tell)?;
+        if self.changes_engines && Keeping::read(&self.path)?.retention_s.is_some() {
+            tell("the history of retention-s begins anew, because the engines have changed");
+        }
+        Ok(())
     }
 }
 
@@ -253,18 +283,26 @@ impl Disks for Claim {
         Ok(Found { instance: self.identity.instance, used })
     }
 
+    fn changes_engines(&self) -> bool {
+        self.changes_engines
+    }
+
     fn claim(&mut self) -> Result<(), NodeError> {
         // The directory stays if the claim fails: another process may have claimed it meanwhile.
         create_directory(&self.path).map_err(self.failed("cannot create it"))?;
         self.take_lock(true)?;
         if self.check_identity()? {
-            return Ok(());
+            return self.settle_engines();
         }
         self.identity.write(&self.path).map_err(self.failed("cannot write to it"))
     }
 
     fn retain_for(&mut self, period: Duration, limit: u64) {
         self.retention = Arc::new(Retention::new(period, limit));
+    }
+
+    fn remember(&mut self, keeping: Keeping) -> io::Result<()> {
+        keeping.write(&self.path)
     }
 
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError> {
@@ -328,7 +366,7 @@ pub(crate) fn format_of(level: Level) -> u32 {
 }
 
 /// Writes a file of a directory, so that a crash leaves its old content or the new one.
-fn replace(path: &Path, name: &str, text: &str) -> io::Result<()> {
+pub(super) fn replace(path: &Path, name: &str, text: &str) -> io::Result<()> {
     let draft = path.join(format!("{name}.new"));
     let mut file = private_draft(&draft)?;
     let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());

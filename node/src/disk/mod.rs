@@ -2,6 +2,7 @@
 
 mod claim;
 mod directory;
+mod keeping;
 mod names;
 mod private;
 mod retention;
@@ -18,9 +19,10 @@ use std::time::Duration;
 use driftless_core::ring::Level;
 use driftless_core::{EngineId, FileContent, FileId, NodeId};
 
-pub use claim::{Claim, recall, vacant_directory};
+pub use claim::{Claim, SetEngines, recall, vacant_directory};
 pub(crate) use claim::{IDENTITY, Identity, draft_of, format_of, lock_directory};
 pub use directory::Directory;
+pub use keeping::Keeping;
 pub use names::{file_name, parse_name};
 pub use private::{create_directory, private_draft, private_file};
 pub(crate) use stopped::engine_folder;
@@ -118,11 +120,19 @@ pub struct Found {
 pub trait Disks: Send {
     /// Refuses a directory that another process uses. Creates nothing.
     fn peek(&mut self) -> Result<Found, NodeError>;
+    /// Whether the claim will give the directory another number of engines. Known after the peek.
+    fn changes_engines(&self) -> bool {
+        false
+    }
     /// Claims the directory for this node, and creates missing files.
     fn claim(&mut self) -> Result<(), NodeError>;
     /// Lets the disks that are opened later keep removed files for a period, while all files stay
     /// within `limit` bytes. A simulated disk need not.
     fn retain_for(&mut self, _period: Duration, _limit: u64) {}
+    /// Stores these settings for later starts. A simulated disk need not.
+    fn remember(&mut self, _keeping: Keeping) -> io::Result<()> {
+        Ok(())
+    }
     /// Opens the disk of one engine.
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError>;
     /// The addresses of the last call of [`Disks::keep_addresses`], also from an earlier run.

@@ -180,6 +180,15 @@ impl Links {
     /// Ends this node if earlier nodes have other settings, unless most nodes agree with it. In a
     /// tie, a node that has run with its settings before continues.
     pub(super) fn check_majority(&self) {
+        self.check_majority_as(self.used);
+    }
+
+    /// The same for a node whose settings are new, although its data directory is not.
+    pub(crate) fn check_new_settings(&self) {
+        self.check_majority_as(false);
+    }
+
+    fn check_majority_as(&self, has_run: bool) {
         let known_peers = lock(&self.known_peers);
         let differs = |other: &KnownPeer| self.shared.difference(&other.shared);
         let mut before = known_peers.values().filter(|other| other.was_first);
@@ -189,7 +198,7 @@ impl Links {
             known_peers.iter().filter(|(_, other)| has(other)).map(|(node, _)| node.0).collect()
         };
         let (agreeing, peers) = (1 + having(&ours).len(), having(&theirs));
-        if peers.len() > agreeing || (peers.len() == agreeing && !self.used) {
+        if peers.len() > agreeing || (peers.len() == agreeing && !has_run) {
             let most = peers.len() > agreeing;
             self.fail(NodeError::Disagreement { name, ours, theirs, peers, most });
         }

@@ -1,10 +1,10 @@
 //! The host name of a node. Clients are sent to the name, and other nodes use an address.
 
-use std::net::{IpAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
 use rustls::pki_types::DnsName;
 
-use super::{Extras, Flags};
+use super::{Extras, Flags, Settings};
 use crate::error::NodeError;
 
 /// The longest name, in bytes. Gossip carries it.
@@ -39,5 +39,23 @@ impl Flags {
         })?;
         let rank = |it: &IpAddr| (it.is_loopback(), it.is_ipv6());
         Ok(Self { advertise: found.map(|it| it.ip()).min_by_key(rank), ..self })
+    }
+}
+
+impl Settings {
+    /// Refuses a loopback address, if peers on other machines are to reach this node there. Debian
+    /// maps the name of a machine to such an address.
+    pub(crate) fn check_reachable_from(&self, peers: &[SocketAddr]) -> Result<(), NodeError> {
+        let own = self.advertised.ip();
+        // Only an address of this machine can be bound.
+        let is_remote = |ip: IpAddr| !ip.is_loopback() && UdpSocket::bind((ip, 0)).is_err();
+        let mut peers = peers.iter().filter(|_| own.is_loopback() && self.shared.total_nodes > 1);
+        let Some(peer) = peers.find(|peer| is_remote(peer.ip())) else { return Ok(()) };
+        let name = if self.own.bind.is_loopback() { "bind" } else { "advertise" };
+        let problem = format!(
+            "this node has the loopback address {own}, which its peer at {peer} cannot reach: set \
+             an address of this machine in that network"
+        );
+        Err(NodeError::setting(name, problem))
     }
 }

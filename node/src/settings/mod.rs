@@ -1,6 +1,7 @@
 //! The settings of a node: given as [`Flags`], checked once, and then known to fit together.
 
 mod advice;
+mod effect;
 mod file;
 mod hints;
 mod host;
@@ -155,6 +156,10 @@ impl Settings {
                 "{engines} engines need as many partitions: raise partitions, now {partitions}"
             );
             return Err(NodeError::setting("engines", problem));
+        }
+        if !settings.own.bind.is_loopback() {
+            let peers = settings.own.peers.iter().filter_map(|peer| address_of(peer));
+            settings.check_reachable_from(&peers.collect::<Vec<_>>())?;
         }
         Ok(settings)
     }

@@ -277,3 +277,48 @@ fn keyspaces_are_numbers_and_ranges() {
         assert!(Keyspaces::read(wrong).is_err(), "{wrong:?}");
     }
 }
+
+#[test]
+fn a_founder_does_not_advertise_loopback_to_other_machines() {
+    let founder = |peer: &'static str| {
+        complaint(|flags| {
+            (flags.bind, flags.allow_open) = (Some(Ipv4Addr::UNSPECIFIED.into()), Some(true));
+            flags.advertise = Some(Ipv4Addr::new(127, 0, 1, 1).into());
+            flags.peers = Some(vec![peer.to_owned()]);
+        })
+    };
+    assert!(founder("192.0.2.2:16380").starts_with("setting advertise: this node has the loop"));
+    assert_eq!(founder("localhost:16379"), "none");
+}
+
+#[test]
+fn a_setting_without_effect_is_named() {
+    let warnings = |line: &str| {
+        let command = ExtraFlags::augment_args(Flags::augment_args(Command::new("serve")));
+        let matches = command.no_binary_name(true).get_matches_from(line.split_whitespace());
+        let extras = Extras::check(&ExtraFlags::from_arg_matches(&matches).unwrap()).unwrap();
+        let flags = Flags::from_arg_matches(&matches).unwrap().with_recipe().unwrap();
+        let outcome = Settings::check(&flags).unwrap().check_effects(&extras);
+        outcome.map_or_else(|error| error.to_string(), |warnings| warnings.join("\n"))
+    };
+    for line in
+        ["", "--node-id node1", "--gateway a:1 --node-num 1 --total-nodes 1", "--raft-port 9"]
+    {
+        assert_eq!(warnings(line), "", "{line}");
+    }
+    for (line, begins) in [
+        ("--backup-every-s 60", "ignores backup-every-s, because backup-dir is not set"),
+        ("--backup-dir b --s3-endpoint http://localhost", "ignores s3-endpoint"),
+        ("--backup-dir gs://b", "takes gs://b for a directory"),
+        ("--backup-dir s3://b --s3-endpoint localhost", "setting backup-dir: the endpoint"),
+        ("--record-bytes 1mb", "ignores record-bytes"),
+        ("--http-port 0 --metrics-token t", "ignores metrics-token"),
+        ("--lines-port 0 --followers reject", "ignores followers"),
+        ("--role gateway --weight 5", "ignores weight"),
+        ("--gateway a:1 --peers 127.0.0.1:1", "ignores gateway"),
+        ("--raft-port 9 --gossip-port 10", "ignores raft-port"),
+        ("--tls-doors --tls-cert c --tls-key k --tls-ca a", "ignores tls-ca"),
+    ] {
+        assert!(warnings(line).starts_with(begins), "{line}: {}", warnings(line));
+    }
+}

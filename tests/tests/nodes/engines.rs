@@ -72,6 +72,7 @@ fn an_interrupted_change_loses_nothing_whichever_number_comes_next() {
     copy(&dir, &old);
     cluster.set_arguments(0, &["--engines", "2"]);
     cluster.restart(0);
+    until("the node serves", || cmd("DBSIZE").exec(&mut connect(&cluster.url(0)).ok()?).ok());
     cluster.kill(0);
     copy(&dir, &new);
 

@@ -23,6 +23,7 @@ mod documents;
 mod doors;
 mod engines;
 mod eventual;
+mod forgotten;
 mod growth;
 mod grpc;
 mod guards;

@@ -1,0 +1,74 @@
+//! The settings that say how much history and how many backups a node keeps.
+//!
+//! **Invariant: only a value that is given deletes either.** The data directory remembers these
+//! settings, because a start that forgets one would fall back to a default that keeps less.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::claim::replace;
+use crate::error::NodeError;
+use crate::settings::{ExtraFlags, Extras, Flags, Settings, find};
+
+const KEEPING: &str = "keeping.toml";
+
+/// Those of the settings that differ from their defaults.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Keeping {
+    pub(super) retention_s: Option<u32>,
+    backup_keep: Option<u32>,
+    backup_keep_daily: Option<u32>,
+}
+
+impl Keeping {
+    /// What the last start in a data directory has used.
+    pub fn read(path: &Path) -> Result<Self, NodeError> {
+        let problem = |why: &str| NodeError::Directory {
+            path: path.to_owned(),
+            problem: format!("cannot read {KEEPING}: {why}"),
+        };
+        match fs::read_to_string(path.join(KEEPING)) {
+            Ok(text) => toml::from_str(&text).map_err(|error| problem(error.message())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
+            Err(error) => Err(problem(&error.to_string())),
+        }
+    }
+
+    /// Gives these values to the settings that are not given.
+    pub fn complete(self, flags: &mut Flags, mut extra: ExtraFlags) -> Result<Extras, NodeError> {
+        flags.backup_keep = flags.backup_keep.or(self.backup_keep);
+        extra.backup_keep_daily = extra.backup_keep_daily.or(self.backup_keep_daily);
+        extra.retention_s = extra.retention_s.or(self.retention_s);
+        Extras::check(&extra)
+    }
+
+    /// The names and values of the settings.
+    pub fn listed(self) -> impl Iterator<Item = (&'static str, u32)> {
+        let all = [
+            ("retention-s", self.retention_s),
+            ("backup-keep", self.backup_keep),
+            ("backup-keep-daily", self.backup_keep_daily),
+        ];
+        all.into_iter().filter_map(|(name, value)| Some((name, value?)))
+    }
+
+    pub(crate) fn of(settings: &Settings, extras: &Extras) -> Self {
+        let chosen = |name, value: u32| (value.to_string() != find(name).default).then_some(value);
+        Self {
+            retention_s: chosen("retention-s", extras.retention_s),
+            backup_keep: chosen("backup-keep", settings.own.backup_keep),
+            backup_keep_daily: chosen("backup-keep-daily", extras.backup_keep_daily),
+        }
+    }
+
+    pub(super) fn write(self, path: &Path) -> io::Result<()> {
+        if Self::read(path).is_ok_and(|stored| stored == self) {
+            return Ok(());
+        }
+        replace(path, KEEPING, &toml::to_string(&self).map_err(io::Error::other)?)
+    }
+}

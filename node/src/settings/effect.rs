@@ -1,0 +1,82 @@
+//! Settings that are valid, but do not do what their operator must expect.
+
+use std::path::Path;
+
+use driftless_core::ring::NodeRole;
+
+use super::{Extras, Followers, Settings, find};
+use crate::error::NodeError;
+use crate::s3::{Address, credentials};
+
+impl Settings {
+    /// Checks the settings that depend on both tables. Returns a warning for each that has no
+    /// effect.
+    pub fn check_effects(&self, extras: &Extras) -> Result<Vec<String>, NodeError> {
+        let mut values = self.listed();
+        values.extend(extras.listed());
+        let is_chosen = |name: &str| {
+            let is_other = |value: &str| !value.is_empty() && value != find(name).default;
+            values.iter().any(|(known, value)| *known == name && is_other(value))
+        };
+        let mut warnings = Vec::new();
+        for (names, why) in self.idle() {
+            let chosen = names.iter().filter(|name| is_chosen(name));
+            warnings.extend(chosen.map(|name| format!("ignores {name}, because {why}")));
+        }
+        if let Some(folder) = &self.own.backup_dir {
+            warnings.extend(check_backup_dir(folder, extras)?);
+        }
+        Ok(warnings)
+    }
+
+    /// The settings on which nothing depends in this node, and why.
+    fn idle(&self) -> impl Iterator<Item = (&'static [&'static str], &'static str)> {
+        let own = &self.own;
+        let has_http = self.http_at.is_some() || self.http_with_nodes || own.mixed_port;
+        let has_lines = self.lines_at.is_some() || own.mixed_port;
+        let all: [(bool, &[&str], &str); _] = [
+            (
+                own.backup_dir.is_none(),
+                &["backup-every-s", "backup-keep", "backup-keep-daily"],
+                "backup-dir is not set",
+            ),
+            (
+                !own.backup_dir.as_deref().is_some_and(Address::is_one),
+                &["s3-endpoint"],
+                "backup-dir is no s3:// address",
+            ),
+            (own.record.is_none(), &["record-bytes"], "record is not set"),
+            (!has_http, &["http-hosts", "metrics-token"], "no port serves HTTP"),
+            (
+                !has_lines && own.followers == Followers::Reject,
+                &["followers"],
+                "no port serves lines",
+            ),
+            (own.role == NodeRole::Gateway, &["weight"], "a gateway holds no keys"),
+            (own.gateway.as_ref() != Some(&own.peers), &["gateway"], "peers is set"),
+            (
+                own.raft_port != Some(own.gossip_port) && own.gateway_id.is_none(),
+                &["raft-port"],
+                "gossip-port is set",
+            ),
+            (
+                !self.tls.nodes && !self.tls.clients,
+                &["tls-ca"],
+                "neither tls-clients nor tls-nodes asks for certificates",
+            ),
+        ];
+        all.into_iter().filter(|row| row.0).map(|(_, names, why)| (names, why))
+    }
+}
+
+/// Refuses a wrong address. Warns if the backups would not arrive where the setting suggests.
+fn check_backup_dir(folder: &Path, extras: &Extras) -> Result<Option<String>, NodeError> {
+    if Address::is_one(folder) {
+        Address::parse(folder, extras.s3_endpoint.as_deref())
+            .map_err(|problem| NodeError::setting("backup-dir", problem))?;
+        return Ok(credentials().err().map(|problem| format!("cannot write backups: {problem}")));
+    }
+    let text = folder.to_string_lossy();
+    let warning = format!("takes {text} for a directory on this machine: only s3:// is remote");
+    Ok(text.contains("://").then_some(warning))
+}
