@@ -1,5 +1,6 @@
 //! `driftless cli`: one command, a prompt, or the commands of a file.
 
+mod effect;
 mod load;
 pub(super) mod progress;
 mod save;
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use driftless::backup::split;
 use driftless::local_client;
+use driftless::settings::find;
 use driftless_core::command::spec::Argument;
 use driftless_core::command::{self, Spec};
 
@@ -33,6 +35,12 @@ const MOST_SCANS: usize = 100;
 const MOST_NAMES: usize = 100;
 /// Time limit for an answer.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// The defaults of flags.
+const HOST: &str = "127.0.0.1";
+const PORT: u16 = 6379;
+const RETRIES: u32 = 3;
+const RETRY_DELAY_MS: u64 = 500;
+const TIMEOUT_MS: u64 = 5_000;
 
 /// The server and the command. Flags of `redis-cli` have the same meaning here.
 #[derive(Clone, Debug, clap::Args)]
@@ -42,10 +50,10 @@ pub(crate) struct Cli {
     #[arg(long, action = clap::ArgAction::Help)]
     help: Option<bool>,
     /// Host of the node
-    #[arg(short = 'h', long, default_value = "127.0.0.1")]
+    #[arg(short = 'h', long, default_value = HOST)]
     host: String,
     /// Port for Redis clients
-    #[arg(short = 'p', long, default_value_t = 6379)]
+    #[arg(short = 'p', long, default_value_t = PORT)]
     port: u16,
     /// Address of the node: redis://user:password@host:port/keyspace, or rediss:// for TLS
     #[arg(short = 'u', value_name = "URI", conflicts_with_all = ["host", "port"])]
@@ -97,13 +105,13 @@ pub(crate) struct Cli {
         default_missing_value = "localhost:7001,localhost:7002,localhost:7003")]
     servers: Vec<String>,
     /// With --servers: further attempts after a failure
-    #[arg(long, default_value_t = 3, value_name = "COUNT")]
+    #[arg(long, default_value_t = RETRIES, value_name = "COUNT")]
     retries: u32,
     /// With --servers: milliseconds between two attempts
-    #[arg(long, default_value_t = 500, value_name = "MS")]
+    #[arg(long, default_value_t = RETRY_DELAY_MS, value_name = "MS")]
     retry_delay_ms: u64,
     /// With --servers: time limit for an attempt, in milliseconds
-    #[arg(long, default_value_t = 5_000, value_name = "MS")]
+    #[arg(long, default_value_t = TIMEOUT_MS, value_name = "MS")]
     timeout_ms: u64,
     #[command(flatten)]
     secure: Secure,
@@ -111,15 +119,19 @@ pub(crate) struct Cli {
     #[arg(long)]
     json: bool,
     /// Load a backup, an RDB file, an AOF or its folder, an ACL file, or lines of commands (-:
-    /// standard input)
+    /// standard input; s3://BUCKET/KEY: an object)
     #[arg(long, value_name = "FILE", conflicts_with_all = ["servers", "command"])]
     load: Option<PathBuf>,
     /// The same as --load -
     #[arg(long, conflicts_with_all = ["load", "servers", "command"])]
     pipe: bool,
-    /// Save a backup (-: standard output). A name that ends in .rdb or .gz chooses that format
+    /// Save a backup (-: standard output; s3://BUCKET/KEY: an object). A name that ends in .rdb or
+    /// .gz chooses that format
     #[arg(long, value_name = "FILE", conflicts_with_all = ["servers", "command", "load", "watch"])]
     save: Option<PathBuf>,
+    #[arg(long, env = find("s3-endpoint").variable, value_name = "URL")]
+    #[arg(help = find("s3-endpoint").help())]
+    s3_endpoint: Option<String>,
     /// With --save: the form of the file, whatever its name
     #[arg(long, value_name = "FORM", value_parser = ["commands", "rdb"], requires = "save")]
     format: Option<String>,
@@ -164,6 +176,9 @@ fn settle(mut cli: Cli) -> Result<Cli, String> {
     }
     if cli.pipe {
         cli.load = Some("-".into());
+    }
+    for warning in effect::check(&cli)? {
+        eprintln!("driftless: {warning}");
     }
     Ok(cli)
 }
@@ -303,6 +318,7 @@ fn prompt(talk: &mut Talk) -> ExitCode {
             Some(command) => command,
             None => {
                 say!("Invalid argument(s)");
+                failed = true;
                 continue;
             }
         };

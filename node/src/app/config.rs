@@ -2,6 +2,7 @@
 
 mod redis;
 
+use std::io::{self, IsTerminal as _, Write as _};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
@@ -21,14 +22,24 @@ pub(crate) fn check(file: &Path) -> Result<(), NodeError> {
 pub(super) fn print(settings: &Settings, extras: &Extras) -> Result<(), NodeError> {
     Tls::with(settings, extras)?;
     settings.sentinel_at(extras)?;
+    for warning in settings.check_effects(extras)? {
+        eprintln!("driftless: {warning}");
+    }
     say!("{}\n{}", settings.describe(), extras.describe());
     Ok(())
 }
 
-/// Prints the settings that stand for a `redis.conf`.
+/// Prints the settings that stand for a `redis.conf`, and warns of what they lack.
 pub(crate) fn translate(file: &Path) -> Result<(), super::Failure> {
-    let text = redis::translate(file)?;
-    say!("{text}");
+    let translation = redis::translate(file)?;
+    writeln!(io::stdout(), "{}", translation.to_toml())?;
+    // The output usually goes to a file, where nobody may see its comments.
+    for remark in translation.left_out().filter(|_| !io::stdout().is_terminal()) {
+        eprintln!("driftless: leaves out {remark}");
+    }
+    if let Err(error) = translation.check() {
+        eprintln!("driftless: a node does not start with these settings yet: {error}");
+    }
     Ok(())
 }
 

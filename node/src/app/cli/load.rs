@@ -8,6 +8,7 @@ mod admission;
 mod evictions;
 mod large;
 mod ring;
+mod rules;
 mod sender;
 mod tally;
 mod users;
@@ -49,13 +50,14 @@ pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCod
     let is_node = connection.info("server").is_ok_and(|it| it.contains_key("driftless_version"));
     let request_bytes = is_node.then(|| replay::request_limit(&mut connection).ok()).flatten();
     let admission = Admission::new(cli.keyspace, request_bytes);
-    let input = match keeping_alive(&mut connection, || open_and_check(path, admission.clone())) {
-        Ok(input) => input,
-        Err(error) => {
-            eprintln!("Error: {}: {error}; no key was changed", path.display());
-            return ExitCode::FAILURE;
-        }
-    };
+    let input =
+        match keeping_alive(&mut connection, || open_and_check(cli, path, admission.clone())) {
+            Ok(input) => input,
+            Err(error) => {
+                eprintln!("Error: {}: {error}; no key was changed", path.display());
+                return ExitCode::FAILURE;
+            }
+        };
     if input.bytes().is_none() {
         eprintln!("Warning: {ONCE}");
     }
@@ -94,13 +96,16 @@ fn keeping_alive<T>(connection: &mut Connection, work: impl FnOnce() -> T) -> T 
     })
 }
 
-fn open_and_check(path: &Path, mut admission: Admission) -> io::Result<Input> {
+fn open_and_check(cli: &Cli, path: &Path, mut admission: Admission) -> io::Result<Input> {
     let progress = Progress::new("opening", Unit::Bytes(None), "the file");
-    let mut input = Input::open(path)?;
+    let mut input = Input::open_via(cli.s3_endpoint.as_deref(), path)?;
     drop(progress);
     if input.bytes().is_some() {
         let progress = Progress::new("checking", Unit::Bytes(input.bytes()), "the file");
-        input.inspect(&mut admission, &|bytes| progress.advance(bytes))?;
+        let contents = input.inspect(&mut admission, &|bytes| progress.advance(bytes))?;
+        if admission.is_for_node() && !cli.keys_only {
+            rules::check(&contents)?;
+        }
     }
     Ok(input)
 }
@@ -118,7 +123,7 @@ fn load(
     let (link, mut answers) = connection.split()?;
     let link = Arc::new(Mutex::new(link));
     let (tell, told) = sync_channel(WINDOWS);
-    let shown = Arc::clone(progress);
+    let (shown, is_for_node) = (Arc::clone(progress), admission.is_for_node());
     let mut sender =
         Sender::new(Arc::clone(&link), admission, tell, cli.clone(), Arc::clone(progress));
     let reader = std::thread::spawn(move || {
@@ -151,9 +156,20 @@ fn load(
         (contents.users, contents.settings) = Default::default();
     }
     if !contents.users.is_empty() || !contents.settings.is_empty() {
+        check_users(&contents, is_for_node, tally)
+            .map_err(|error| io::Error::other(format!("{error}; no user was changed")))?;
         users::restore(&mut connect(cli)?, cli.login.user.as_deref(), &mut contents, tally)?;
     }
     fits.map(|()| contents)
+}
+
+/// The last check before the users change. For a pipe, it is the first.
+fn check_users(contents: &Contents, is_for_node: bool, tally: &Tally) -> io::Result<()> {
+    // A line of an ACL file that does not begin with `user` has been taken for a command.
+    if contents.keys.is_none() && tally.has_only_failed() {
+        return Err(io::Error::other("the file has lines that are neither users nor commands"));
+    }
+    if is_for_node { rules::check(contents) } else { Ok(()) }
 }
 
 /// Waits for the next window, and pings while no answer is due. `None` after the last window.

@@ -1,6 +1,6 @@
 //! Runs commands one after the other and shows their answers.
 
-use std::io::{self, IsTerminal as _, Read as _, Write as _};
+use std::io::{self, ErrorKind, IsTerminal as _, Read as _, Write as _};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -15,11 +15,13 @@ const MOST_MOVES: usize = 5;
 pub(super) struct Talk {
     pub(super) cli: Cli,
     connection: Connection,
+    /// Whether a MULTI is open.
+    is_in_transaction: bool,
 }
 
 impl Talk {
     pub(super) fn new(cli: Cli, connection: Connection) -> Self {
-        Self { cli, connection }
+        Self { cli, connection, is_in_transaction: false }
     }
 
     /// Runs the command of the command line as often as wanted. Returns whether it never failed.
@@ -48,14 +50,42 @@ impl Talk {
         Ok(!matches!(answer, Answer::Error(_)))
     }
 
-    /// The same, with a new connection if the old one is broken.
+    /// The same, with a new connection if the old one is broken. The command is not repeated if it
+    /// may still run, or would run outside of its transaction.
     pub(super) fn say_again(&mut self, command: &[Vec<u8>]) -> io::Result<bool> {
-        let answer = self.call(command).or_else(|_| {
+        let answer = self.call(command).or_else(|error| {
             self.connection = connect(&self.cli)?;
+            if self.is_in_transaction {
+                // The commands up to EXEC must not run one by one. A wrong one dooms them all.
+                self.connection.call_all([["MULTI"], ["GET"]])?;
+                if command[0].eq_ignore_ascii_case(b"exec") {
+                    self.connection.call(&["DISCARD"])?;
+                    self.is_in_transaction = false;
+                    return Err(io::Error::other(format!("{error}: EXEC may have run or not")));
+                }
+            } else if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) {
+                return Err(io::Error::other("the server is silent: the command may still run"));
+            }
             self.call(command)
         })?;
+        self.note(command, &answer);
         self.show(command, &answer)?;
         Ok(!matches!(answer, Answer::Error(_)))
+    }
+
+    /// Follows the state of the session, which a new connection must have too. Otherwise a FLUSHDB
+    /// would hit another keyspace.
+    fn note(&mut self, command: &[Vec<u8>], answer: &Answer) {
+        let is_done = matches!(answer, Answer::Simple(text) if text != "QUEUED");
+        match (command[0].to_ascii_lowercase().as_slice(), &command[1..]) {
+            (b"select", [number]) if is_done => {
+                let number = str::from_utf8(number).ok().and_then(|it| it.parse().ok());
+                self.cli.keyspace = number.unwrap_or(self.cli.keyspace);
+            }
+            (b"multi", []) if is_done => self.is_in_transaction = true,
+            (b"exec" | b"discard" | b"reset", []) => self.is_in_transaction = false,
+            _ => (),
+        }
     }
 
     /// Shows the names of all keys, one a line.
@@ -68,7 +98,7 @@ impl Talk {
             if let Answer::Error(error) = answer {
                 return Err(io::Error::other(error));
             }
-            let (next, names) = scanned(answer).ok_or(io::ErrorKind::InvalidData)?;
+            let (next, names) = scanned(answer).ok_or(ErrorKind::InvalidData)?;
             for name in names {
                 out.write_all(&name)?;
                 out.write_all(b"\n")?;

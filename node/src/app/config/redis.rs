@@ -1,17 +1,19 @@
 //! `driftless config translate`: a `redis.conf` as a file of settings.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use driftless::backup::split;
-use driftless::settings::Flags;
-use driftless::unicode;
+use driftless::settings::{Flags, Settings};
+use driftless::{NodeError, unicode};
+use glob::{MatchOptions, Pattern, glob_with};
 
 /// Files that include each other end at this depth.
 const MOST_DEPTH: usize = 8;
 
 /// Directives whose value a setting takes as it is.
-const SAME: [(&str, &str); 16] = [
+const SAME: [(&str, &str); 17] = [
+    ("cluster-announce-hostname", "advertise-name"),
     ("cluster-announce-ip", "advertise"),
     ("latency-monitor-threshold", "latency-monitor-threshold"),
     ("loglevel", "log-level"),
@@ -46,11 +48,12 @@ const LEFT_OUT: [(&[&str], &str); 12] = [
     (&["io-threads"], "see engines"),
 ];
 
-/// The settings as TOML, followed by comments that name all that is left out.
-pub(crate) fn translate(path: &Path) -> Result<String, String> {
+/// Reads a file and those that it includes.
+pub(super) fn translate(path: &Path) -> Result<Translation, String> {
     let mut file = Translation::default();
     file.read(path, 0)?;
     file.listeners();
+    file.tls_between_nodes();
     if let Some(dir) = file.take("dir") {
         file.set("dir", "data-dir", &Path::new(&dir).join("driftless").to_string_lossy());
     }
@@ -60,18 +63,15 @@ pub(crate) fn translate(path: &Path) -> Result<String, String> {
             file.set(directive, setting, &if is_choice { value.to_lowercase() } else { value });
         }
     }
-    let Translation { directives, mut lines, mut left_out } = file;
-    for name in directives.keys() {
+    for name in std::mem::take(&mut file.directives).into_keys() {
         let known = LEFT_OUT.iter().find(|row| row.0.iter().any(|start| name.starts_with(start)));
-        left_out.push(format!("{name}: {}", known.map_or("no such setting", |row| row.1)));
+        file.left_out.push(format!("{name}: {}", known.map_or("no such setting", |row| row.1)));
     }
-    lines.extend(left_out.first().map(|_| "\n# Left out:".to_owned()));
-    lines.extend(left_out.iter().map(|it| format!("# {}", it.replace(char::is_control, " "))));
-    Ok(lines.join("\n"))
+    Ok(file)
 }
 
 #[derive(Default)]
-struct Translation {
+pub(super) struct Translation {
     /// The last arguments of each directive that is not translated yet.
     directives: BTreeMap<String, Vec<String>>,
     lines: Vec<String>,
@@ -79,6 +79,24 @@ struct Translation {
 }
 
 impl Translation {
+    /// The settings, followed by comments that name all that is left out.
+    pub(super) fn to_toml(&self) -> String {
+        let mut lines = self.lines.clone();
+        lines.extend(self.left_out.first().map(|_| "\n# Left out:".to_owned()));
+        lines.extend(self.left_out().map(|remark| format!("# {remark}")));
+        lines.join("\n")
+    }
+
+    /// What is left out and why, one line each.
+    pub(super) fn left_out(&self) -> impl Iterator<Item = String> {
+        self.left_out.iter().map(|remark| remark.replace(char::is_control, " "))
+    }
+
+    /// Whether the settings fit together.
+    pub(super) fn check(&self) -> Result<(), NodeError> {
+        Settings::check(&Flags::from_toml(Path::new(""), &self.to_toml())?).map(drop)
+    }
+
     fn read(&mut self, path: &Path, depth: usize) -> Result<(), String> {
         let text = unicode::read_file(path).map_err(|it| format!("{}: {it}", path.display()))?;
         for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r'))) {
@@ -99,12 +117,14 @@ impl Translation {
                 return Err(wrong(&format!("{name} takes one value, and no comment behind it")));
             } else if name != "include" {
                 self.directives.insert(name, words);
-            } else if words[0].contains(['*', '?', '[']) {
-                return Err(wrong("name each included file, without wildcards"));
             } else if depth == MOST_DEPTH {
                 return Err(wrong("the files include each other"));
             } else {
-                self.read(&path.with_file_name(&words[0]), depth + 1)?;
+                let files = included(path, &words[0]).map_err(|problem| wrong(&problem))?;
+                if files.is_empty() {
+                    self.left_out.push(format!("include {}: no file matches", words[0]));
+                }
+                files.iter().try_for_each(|file| self.read(file, depth + 1))?;
             }
         }
         Ok(())
@@ -145,6 +165,21 @@ impl Translation {
         }
     }
 
+    /// Redis secures replication and the cluster bus apart. Nodes have one kind of connection.
+    fn tls_between_nodes(&mut self) {
+        let needed = ["tls-cert-file", "tls-key-file", "tls-ca-cert-file"];
+        let has_files = needed.iter().all(|name| self.directives.contains_key(*name));
+        let mut asking = vec!["tls-replication", "tls-cluster"];
+        asking.retain(|name| self.take(name).is_some_and(|it| it.eq_ignore_ascii_case("yes")));
+        match asking.first() {
+            Some(_) if has_files => self.lines.push("tls-nodes = true".to_owned()),
+            Some(directive) => self.left_out.push(format!(
+                "{directive}: NODES USE NO TLS: set tls-nodes, with tls-cert, tls-key and tls-ca"
+            )),
+            None => (),
+        }
+    }
+
     fn take(&mut self, directive: &str) -> Option<String> {
         self.directives.remove(directive)?.into_iter().next()
     }
@@ -160,4 +195,15 @@ impl Translation {
             self.left_out.push(format!("{directive}: {setting} does not take this value"));
         }
     }
+}
+
+/// The files that an `include` in the file `path` names, in the order in which Redis reads them.
+fn included(path: &Path, name: &str) -> Result<Vec<PathBuf>, String> {
+    if !name.contains(['*', '?', '[']) {
+        return Ok(vec![path.with_file_name(name)]);
+    }
+    let beside = PathBuf::from(Pattern::escape(&path.to_string_lossy())).with_file_name(name);
+    let options = MatchOptions { require_literal_leading_dot: true, ..MatchOptions::new() };
+    let found = glob_with(&beside.to_string_lossy(), options).map_err(|error| error.msg)?;
+    found.collect::<Result<_, _>>().map_err(|error| error.to_string())
 }

@@ -1,7 +1,9 @@
 //! `driftless cli --load` with damaged backups, the files of Redis, and files as people save them.
 //! Each RDB file in `files/` was written by the server in its name, and `dump.rdb` by Redis 8.8.
 
+mod bucket;
 mod follow;
+mod s3;
 mod whole;
 
 use std::fs;
@@ -19,6 +21,14 @@ impl Node {
         let node = Self(Cluster::start(1, &[]));
         until("the node serves", || node.cli(&["flushall"]).1.then_some(()));
         node
+    }
+
+    /// Starts the node again, with these flags.
+    fn restart(&mut self, flags: &[&str]) {
+        self.0.kill(0);
+        self.0.set_arguments(0, flags);
+        self.0.restart(0);
+        until("the node serves", || self.cli(&["dbsize"]).1.then_some(()));
     }
 
     /// All output of the client, and whether it succeeded.
@@ -170,4 +180,41 @@ fn a_load_takes_no_password_from_the_default_user() {
     assert!(well, "{said}");
     assert!(node.ask("dbsize").starts_with("NOAUTH"));
     assert_eq!(node.ask("-a secret dbsize"), "0");
+}
+
+#[test]
+fn an_acl_file_with_a_bad_line_changes_no_user() {
+    let node = Node::start();
+    let good = "user ann on >a >b ~* (+get ~x) +@read\n";
+    for (bad, says) in [
+        ("user bob on +nonsense", "line 2, user \"bob\": +nonsense"),
+        ("user bob on (+get", "line 2"),
+        ("user bob on >secret <secret", "a password"),
+        ("user bob #abc", "a password"),
+        ("user ann off", "line 1 has this user too"),
+        ("usr bob on", "no user was changed"),
+        ("user", "no user was changed"),
+    ] {
+        node.load(&node.write("users.acl", format!("{good}{bad}\n").as_bytes()), false, says);
+        assert_eq!(node.ask("acl users"), "default", "{bad}");
+    }
+    node.load(&node.write("users.acl", good.as_bytes()), true, "1 done");
+}
+
+#[test]
+fn an_rdb_file_has_the_lowest_version_that_its_contents_allow() {
+    let node = Node::start();
+    let path = node.write("dump.rdb", b"");
+    let library = "#!lua name=l\nredis.register_function('f', function() end)";
+    for (command, header) in [
+        (&["setrange", "long", "100000", "x"][..], "REDIS0007"),
+        (&["zadd", "z", "1.5", "m"], "REDIS0007"),
+        (&["xadd", "s", "1-1", "a", "b"], "REDIS0009"),
+        (&["function", "load", library], "REDIS0010"),
+        (&["hsetex", "h", "ex", "900", "fields", "1", "a", "b"], "REDIS0011"),
+    ] {
+        assert!(node.cli(command).1 && node.cli(&["--save", &path.to_string_lossy()]).1);
+        assert!(fs::read(&path).unwrap().starts_with(header.as_bytes()), "{command:?}");
+        node.load(&path, true, " 0 failed");
+    }
 }

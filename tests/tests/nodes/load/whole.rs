@@ -164,3 +164,29 @@ fn a_redis_conf_becomes_settings_and_a_list_of_the_rest() {
     let hint = run(["serve", "--check"], "redis.conf".into()).stderr;
     assert!(String::from_utf8_lossy(&hint).contains("driftless config translate"));
 }
+
+#[test]
+fn a_translation_follows_wildcards_and_warns_of_what_it_drops() {
+    let place = driftless_tests::cluster::Cluster::empty(None);
+    let folder = place.log_path(0).with_file_name("[etc]");
+    std::fs::create_dir_all(folder.join("conf.d")).unwrap();
+    let files = "tls-cert-file c\ntls-key-file k\ntls-ca-cert-file a\nport 2\n";
+    for (name, text) in [
+        ("redis.conf", "include conf.d/*.conf\ninclude none/*\nrename-command DEBUG x\n"),
+        ("conf.d/1.conf", "port 1\ntls-cluster yes\ncluster-announce-hostname db.example.org\n"),
+        ("conf.d/2.conf", files),
+        ("conf.d/.3.conf", "timeout 3\n"),
+    ] {
+        std::fs::write(folder.join(name), text).unwrap();
+    }
+    let mut translate = Command::new(binary());
+    let output = translate.args(["config", "translate"]).arg(folder.join("redis.conf")).output();
+    let output = output.unwrap();
+    let [toml, said] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+    let settings = "tls-nodes = true\nadvertise-name = \"db.example.org\"\nport = 2\n";
+    assert!(toml.starts_with(settings) && !toml.contains("timeout"), "{toml}");
+    assert!(
+        said.contains("leaves out rename-command") && said.contains("none/*: no file"),
+        "{said}"
+    );
+}

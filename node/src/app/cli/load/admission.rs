@@ -27,6 +27,11 @@ impl Admission {
         Self { keyspace, request_bytes, replaced: None, has_begun: false, postponed: None }
     }
 
+    /// Whether the server is a Driftless node, whose rules this program knows.
+    pub(super) fn is_for_node(&self) -> bool {
+        self.request_bytes.is_some()
+    }
+
     /// The command to send instead of this one, if it needs a change. Without words, none is sent.
     pub(super) fn admit(&mut self, place: Place, words: &[&[u8]]) -> io::Result<Option<Words>> {
         self.adapt(place, words).map_err(|why| {

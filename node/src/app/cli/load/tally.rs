@@ -61,6 +61,11 @@ impl Tally {
         self.done > 0
     }
 
+    /// Whether there were commands, and all have failed.
+    pub(super) fn has_only_failed(&self) -> bool {
+        self.done == 0 && self.failed > 0
+    }
+
     /// The numbers of commands that are done and that have failed.
     pub(super) fn finish(mut self) -> (u64, u64) {
         if self.shown > MOST_SHOWN {

@@ -45,7 +45,7 @@ pub(super) fn restore(
 }
 
 /// The command that restores a user; `None` for a `default` that nobody has changed.
-fn command(user: &User) -> Option<Vec<&[u8]>> {
+pub(super) fn command(user: &User) -> Option<Vec<&[u8]>> {
     let mut rules: Vec<&[u8]> = user.rules.iter().map(Vec::as_slice).collect();
     rules.retain(|rule| !is_among(&WITHOUT_EFFECT, rule));
     let mut command = vec![b"ACL".as_slice(), b"SETUSER", &user.name];

@@ -1,0 +1,35 @@
+//! Flags that the chosen task of the client does not use.
+
+use super::Cli;
+
+/// A warning for each such flag. Fails if a load would overwrite keys that a flag seems to spare.
+pub(super) fn check(cli: &Cli) -> Result<Vec<String>, String> {
+    let (loads, saves, watches) = (cli.load.is_some(), cli.save.is_some(), cli.watch.is_some());
+    let (has_command, has_servers) = (!cli.command.is_empty(), !cli.servers.is_empty());
+    let has_pattern = cli.pattern != "*";
+    let misleading = [("--pattern", has_pattern), ("--scan", cli.scan), ("--save", saves)];
+    if let Some((flag, _)) = misleading.iter().find(|(_, is_given)| loads && *is_given) {
+        return Err(format!(
+            "{flag} cannot be used with a load, which writes all keys of its file"
+        ));
+    }
+    let has_retries = (cli.retries, cli.retry_delay_ms, cli.timeout_ms)
+        != (super::RETRIES, super::RETRY_DELAY_MS, super::TIMEOUT_MS);
+    let has_node = cli.host != super::HOST || cli.port != super::PORT;
+    let all = [
+        ("--pattern", has_pattern && !cli.scan, "it needs --scan"),
+        ("--scan", cli.scan && (saves || watches), "--save or --watch is given"),
+        ("--pipe", cli.pipe && watches, "--watch is given"),
+        ("--keys-only", cli.keys_only && !loads, "it needs --load"),
+        ("-n", cli.keyspace > 0 && saves, "a backup has all keyspaces"),
+        ("-r", cli.repeat != 1 && !has_command, "it needs a command"),
+        ("-x", cli.last_from_stdin && !has_command, "it needs a command"),
+        ("-i", cli.interval != 0.0 && cli.repeat == 1, "it needs -r"),
+        ("--cert", cli.secure.cert.is_some() && !cli.secure.tls, "it needs --tls"),
+        ("the retries and time limits", has_retries && !has_servers, "they need --servers"),
+        ("-h, -p and -n", (has_node || cli.keyspace > 0) && has_servers, "--servers is given"),
+        ("the command", has_command && has_servers, "--servers reads the standard input"),
+    ];
+    let idle = all.into_iter().filter(|(_, is_idle, _)| *is_idle);
+    Ok(idle.map(|(flag, _, why)| format!("ignores {flag}, because {why}")).collect())
+}

@@ -1,0 +1,99 @@
+//! Backups at `s3://` addresses.
+
+use std::process::Command;
+
+use driftless_tests::cluster::{binary, until};
+use driftless_tests::http::get;
+
+use super::Node;
+use super::bucket::{ACCESS_KEY, Bucket};
+
+/// Runs the client with an access key. Returns its last line, as an error if it has failed.
+fn run(node: &Node, bucket: &Bucket, key: &str, words: [&str; 2]) -> Result<String, String> {
+    let mut client = Command::new(binary());
+    client.args(["cli", "-p", &node.0.address(0).port().to_string()]).args(words).env_clear();
+    client.env("AWS_ENDPOINT_URL", &bucket.endpoint);
+    let output = client.env("AWS_ACCESS_KEY_ID", key).env("AWS_SECRET_ACCESS_KEY", "s").output();
+    let output = output.expect("the client starts and ends");
+    let last = |text: &[u8]| String::from_utf8_lossy(text).lines().last().unwrap_or("").to_owned();
+    if output.status.success() { Ok(last(&output.stdout)) } else { Err(last(&output.stderr)) }
+}
+
+#[test]
+fn a_backup_of_several_parts_outlasts_broken_connections() {
+    let (node, bucket) = (Node::start(), Bucket::start());
+    node.ask("setrange large 9000000 end");
+    bucket.state().lost_parts = 1;
+    run(&node, &bucket, ACCESS_KEY, ["--save", "s3://b/a/backup.rdb"]).unwrap();
+    assert!(bucket.state().objects["a/backup.rdb"].starts_with(b"REDIS0009"));
+    node.ask("flushall");
+    bucket.state().cut_after = Some(2_000_003);
+    run(&node, &bucket, ACCESS_KEY, ["--load", "s3://b/a/backup.rdb"]).unwrap();
+    assert_eq!(node.ask("getrange large 9000000 -1"), "end");
+}
+
+#[test]
+fn a_failed_upload_names_its_cause_and_leaves_nothing() {
+    let (node, bucket) = (Node::start(), Bucket::start());
+    let fails = |key: &str, address: &str, says: &str| {
+        let error = run(&node, &bucket, key, ["--save", address]).unwrap_err();
+        assert!(error.contains(says) && !error.contains("X-Amz"), "{error}");
+        let state = bucket.state();
+        assert!(state.objects.is_empty() && state.uploads.is_empty(), "{says}");
+    };
+    fails("", "s3://b/x", "S3 needs AWS_ACCESS_KEY_ID");
+    fails("other", "s3://b/x", "InvalidAccessKeyId: It's so (check AWS_ACCESS_KEY_ID)");
+    fails(ACCESS_KEY, "s3://c/x", "NoSuchBucket");
+    fails(ACCESS_KEY, "s3://b/x/", "name an object");
+    bucket.state().fails_late = true;
+    fails(ACCESS_KEY, "s3://b/x", "InternalError");
+    bucket.state().lost_parts = u32::MAX;
+    fails(ACCESS_KEY, "s3://b/x.gz", "the connection to 127.0.0.1:");
+}
+
+#[test]
+fn a_load_takes_only_the_object_that_it_has_checked() {
+    let (node, bucket) = (Node::start(), Bucket::start());
+    let fails = |address: &str, says: &str| {
+        let error = run(&node, &bucket, ACCESS_KEY, ["--load", address]).unwrap_err();
+        assert!(error.contains(says) && !error.contains("damaged"), "{error}");
+        assert_eq!(node.ask("dbsize"), "0");
+    };
+    fails("s3://b/x.gz", "NoSuchKey");
+    run(&node, &bucket, ACCESS_KEY, ["--save", "s3://b/x.gz"]).unwrap();
+    bucket.state().replacement = Some(b"set key value\n".repeat(20));
+    bucket.state().cut_after = Some(50);
+    fails("s3://b/x.gz", "was replaced");
+    bucket.state().cut_after = None;
+    bucket.state().objects.insert("y".to_owned(), b"set other value\n".to_vec());
+    fails("s3://b/y", "was replaced");
+}
+
+#[test]
+fn a_node_rotates_its_objects_only_after_a_good_backup() {
+    let (mut node, bucket) = (Node::start(), Bucket::start());
+    let flags = ["--backup-dir=s3://b/db", "--backup-keep=2", "--s3-endpoint", &bucket.endpoint];
+    node.0.set_variable(0, "AWS_ACCESS_KEY_ID", ACCESS_KEY);
+    node.0.set_variable(0, "AWS_SECRET_ACCESS_KEY", "s");
+    node.restart(&flags);
+    let keys = || bucket.state().objects.keys().cloned().collect::<Vec<_>>();
+    bucket.state().objects.insert("db/other".to_owned(), Vec::new());
+    assert_eq!([node.ask("save"), node.ask("save")], ["OK"; 2]);
+    let before = keys();
+
+    bucket.state().fails_late = true;
+    assert!(node.ask("save").contains("InternalError"));
+    let metrics = get(node.0.http_address(0), "/metrics").body;
+    assert!(String::from_utf8_lossy(&metrics).contains("\ndriftless_backup_failed 1"));
+    assert_eq!(keys(), before);
+
+    bucket.state().fails_late = false;
+    let unfinished = [before[0].clone(), "db/other".to_owned()];
+    bucket.state().uploads.extend(unfinished.map(|key| (key, [].into())));
+    node.restart(&flags);
+    until("it finds its backups", || (node.ask("lastsave") != "0").then_some(()));
+    assert_eq!(node.ask("save"), "OK");
+    let after = keys();
+    assert_eq!((after.len(), &after[0], &after[2]), (3, &before[1], &before[2]));
+    assert!(bucket.state().uploads.keys().eq(["db/other"]));
+}
