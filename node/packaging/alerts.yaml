@@ -9,6 +9,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "Clients are not affected while a majority of the copies of each partition is up. Run `driftless status`."
+      # The other critical alerts need a node that reports. This one also fires without any target.
+      - alert: DriftlessClusterDown
+        expr: absent(up{job="driftless"} == 1)
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "no node answers"
+          description: "Start the nodes. If they run, check the network and the metrics-token of Prometheus."
       - alert: DriftlessNoLeader
         expr: max(driftless_partitions_without_leader) > 0
         for: 30s

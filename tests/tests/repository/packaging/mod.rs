@@ -223,6 +223,10 @@ fn the_service_runs_a_node_that_needs_a_password() {
     variables.insert("DRIFTLESS_PASSWORD".to_owned(), "secret".to_owned());
     let settings = settings(&variables);
     assert_eq!(settings["data-dir"], format!("/var/lib/{}", given("StateDirectory=")));
+    let advised = file("driftless.env");
+    let (_, backups) = advised.split_once("BACKUP_DIR=/var/lib/").expect("it names a directory");
+    let writable = format!("StateDirectory={}", backups.lines().next().unwrap_or_default());
+    assert!(unit.lines().any(|line| line == writable), "the service cannot write backups");
     let clients: u64 = settings["max-clients"].parse().expect("a number");
     let files: u64 = given("LimitNOFILE=").parse().expect("a number");
     assert!(files > 2 * clients, "{files} files are too few for {clients} clients");
