@@ -82,9 +82,7 @@ pub async fn run_with(
     reserve_files(&settings);
     let tls = Tls::with(&settings, &extras)?;
     net::spawn(tls.clone().reload_on_change());
-    for warning in settings.check_effects(&extras)? {
-        tracing::warn!("{warning}");
-    }
+    check_effects(&settings, &extras)?;
     let found = disks.peek()?;
     // A founder of a cluster that has grown must not found it again, even if its log is lost.
     settings.membership.joined |= !disks.addresses().is_empty();
@@ -159,6 +157,13 @@ pub async fn unless_stopped<T>(
         }
         done = step => Ok(Some(done)),
     }
+}
+
+fn check_effects(settings: &Settings, extras: &Extras) -> Result<(), NodeError> {
+    for warning in settings.check_effects(extras)? {
+        tracing::warn!("{warning}");
+    }
+    Ok(())
 }
 
 fn reserve_files(settings: &Settings) {

@@ -154,7 +154,7 @@ impl LocalCluster {
         self.nodes.iter().filter(|node| !node.removed)
     }
 
-    /// Fails if another process listens on a port of a stopped node, so that no node starts in vain.
+    /// Fails if another process listens on a port of a stopped node, before any node starts.
     /// It may be a node of a copy of this folder, which the others would take for their own.
     pub(crate) fn check_ports(&self) -> Result<(), Failure> {
         // A port that an outgoing connection holds by chance cannot be bound either.

@@ -2,8 +2,8 @@
 //! Redis can start on it.
 //!
 //! The header leaves before the contents are known. So a file gets its version at the end. Bytes
-//! that cannot be changed then have [`STREAMED`]. Redis takes each form that it knows from a file of
-//! any version, and refuses a file with another form.
+//! that cannot be changed then have [`STREAMED`]. Redis takes each form that it knows from a file
+//! of any version, and refuses a file with another form.
 
 use std::fs::File;
 use std::io;

@@ -1,8 +1,8 @@
 //! Reads an object as a stream, as often as wanted.
 //!
-//! **Invariant: all bytes are of the version that was opened.** So a second pass gets what the first
-//! one has checked. A connection that breaks is replaced at the same byte, because servers close
-//! those of slow readers.
+//! **Invariant: all bytes are of the version that was opened.** So a second pass gets what the
+//! first one has checked. A connection that breaks is replaced at the same byte, because servers
+//! close those of slow readers.
 
 use std::io::{self, Read};
 

@@ -1,5 +1,5 @@
-//! A start that is refused changes nothing, a flag that is forgotten deletes nothing, and no flag is
-//! ignored in silence.
+//! A start that is refused changes nothing, a flag that is forgotten deletes nothing, and no flag
+//! is ignored in silence.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};

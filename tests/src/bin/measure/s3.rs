@@ -44,7 +44,9 @@ pub(crate) fn run(arguments: &S3) -> Result<(), Failure> {
     source.reserve();
     source.set_arguments(0, &NODE);
     source.set_variable(0, "DRIFTLESS_BACKUP_DIR", &format!("s3://{BUCKET}/scheduled"));
-    server.variables().iter().for_each(|(name, value)| source.set_variable(0, name, value));
+    for (name, value) in server.variables() {
+        source.set_variable(0, name, &value);
+    }
     source.restart(0);
 
     let small = round_trip(&server, &source, arguments.small_mb)?;
