@@ -43,11 +43,11 @@ use std::pin::pin;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use driftless::disk::{self, Claim};
+use driftless::disk::{self, Claim, Keeping};
 use driftless::link::Newcomer;
 use driftless::node::{Recovered, Stage};
 use driftless::settings::{ExtraFlags, Extras, Flags, Recipe, RingSummary, Settings, find};
-use driftless::{NodeError, log, node};
+use driftless::{NodeError, log, node, offline};
 use driftless_core::Keyspace;
 use driftless_core::config::Bug;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -222,7 +222,7 @@ fn serve(
     accept_loss: bool,
 ) -> Result<(), NodeError> {
     let (flags, extra) = flags.with_file_and(extra)?;
-    let extras = Extras::check(&extra)?;
+    let mut extras = Extras::check(&extra)?;
     let mut flags = flags.with_address_of_name(&extras)?.with_recipe()?;
     if interactive {
         flags = ask(flags).map_err(NodeError::system("asking"))?;
@@ -231,7 +231,10 @@ fn serve(
     let unnamed = flags.asks_for_number() && flags.data_dir.is_none();
     let (number, lock) = unnamed.then(|| disk::vacant_directory(&flags)).flatten().unzip();
     flags.node_num = flags.node_num.or(number);
-    let kept = if unnamed && number.is_none() { None } else { older::recall(&flags, check)? };
+    let mut kept = if unnamed && number.is_none() { None } else { older::recall(&flags, check)? };
+    if let Some((flags, _)) = &mut kept {
+        extras = Keeping::read(&flags.data_dir())?.complete(flags, extra)?;
+    }
     if check {
         let kept = kept.map(|(flags, _)| Settings::check_founded(&flags));
         return config::print(&kept.unwrap_or_else(|| Settings::check(&flags))?, &extras);
@@ -243,9 +246,6 @@ fn serve(
     let (settings, joined) = if let Some((flags, membership)) = kept {
         let settings = Settings { membership, ..Settings::check_founded(&flags)? };
         set_up(&settings)?;
-        let (path, engines) = (&settings.own.data_dir, settings.shared.engines);
-        let tell = &mut |text: &str| tracing::warn!("{text}");
-        driftless::offline::set_engines(path, engines, lock.as_ref(), tell)?;
         (settings, None)
     } else {
         let newcomer = Newcomer::with(&flags, &extras)?;
@@ -255,7 +255,7 @@ fn serve(
         joined?
     };
     let settings = Settings { accept_loss, ..settings };
-    let claim = Claim::new(&settings).holding(lock);
+    let claim = Claim::new(&settings).holding(lock).with_any_engines(offline::set_engines);
     let report = |stage, settings: &Settings, recovered: &Recovered| match stage {
         Stage::Open => {
             if recovered.ring.epoch > 0 {
