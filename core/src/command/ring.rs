@@ -18,7 +18,7 @@ use crate::command::spec::{Argument, Spec};
 use crate::command::table::CommandId;
 use crate::ids::{Key, Keyspace, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
-use crate::ring::{Ack, Change, Kind, Level, Ring, Setting, State};
+use crate::ring::{Ack, Change, Kind, Level, MIGRATION, Migration, Ring, Setting, State};
 use crate::store::Store;
 
 /// The command by which the leader of partition 0 changes the ring. Nobody else may send it.
@@ -222,6 +222,8 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     ];
     texts.extend((!ring.wanted_colocation().is_empty()).then_some(("colocate", &*prefixes)));
     texts.extend(ring.has_atomic_multi_key().then_some(("atomic-multi-key", "yes")));
+    let migration = Some(ring.migration()).filter(|it| *it != Migration::None);
+    texts.extend(migration.map(|it| (MIGRATION, it.name())));
     let unusual = settings.ack.iter().enumerate().filter(|(_, ack)| **ack != Ack::Majority);
     let acks = unusual.map(|(keyspace, ack)| format!("ack.{keyspace} {}", ack.name()));
     let kinds = ring.eventual_keyspaces().iter().map(|it| format!("kind.{} eventual", it.0));

@@ -54,10 +54,16 @@ impl Ring {
                  backup into a new cluster with more partitions"
             )
         });
-        [self.advice_on_replicas(), upgrade, spare, self.advice_on_empty_nodes()]
-            .into_iter()
-            .flatten()
-            .collect()
+        [
+            self.migration.advice(),
+            self.advice_on_replicas(),
+            upgrade,
+            spare,
+            self.advice_on_empty_nodes(),
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
     }
 
     /// The command that colocates the prefixes with many transactions across partitions, in a

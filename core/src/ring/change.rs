@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::colocate::COLOCATE;
+use super::migration::MIGRATION;
 use super::{Ack, Failure, Kind, Level, MOST_COPIES, Member, NodeRole, Ring, Row, State, Step};
 use crate::config::{Bug, planted};
 use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
@@ -149,6 +150,7 @@ impl Ring {
     pub(crate) fn set_by_name(&mut self, name: &str, value: &str) -> Result<(), String> {
         let (switch, values) = match name {
             COLOCATE => return self.set_colocation(value),
+            MIGRATION => return self.set_migration(value),
             THIRD_REPLICA => (&mut self.third_replica, "on or off"),
             ATOMIC_MULTI_KEY => (&mut self.atomic_multi_key, "yes or no"),
             _ => return self.set(Setting::parse(name, value)?),

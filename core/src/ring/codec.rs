@@ -22,8 +22,8 @@ use super::eventual::Eventual;
 use super::reshard::{GivenUp, MOST_DOUBLINGS};
 use super::rows::Rows;
 use super::{
-    Ack, Change, Closing, Failure, Level, MOST_COPIES, Member, NodeRole, Participant, Phase,
-    Reshard, Ring, Row, Settings, State, Step, ZONE_BYTES,
+    Ack, Change, Closing, Failure, Level, MOST_COPIES, Member, Migration, NodeRole, Participant,
+    Phase, Reshard, Ring, Row, Settings, State, Step, ZONE_BYTES,
 };
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
@@ -37,6 +37,8 @@ const THIRD_REPLICA: u8 = 1;
 const ATOMIC_MULTI_KEY: u8 = 2;
 const COLOCATES_QUEUES: u8 = 4;
 const PREFIXES_FOLLOW: u8 = 8;
+/// From [`Level::RELEASE_0_4`] on, the two bits from this one up hold the [`Migration`].
+const MIGRATION_SHIFT: u8 = 4;
 
 const JOIN: u8 = 1;
 const REACHED: u8 = 2;
@@ -121,6 +123,7 @@ impl Ring {
             level: Level::FIRST,
             third_replica: false,
             atomic_multi_key: false,
+            migration: Migration::None,
             colocation: Colocation::NONE,
             eventual: Eventual::default(),
             closing: None,
@@ -176,6 +179,7 @@ impl Ring {
         let flag = |is_set, flag| if is_set { flag } else { 0 };
         list | flag(self.third_replica, THIRD_REPLICA)
             | flag(self.atomic_multi_key, ATOMIC_MULTI_KEY)
+            | (self.migration as u8) << MIGRATION_SHIFT
     }
 
     fn put_flags(&self, bytes: &mut Vec<u8>) {
@@ -189,6 +193,9 @@ impl Ring {
         let flags = reader.u8()?;
         self.third_replica = flags & THIRD_REPLICA != 0;
         self.atomic_multi_key = flags & ATOMIC_MULTI_KEY != 0;
+        if self.level >= Level::RELEASE_0_4 {
+            self.migration = Migration::ALL[usize::from(flags >> MIGRATION_SHIFT & 3)];
+        }
         if flags & PREFIXES_FOLLOW != 0 {
             self.colocation = Colocation::take(reader)?;
         } else if flags & COLOCATES_QUEUES != 0 {

@@ -16,6 +16,7 @@ mod eventual;
 mod founding;
 mod kind;
 mod level;
+mod migration;
 mod plan;
 mod reshard;
 mod rows;
@@ -32,6 +33,7 @@ use crate::placement::{Colocation, Partitioning, Placement};
 pub use change::{Change, Participant, Setting};
 pub use kind::{Closing, Failure, Kind};
 pub use level::Level;
+pub(crate) use migration::{MIGRATION, Migration};
 pub use plan::Silent;
 pub use reshard::{Phase, Reshard, Step};
 pub use rows::Row;
@@ -70,6 +72,7 @@ pub struct Ring {
     third_replica: bool,
     /// See [`Ring::has_atomic_multi_key`].
     atomic_multi_key: bool,
+    migration: Migration,
     /// See [`Ring::wanted_colocation`].
     colocation: Colocation,
     eventual: Eventual,
@@ -185,6 +188,7 @@ impl Ring {
             level: Level::SPOKEN,
             third_replica: false,
             atomic_multi_key: false,
+            migration: Migration::None,
             colocation: Colocation::NONE,
             eventual: Eventual::default(),
             closing: None,

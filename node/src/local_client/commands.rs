@@ -15,7 +15,7 @@ const DOES_NOT_FIT: &str = "ERR Only commands on keys that answer at once run he
 
 /// The beginnings of errors that refuse a script before it runs.
 const BEFORE_A_SCRIPT: &[&str] =
-    &["NOAUTH", "NOSCRIPT", "ERR Error compiling script", "ERR Function not found"];
+    &["NOAUTH", "NOSCRIPT", "READONLY", "ERR Error compiling script", "ERR Function not found"];
 
 /// A page of keys ends early once they have this many bytes.
 const PAGE_BYTES: usize = 2 << 20;
@@ -105,7 +105,7 @@ impl CommandError {
     pub(super) fn of(error: String) -> Self {
         match error.split_once(' ').map_or(error.as_str(), |(code, _)| code) {
             "NOAUTH" | "WRONGPASS" => Self::Unauthenticated(error),
-            "NOPERM" => Self::Forbidden(error),
+            "NOPERM" | "READONLY" => Self::Forbidden(error),
             "GONE" => Self::Gone(error),
             "PARTIAL" => Self::Partial(error),
             "UNKNOWN" => Self::Uncertain(error),

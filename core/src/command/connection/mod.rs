@@ -135,6 +135,8 @@ pub struct Connection {
     /// Its options, while CLIENT TRACKING is on.
     pub tracking: Option<Box<TrackingOptions>>,
     pub(crate) rdb: sync::RdbRequest,
+    /// Whether it copies keys from another server, and so may write during a migration.
+    pub(crate) is_importer: bool,
     replies: Replies,
 }
 
@@ -252,6 +254,7 @@ impl Connection {
             is_monitor: false,
             tracking: None,
             rdb: sync::RdbRequest::None,
+            is_importer: false,
             replies: Replies::On,
         }
     }
@@ -381,6 +384,7 @@ impl Connection {
         self.no_evict = false;
         self.no_touch = false;
         self.read_only = false;
+        self.is_importer = false;
         (self.notices, self.ack) = (false, None);
         (self.is_monitor, self.tracking) = (false, None);
         self.transaction = None;

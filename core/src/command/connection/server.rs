@@ -1,7 +1,7 @@
 //! The other commands on the server: MONITOR, ROLE, SHUTDOWN, TIME, WAIT, and refused ones.
 
 use crate::command::connection::backup::NOTHING_TO_SAVE;
-use crate::command::connection::sync::{NO_REPLICATION, replconf, sync};
+use crate::command::connection::sync::{NO_REPLICATION, NO_STREAM, replconf, sync};
 use crate::command::connection::{Caller, Effect, OPERATOR, ReplicaFacts, container, help};
 use crate::command::run::Run;
 use crate::command::scope::Scope;
@@ -14,6 +14,7 @@ use crate::resp::{Args, Reply, put_decimal};
 
 const SAVED: Run = Run::Answer(|_, _, reply| reply.error(NOTHING_TO_SAVE));
 const NOT_REDIS: Run = Run::Answer(|_, _, reply| reply.error(NO_REPLICATION));
+const NO_PSYNC: Run = Run::Answer(|_, _, reply| reply.error(NO_STREAM));
 const NO_SLEEP: Run = Run::Answer(|_, _, reply| {
     reply.error("ERR DEBUG SLEEP would stop the whole node: not allowed");
 });
@@ -56,7 +57,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Depends on subcommand.",
     ),
     help("object|help", "generic", "6.2.0").categories(KEYSPACE),
-    Spec::new("psync", -3, NOT_REDIS, ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI).docs(
+    Spec::new("psync", -3, NO_PSYNC, ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI).docs(
         "server",
         "2.8.0",
         "Not supported: the cluster has its own replication.",
@@ -65,7 +66,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     Spec::new("replconf", -1, Run::Answer(replconf), OPERATOR | ALLOW_BUSY).docs(
         "server",
         "3.0.0",
-        "Prepares a SYNC, for `redis-cli --rdb`.",
+        "Prepares a SYNC for `redis-cli --rdb`, or an import by `driftless follow`.",
         "O(1)",
     ),
     Spec::new("replicaof", 3, NOT_REDIS, ADMIN | NOSCRIPT | STALE | NO_ASYNC_LOADING)

@@ -1,5 +1,6 @@
-//! REPLCONF and SYNC, as far as `redis-cli --rdb` needs them. The engine only checks the request,
-//! and closes the client. The driver then keeps the connection, and sends a backup on it.
+//! REPLCONF and SYNC, as far as `redis-cli --rdb` and `driftless follow` need them. For SYNC, the
+//! engine only checks the request, and closes the client. The driver then keeps the connection, and
+//! sends a backup on it.
 
 use alloc::vec::Vec;
 
@@ -9,6 +10,9 @@ use crate::resp::{Args, ArgsBuffer, Reply};
 
 pub(super) const NO_REPLICATION: &str =
     "ERR replication of Redis is not supported: this cluster replicates by itself";
+/// After this code, a replica waits for a second. After ERR, it reconnects at once.
+pub(super) const NO_STREAM: &str =
+    "NOMASTERLINK replication of Redis is not supported: this cluster replicates by itself";
 const NO_RIGHTS: &str = "NOPERM SYNC sends a backup, which needs +backup +acl|list %R~*";
 const BACKUP_BEGIN: CommandId = CommandId::named("backup|begin");
 
@@ -21,11 +25,13 @@ pub(crate) enum RdbRequest {
     Granted,
 }
 
-/// REPLCONF capa name, and REPLCONF rdb-only 1.
+/// REPLCONF capa name, REPLCONF rdb-only 1, and REPLCONF import 1.
 pub(super) fn replconf(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     let is = |option: &[u8]| args.len() == 3 && args.at(1).eq_ignore_ascii_case(option);
     if is(b"rdb-only") && args.at(2) == b"1" && !caller.connection.within {
         caller.connection.rdb = RdbRequest::Announced;
+    } else if is(b"import") && args.at(2) == b"1" && !caller.connection.within {
+        caller.connection.is_importer = true;
     } else if !is(b"capa") {
         return reply.error(NO_REPLICATION);
     }

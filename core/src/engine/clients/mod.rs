@@ -210,7 +210,10 @@ impl Clients {
         let Self { checks, users, resharding, tracking, scripts, .. } = self;
         let judges = Judges { users, resharding, tracking, scripts };
         match checks.admit(&command, judges, partitions, context) {
-            Err(Stop::Wait) => return Admission::Busy,
+            Err(Stop::Wait) => {
+                checks.other_writers.report(&self.router, partitions, context);
+                return Admission::Busy;
+            }
             Err(Stop::Refuse(bar)) => admit::refuse(command, bar, &mut self.refusals, context),
             Ok(()) if self.is_observed => self.run_observed(command, partitions, context),
             Ok(()) => self.run(&command, partitions, context),

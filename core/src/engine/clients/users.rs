@@ -16,6 +16,7 @@ use crate::command::access::{self, User};
 use crate::command::{self, Scope, Spec, kept_users};
 use crate::config::{EngineConfig, planted};
 use crate::context::Context;
+use crate::engine::clients::admit::migration::bars_waiter;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
 use crate::engine::clients::backup::needs_no_leader;
 use crate::engine::clients::router::Router;
@@ -248,17 +249,20 @@ impl Users {
         account.user.check(spec, args).err().filter(|_| !connection.is_of_node).map(Bar::Denied)
     }
 
-    /// The error for a command that has waited, if its user has lost the right to it meanwhile.
+    /// The error for a command that has waited, if its client has lost the right to it meanwhile.
     pub(super) fn recheck(
         &self,
         command: &StoredCommand,
         context: &Context<'_>,
     ) -> Option<Vec<u8>> {
         let StoredCommand { spec, ticket, .. } = *command;
-        let is_needed = self.accounts.restricted() && context.sessions.is_open(ticket);
+        let read_only = bars_waiter(spec, context).then_some(Bar::ReadOnly);
+        let may_be_barred = self.accounts.restricted() || read_only.is_some();
+        let is_needed = may_be_barred && context.sessions.is_open(ticket);
         let client = context.sessions.client(ticket.client).filter(|_| is_needed)?;
         let (mut buffer, mut error) = (ArgsBuffer::default(), Vec::new());
-        let bar = self.bar(client, (spec, &command.args(&mut buffer)), true, context.config)?;
+        let args = command.args(&mut buffer);
+        let bar = read_only.or_else(|| self.bar(client, (spec, &args), true, context.config))?;
         let connection = &client.connection;
         bar.put(spec, connection.user(), &mut Reply::new(&mut error, connection.proto));
         Some(error)

@@ -5,6 +5,7 @@
 
 mod founding;
 mod full;
+pub(super) mod migration;
 mod order;
 pub(super) mod raising;
 mod refusal;
@@ -26,6 +27,7 @@ use crate::session::{Client, Kind};
 
 use founding::Founding;
 use full::RoomCheck;
+use migration::OtherWriters;
 use order::Order;
 use raising::Raising;
 pub(super) use refusal::{Bar, refuse, refuse_unresolved};
@@ -114,6 +116,7 @@ impl<'a> Offered<'a> {
 #[derive(Debug)]
 pub(in crate::engine) struct Checks {
     founding: Founding,
+    pub(super) other_writers: OtherWriters,
     pub(in crate::engine) raising: Raising,
     room: RoomCheck,
     removals: Removals,
@@ -133,6 +136,7 @@ impl Checks {
     pub(super) fn new(settings: &Settings) -> Self {
         Self {
             founding: Founding::default(),
+            other_writers: OtherWriters::default(),
             raising: Raising::default(),
             room: RoomCheck::default(),
             removals: Removals::default(),
@@ -154,6 +158,7 @@ impl Checks {
         check_subscriber(command)?;
         check_pause(command, partitions, context)?;
         self.founding.check(command, context)?;
+        self.other_writers.check(command, partitions, context)?;
         self.raising.check_level(command, context)?;
         self.room.check(command, partitions, context)?;
         if command.queues {

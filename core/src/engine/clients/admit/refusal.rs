@@ -32,6 +32,10 @@ pub(in crate::engine::clients) enum Bar {
     Level(Obstacle),
     /// Its client has subscribed in RESP2.
     Subscribed,
+    /// It writes during a read-only migration.
+    ReadOnly,
+    /// It writes during an open migration, and the ring has not recorded that in time.
+    Unrecorded,
 }
 
 impl Bar {
@@ -43,6 +47,12 @@ impl Bar {
                 reply.error("LOADING the users of the cluster are not known yet: try again later");
             }
             Self::Unfounded => reply.error("TRYAGAIN the cluster is still being founded"),
+            Self::ReadOnly => reply.error(
+                "READONLY You can't write during a migration: it ends with `driftless follow --finish`",
+            ),
+            Self::Unrecorded => {
+                reply.error("TRYAGAIN The ring cannot record a write during the migration");
+            }
             Self::Denied(denied) => put_denied(spec, denied, user, reply),
             Self::Unmergeable(refusal) => refusal.put(reply),
             Self::Full(node) => node.put(reply),
