@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use driftless::NodeError;
 use driftless::settings::Flags;
-use driftless::tls::{Trust, to_server};
+use driftless::tls::{Trust, to_public_server, to_server};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ pub(crate) struct Secure {
 
     #[arg(long)]
     pub(super) tls: bool,
-    /// Authorities (PEM) that may sign the certificate of the server
+    /// Authorities (PEM) that may sign the certificate of the server [default: the system's]
     #[arg(long, requires = "tls", value_name = "FILE")]
     pub(super) cacert: Option<PathBuf>,
     /// Certificate of this client (PEM)
@@ -158,13 +158,13 @@ impl Secure {
             return Ok(Link::Plain(stream));
         }
         let trust = match &self.cacert {
-            Some(path) if self.any_name => Trust::Signed(path.clone()),
-            Some(path) => Trust::Named(path.clone()),
-            None if self.insecure => Trust::Anybody,
-            None => return Err(io::Error::other("--tls needs --cacert FILE, or --insecure")),
+            Some(path) if self.any_name => Some(Trust::Signed(path.clone())),
+            Some(path) => Some(Trust::Named(path.clone())),
+            None => self.insecure.then_some(Trust::Anybody),
         };
         let own = self.cert.as_deref().zip(self.key.as_deref());
-        let rules = to_server(&trust, own).map_err(|error| match error {
+        let rules = trust.map_or_else(|| to_public_server(own), |trust| to_server(&trust, own));
+        let rules = rules.map_err(|error| match error {
             NodeError::Setting { name, problem } => io::Error::other(format!("--{name} {problem}")),
             error => io::Error::other(error),
         })?;

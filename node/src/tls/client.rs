@@ -1,7 +1,7 @@
 //! TLS for the other programs of this crate, which connect to a node as clients.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use rustls::ClientConfig;
 use rustls::RootCertStore;
@@ -31,18 +31,42 @@ pub fn to_server(
     trust: &Trust,
     shown: Option<(&Path, &Path)>,
 ) -> Result<Arc<ClientConfig>, NodeError> {
-    let provider = Arc::new(ring::default_provider());
     let verifier: Arc<dyn ServerCertVerifier> = match trust {
-        Trust::Named(path) => {
-            let roots = authorities("cacert", path)?;
-            let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider.clone());
-            verifier.build().map_err(|error| NodeError::setting("cacert", error.to_string()))?
-        }
+        Trust::Named(path) => by_name(authorities("cacert", path)?)?,
         Trust::Signed(path) => Arc::new(NodeVerifier::new(authorities("cacert", path)?)),
-        Trust::Anybody => {
-            Arc::new(AnyVerifier(NodeVerifier::new(Arc::new(RootCertStore::empty()))))
-        }
+        Trust::Anybody => Arc::new(AnyVerifier),
     };
+    configure(verifier, shown)
+}
+
+/// Like [`to_server`], for a server whose certificate is signed by an authority of the operating
+/// system. `SSL_CERT_FILE` and `SSL_CERT_DIR` name other authorities.
+pub fn to_public_server(shown: Option<(&Path, &Path)>) -> Result<Arc<ClientConfig>, NodeError> {
+    static ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        Arc::new(roots)
+    });
+    if ROOTS.is_empty() {
+        return Err(NodeError::setting(
+            "cacert",
+            "is needed, because the system has no authorities",
+        ));
+    }
+    configure(by_name(Arc::clone(&ROOTS))?, shown)
+}
+
+fn by_name(roots: Arc<RootCertStore>) -> Result<Arc<WebPkiServerVerifier>, NodeError> {
+    let provider = Arc::new(ring::default_provider());
+    let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider);
+    verifier.build().map_err(|error| NodeError::setting("cacert", error.to_string()))
+}
+
+fn configure(
+    verifier: Arc<dyn ServerCertVerifier>,
+    shown: Option<(&Path, &Path)>,
+) -> Result<Arc<ClientConfig>, NodeError> {
+    let provider = Arc::new(ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .expect(VERSIONS)

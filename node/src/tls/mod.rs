@@ -18,7 +18,7 @@ use rustls::server::ClientHello;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{sleep, timeout};
 
-pub use client::{Trust, to_server};
+pub use client::{Trust, to_public_server, to_server};
 
 pub use crate::compat::tls::*;
 use crate::error::NodeError;

@@ -18,8 +18,11 @@ use rustls::{
 };
 
 /// Accepts any server. The connection is encrypted, but the server may be an impostor.
+///
+/// An impostor can sign with a certificate of its own, so signatures are not checked either. That
+/// would only refuse certificates which webpki cannot parse, such as those of X.509 version 1.
 #[derive(Debug)]
-pub(super) struct AnyVerifier(pub(super) NodeVerifier);
+pub(super) struct AnyVerifier;
 
 impl ServerCertVerifier for AnyVerifier {
     fn verify_server_cert(
@@ -35,24 +38,24 @@ impl ServerCertVerifier for AnyVerifier {
 
     fn verify_tls12_signature(
         &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
+        _message: &[u8],
+        _certificate: &CertificateDer<'_>,
+        _signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, certificate, signed)
+        Ok(HandshakeSignatureValid::assertion())
     }
 
     fn verify_tls13_signature(
         &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
+        _message: &[u8],
+        _certificate: &CertificateDer<'_>,
+        _signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, certificate, signed)
+        Ok(HandshakeSignatureValid::assertion())
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
+        ring::default_provider().signature_verification_algorithms.supported_schemes()
     }
 }
 

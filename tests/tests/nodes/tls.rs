@@ -299,14 +299,16 @@ fn command_line(cluster: &Cluster, place: &Place, client: &Pair) {
     let port = cluster.address(1).port().to_string();
     let run = |arguments: &[&str]| {
         let mut command = Command::new(binary());
-        let output = command.args(["cli", "-p", &port]).args(arguments).output();
-        let output = output.expect("the program starts");
+        command.env("SSL_CERT_FILE", &ca).args(["cli", "-p", &port]).args(arguments);
+        let output = command.output().expect("the program starts");
         (output.status.success(), String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
     let shown = ["--tls", "--cert", &cert, "--key", &key];
     let get = |believed: &[&str]| run(&[&shown[..], believed, &["get", "a"]].concat());
     assert_eq!(get(&["--cacert", &ca]), (true, "1".to_owned()));
     assert_eq!(get(&["--insecure"]), (true, "1".to_owned()));
+    assert_eq!(get(&[]), (true, "1".to_owned()), "the authorities of the system");
+    assert!(!get(&["--sni", "elsewhere"]).0);
     assert!(!get(&["--cacert", &ca, "--sni", "elsewhere"]).0);
     assert!(!get(&["--cacert", &cert]).0, "another authority");
     // Half a megabyte of commands and more of answers, on two threads.
