@@ -1,11 +1,16 @@
 //! Migration from a running Redis, Valkey or Redis Cluster: `driftless follow` and `compare`.
 
+mod activity;
 mod checkpoint;
 pub(super) mod compare;
+mod digest;
 pub(super) mod follow;
+mod sentinel;
+mod shard;
 mod source;
 
 use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use driftless::answer::is_for_now;
@@ -16,6 +21,8 @@ use super::secure::Secure;
 
 /// Time limit for a reply.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// The same while another server could be asked instead.
+const PROBE: Duration = Duration::from_secs(5);
 /// Pause before a connection is opened again.
 const RETRY: Duration = Duration::from_millis(500);
 
@@ -35,11 +42,34 @@ struct Server {
 }
 
 impl Server {
+    fn check_flags(&self) -> Result<(), &'static str> {
+        if self.secure.cert.is_some() && !self.secure.tls {
+            Err("--cert needs --tls")
+        } else {
+            Ok(())
+        }
+    }
+
     fn connect(&self) -> io::Result<Connection> {
+        self.connect_within(PATIENCE)
+    }
+
+    fn connect_within(&self, patience: Duration) -> io::Result<Connection> {
         let mut connection =
-            Connection::open_secure(&self.secure, &self.host, self.port, PATIENCE)?;
+            Connection::open_secure(&self.secure, &self.host, self.port, patience)?;
         self.login.greet(&mut connection)?;
         Ok(connection)
+    }
+
+    /// A server that this one has named, with the same login. Certificates rarely list IP
+    /// addresses, so a server that is named by one must show the name of this one.
+    fn at(&self, host: &str, port: u16) -> Self {
+        let mut other = Self { host: host.to_owned(), port, ..self.clone() };
+        let is_address = |host: &str| host.parse::<IpAddr>().is_ok();
+        if is_address(host) && !is_address(&self.host) {
+            other.secure.sni.get_or_insert_with(|| self.host.clone());
+        }
+        other
     }
 
     fn address(&self) -> String {

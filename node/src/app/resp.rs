@@ -51,6 +51,13 @@ impl Connection {
         Ok(Self { buffer: Vec::new(), answers })
     }
 
+    /// Changes the time limit for each answer.
+    pub(crate) fn set_patience(&self, patience: Duration) -> io::Result<()> {
+        let (Link::Plain(socket) | Link::Secured(_, socket)) = &self.answers.stream;
+        socket.set_read_timeout(Some(patience))?;
+        socket.set_write_timeout(Some(patience))
+    }
+
     /// Sends a command and waits for its answer.
     pub(crate) fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> io::Result<Answer> {
         self.buffer.clear();

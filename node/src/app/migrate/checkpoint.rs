@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
+use super::activity::Activity;
 use super::source::{Slots, Source};
 use crate::app::resp::{Answer, Connection};
 
@@ -13,8 +14,13 @@ use crate::app::resp::{Answer, Connection};
 pub(super) const KEY: &str = "driftless:follow";
 /// Pause between two looks at a follower that catches up.
 const LOOK: Duration = Duration::from_millis(20);
+/// The time in which a follower that scans usually copies a changed key.
+const MOMENT: Duration = Duration::from_millis(200);
 /// A follower that commits nothing for this long is not waited for.
 const STALLED: Duration = Duration::from_secs(10);
+
+/// Skipped commands that the checkpoint names.
+const MOST_NAMED: usize = 10;
 
 /// The value of the key, as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +35,42 @@ pub(super) struct Checkpoint {
     pub(super) failure: Option<String>,
     /// Whether the cutover has begun.
     pub(super) is_finished: bool,
+    /// Whether it has ended, except that the target may still be marked.
+    #[serde(default)]
+    pub(super) is_complete: bool,
+    /// The counters of the shards when it began.
+    #[serde(default)]
+    pub(super) activity: Option<Vec<Activity>>,
+    /// Whether the source is scanned. A position then has only an ID.
+    #[serde(default)]
+    pub(super) is_scan: bool,
+    #[serde(default)]
+    pub(super) skipped: Skipped,
+}
+
+/// Commands of the stream that have failed, as they would on a replica of Redis.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Skipped {
+    count: u64,
+    /// The first ones, with their keys.
+    named: Vec<String>,
+}
+
+impl Skipped {
+    pub(super) fn add(&mut self, command: String) {
+        self.count += 1;
+        if self.named.len() < MOST_NAMED && !self.named.contains(&command) {
+            self.named.push(command);
+        }
+    }
+
+    pub(super) fn summary(&self) -> Option<String> {
+        let Self { count, named } = self;
+        let named = named.join(", ");
+        (*count > 0).then(|| {
+            format!("the keys of skipped commands may differ. Commands: {count}, first {named}")
+        })
+    }
 }
 
 /// A place between two commands of a replication stream.
@@ -41,6 +83,22 @@ pub(super) struct Position {
 }
 
 impl Checkpoint {
+    /// That of a migration which has copied nothing.
+    pub(super) fn new(source: &Source, is_scan: bool) -> Self {
+        let shards = source.shards.iter().map(|shard| (shard.slots.clone(), None)).collect();
+        Self { source: source.address.clone(), shards, is_scan, ..Self::default() }
+    }
+
+    pub(super) fn position(&self, shard: usize) -> Option<&Position> {
+        self.shards.get(shard)?.1.as_ref()
+    }
+
+    pub(super) fn check_shards(&self, source: &Source) -> Result<(), String> {
+        let is_same =
+            self.shards.iter().map(|it| &it.0).eq(source.shards.iter().map(|it| &it.slots));
+        if is_same { Ok(()) } else { Err("the shards of the source have changed".to_owned()) }
+    }
+
     /// Reads it, and leaves keyspace 0 selected.
     pub(super) fn read(target: &mut Connection) -> io::Result<Option<Self>> {
         Self::parse(target.ask_all([["SELECT", "0"], ["GET", KEY]])?.pop())
@@ -60,16 +118,19 @@ impl Checkpoint {
     }
 
     /// Waits until the target has all writes that the source has now. Returns `false` if no
-    /// follower is getting closer to that.
+    /// follower is getting closer to that. A scan has no offsets, so it only gets a moment.
     pub(super) fn await_source(target: &mut Connection, source: &Source) -> io::Result<bool> {
         for (at, shard) in source.shards.iter().enumerate() {
             let (mut head, mut reached, mut since) = (None, None, Instant::now());
             loop {
                 let now = Self::read(target)?.filter(|it| !it.is_finished);
                 let Some(now) = now.filter(|_| since.elapsed() < STALLED) else { return Ok(false) };
+                if now.is_scan {
+                    sleep(MOMENT);
+                    return Ok(now.shards.iter().all(|shard| shard.1.is_some()));
+                }
                 let (id, end) = head.take().map_or_else(|| shard.head(), Ok)?;
-                let position = now.shards.get(at).and_then(|shard| shard.1.as_ref());
-                let offset = position.filter(|it| it.id == id).map(|it| it.offset);
+                let offset = now.position(at).filter(|it| it.id == id).map(|it| it.offset);
                 if offset >= Some(end) {
                     break;
                 }

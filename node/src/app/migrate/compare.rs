@@ -3,8 +3,6 @@
 //! It scans both sides, and holds one page of digests and one value at a time. While a follower is
 //! at work, a key that differs is read again after the follower has caught up.
 
-mod digest;
-
 use std::collections::BTreeSet;
 use std::io;
 
@@ -12,12 +10,12 @@ use driftless_core::ids::KEYSPACES;
 
 use super::Server;
 use super::checkpoint::{Checkpoint, KEY};
+use super::digest::{self, Side, difference, libraries};
 use super::source::{Source, SourceFlags};
 use crate::app::Failure;
 use crate::app::cli::progress::{Progress, Unit};
 use crate::app::replay::{self, Words};
-use crate::app::resp::{Answer, Connection};
-use digest::{Side, difference};
+use crate::app::resp::Answer;
 
 /// How often a key that differs is read again.
 const RECHECKS: usize = 3;
@@ -31,7 +29,8 @@ pub(crate) struct Compare {
     /// Show this help
     #[arg(long, action = clap::ArgAction::Help)]
     help: Option<bool>,
-    /// The other server, or any node of its cluster: host:port, or a redis:// or rediss:// URI
+    /// The other server, any node of its cluster, or a Sentinel: host:port, or a redis:// or
+    /// rediss:// URI
     source: String,
     #[command(flatten)]
     flags: SourceFlags,
@@ -41,15 +40,17 @@ pub(crate) struct Compare {
 
 /// Fails unless both sides are equal.
 pub(crate) fn run(wanted: &Compare) -> Result<(), Failure> {
+    wanted.target.check_flags()?;
     let source = Source::discover(&wanted.source, &wanted.flags)?;
+    source.check_fresh()?;
     let at_target = |error| wanted.target.blame("target", &error);
     let mut connection = wanted.target.connect().map_err(at_target)?;
     let checkpoint = Checkpoint::read(&mut connection).map_err(at_target)?;
     let is_following = Checkpoint::await_source(&mut connection, &source)?;
     if !is_following && checkpoint.as_ref().is_some_and(|it| !it.is_finished) {
-        eprintln!("Warning: the follower is not running, or is still loading the snapshot");
+        eprintln!("Warning: the follower is not running, or has not copied all keys yet");
     }
-    let is_postponed = checkpoint.is_some_and(|it| !it.is_finished);
+    let is_postponed = checkpoint.is_some_and(|it| !it.is_complete);
     let mut comparison = Comparison {
         source: &source,
         target: Side::new(connection, is_postponed).map_err(at_target)?,
@@ -60,6 +61,7 @@ pub(crate) fn run(wanted: &Compare) -> Result<(), Failure> {
     };
     comparison.all()?;
     comparison.progress.end();
+    source.check_fresh()?;
     let Comparison { keys, differences, .. } = comparison;
     if differences > 0 {
         return Err(format!("the sides differ. Keys: {keys}. Differences: {differences}.").into());
@@ -83,8 +85,7 @@ impl Comparison<'_> {
         for at in 0..self.source.shards.len() {
             let shard = &mut self.open(at)?;
             wanted.extend(libraries(&mut shard.connection)?);
-            let used = shard.connection.info("keyspace")?;
-            for keyspace in used.keys().filter_map(|it| it.strip_prefix("db")?.parse().ok()) {
+            for keyspace in digest::databases(&mut shard.connection)?.into_keys() {
                 if keyspace < u64::from(KEYSPACES) {
                     self.keys_of_source(shard, keyspace)?;
                 } else {
@@ -102,7 +103,8 @@ impl Comparison<'_> {
 
     fn open(&self, at: usize) -> io::Result<Side> {
         let shard = &self.source.shards[at];
-        shard.connect().and_then(|it| Side::new(it, false)).map_err(|error| shard.blame(&error))
+        let side = shard.contact().and_then(|it| Side::new(it.connection, false));
+        side.map_err(|error| shard.blame(&error))
     }
 
     fn keys_of_source(&mut self, shard: &mut Side, keyspace: u64) -> io::Result<()> {
@@ -147,7 +149,7 @@ impl Comparison<'_> {
                 break;
             }
             let wanted = shard.digests(keyspace, &keys)?;
-            if round > 0 && self.is_following {
+            if round > 0 && self.is_following && self.differences < MOST_SHOWN {
                 self.is_following =
                     Checkpoint::await_source(&mut self.target.connection, self.source)?;
             }
@@ -175,21 +177,5 @@ impl Comparison<'_> {
         if self.differences <= MOST_SHOWN {
             self.progress.say(difference);
         }
-    }
-}
-
-/// The code of each function library. Redis 6 has none.
-fn libraries(connection: &mut Connection) -> io::Result<BTreeSet<Vec<u8>>> {
-    let code = |library| match library {
-        Answer::Array(mut fields) => match fields.pop() {
-            Some(Answer::Bulk(code)) => Some(code),
-            _ => None,
-        },
-        _ => None,
-    };
-    match connection.call(&["FUNCTION", "LIST", "WITHCODE"])? {
-        Answer::Array(libraries) => Ok(libraries.into_iter().filter_map(code).collect()),
-        Answer::Error(text) if !text.starts_with("ERR unknown") => Err(io::Error::other(text)),
-        _ => Ok(BTreeSet::new()),
     }
 }

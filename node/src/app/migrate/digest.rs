@@ -1,5 +1,6 @@
 //! A digest of a key that does not depend on how a server encodes its value.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use driftless::answer::is_for_now;
@@ -7,7 +8,7 @@ use driftless_core::bytes::Malformed;
 use driftless_core::rdb::{HashField, Payload, Piece, Sink, StreamId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::app::replay::{HORIZON, Words, true_time};
+use crate::app::replay::{HORIZON, true_time};
 use crate::app::resp::{Answer, Connection, unexpected};
 
 pub(super) const ONLY_TARGET: &str = "only the target has it";
@@ -56,6 +57,8 @@ pub(super) struct Side {
 
 impl Side {
     pub(super) fn new(mut connection: Connection, is_postponed: bool) -> io::Result<Self> {
+        // Reads should not keep keys from being evicted. Older servers lack the command.
+        connection.call(&["CLIENT", "NO-TOUCH", "ON"])?;
         let probe = connection.call(&["PEXPIRETIME", ""])?;
         let is_unknown = matches!(probe, Answer::Error(text) if text.starts_with("ERR unknown"));
         Ok(Self { connection, is_postponed, has_expire_time: !is_unknown })
@@ -67,35 +70,106 @@ impl Side {
         Ok(!matches!(answer, Answer::Error(_)))
     }
 
-    pub(super) fn digests(&mut self, keyspace: u64, keys: &Words) -> io::Result<Vec<Found>> {
+    /// It holds one value at a time.
+    pub(super) fn digests(&mut self, keyspace: u64, keys: &[Vec<u8>]) -> io::Result<Vec<Found>> {
         let Self { connection, is_postponed, has_expire_time } = self;
-        connection.ask(&["SELECT", &keyspace.to_string()])?;
-        let ttl: &[u8] = if *has_expire_time { b"PEXPIRETIME" } else { b"PTTL" };
-        let commands = keys.iter().flat_map(|key| [[ttl, key], [b"DUMP", key]]);
-        let (mut found, mut expiry) = (Vec::new(), None);
-        connection.call_each(commands, |answer| {
-            let Some(expiry) = expiry.take() else {
-                expiry = Some(answer);
-                return Ok(());
-            };
-            found.push(match (expiry, answer) {
-                (Answer::Error(why), _) | (_, Answer::Error(why)) if is_for_now(&why) => {
-                    return Err(io::Error::other(why));
-                }
-                (Answer::Error(why), _) | (_, Answer::Error(why)) => Err(why),
-                (_, Answer::Null) => Ok(None),
-                (Answer::Integer(time), Answer::Bulk(payload)) => {
-                    let now = driftless::clock::wall().0.cast_signed();
-                    let at = if *has_expire_time { time } else { time.saturating_add(now) };
-                    let hasher = Hasher { now, is_postponed: *is_postponed, ..Hasher::default() };
-                    hasher.finish(&payload, (time >= 0).then_some(at))
-                }
-                _ => return Err(unexpected()),
-            });
-            Ok(())
-        })?;
-        Ok(found)
+        read(connection, *has_expire_time, (keyspace, keys), |it| digest_of(it, *is_postponed))
     }
+
+    pub(super) fn dumps(&mut self, keyspace: u64, keys: &[Vec<u8>]) -> io::Result<Vec<Dumped>> {
+        read(&mut self.connection, self.has_expire_time, (keyspace, keys), |it| it)
+    }
+}
+
+/// The digests of a node whose keys have their true TTLs.
+pub(super) fn of_node(
+    connection: &mut Connection,
+    keyspace: u64,
+    keys: &[Vec<u8>],
+) -> io::Result<Vec<Found>> {
+    read(connection, true, (keyspace, keys), |it| digest_of(it, false))
+}
+
+/// The number of keys in each database that has some.
+pub(super) fn databases(connection: &mut Connection) -> io::Result<BTreeMap<u64, u64>> {
+    let parse = |(name, figures): (String, String)| {
+        let keys = figures.split(',').find_map(|it| it.strip_prefix("keys="))?;
+        name.strip_prefix("db")?.parse().ok().zip(keys.parse().ok())
+    };
+    Ok(connection.info("keyspace")?.into_iter().filter_map(parse).collect())
+}
+
+/// The code of each function library. Redis 6 has none.
+pub(super) fn libraries(connection: &mut Connection) -> io::Result<BTreeSet<Vec<u8>>> {
+    let code = |library| match library {
+        Answer::Array(mut fields) => match fields.pop() {
+            Some(Answer::Bulk(code)) => Some(code),
+            _ => None,
+        },
+        _ => None,
+    };
+    match connection.call(&["FUNCTION", "LIST", "WITHCODE"])? {
+        Answer::Array(libraries) => Ok(libraries.into_iter().filter_map(code).collect()),
+        Answer::Error(text) if !text.starts_with("ERR unknown") => Err(io::Error::other(text)),
+        _ => Ok(BTreeSet::new()),
+    }
+}
+
+/// The reply to DUMP, and the expiry time of its key.
+#[derive(Debug)]
+pub(super) struct Dump {
+    pub(super) payload: Vec<u8>,
+    pub(super) expires_at: Option<i64>,
+}
+
+/// `None` if the key is missing, and an error if it cannot be read.
+pub(super) type Dumped = Result<Option<Dump>, String>;
+
+impl Dump {
+    pub(super) fn digest(&self, is_postponed: bool) -> Found {
+        let hasher = Hasher { now: now(), is_postponed, ..Hasher::default() };
+        hasher.finish(&self.payload, self.expires_at)
+    }
+}
+
+fn digest_of(dumped: Dumped, is_postponed: bool) -> Found {
+    dumped?.map_or(Ok(None), |dump| dump.digest(is_postponed))
+}
+
+fn read<T>(
+    connection: &mut Connection,
+    has_expire_time: bool,
+    (keyspace, keys): (u64, &[Vec<u8>]),
+    keep: impl Fn(Dumped) -> T,
+) -> io::Result<Vec<T>> {
+    connection.ask(&["SELECT", &keyspace.to_string()])?;
+    let ttl: &[u8] = if has_expire_time { b"PEXPIRETIME" } else { b"PTTL" };
+    let commands = keys.iter().flat_map(|key| [[ttl, key], [b"DUMP", key]]);
+    let (mut found, mut expiry) = (Vec::new(), None);
+    connection.call_each(commands, |answer| {
+        let Some(expiry) = expiry.take() else {
+            expiry = Some(answer);
+            return Ok(());
+        };
+        found.push(keep(match (expiry, answer) {
+            (Answer::Error(why), _) | (_, Answer::Error(why)) if is_for_now(&why) => {
+                return Err(io::Error::other(why));
+            }
+            (Answer::Error(why), _) | (_, Answer::Error(why)) => Err(why),
+            (_, Answer::Null) => Ok(None),
+            (Answer::Integer(time), Answer::Bulk(payload)) => {
+                let at = if has_expire_time { time } else { time.saturating_add(now()) };
+                Ok(Some(Dump { payload, expires_at: (time >= 0).then_some(at) }))
+            }
+            _ => return Err(unexpected()),
+        }));
+        Ok(())
+    })?;
+    Ok(found)
+}
+
+fn now() -> i64 {
+    driftless::clock::wall().0.cast_signed()
 }
 
 #[derive(Default)]

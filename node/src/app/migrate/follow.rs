@@ -1,4 +1,4 @@
-//! `driftless follow`: connects to the source as a replica, and applies its writes to the target.
+//! `driftless follow`: copies the keys of the source to the target, and keeps applying its writes.
 //!
 //! **Invariant: the target holds the snapshot of each shard and its stream up to the checkpoint,
 //! every write once.**
@@ -12,29 +12,37 @@
 //! 4. A shard has no position while its snapshot loads. A restart deletes its keys and reloads.
 //! 5. Only the source expires or evicts keys: TTLs are [postponed](crate::app::replay) until the
 //!    cutover, and the target must not evict.
+//! 6. Without `--resync`, a flush or a snapshot deletes keys only while the [`marker`] shows that
+//!    no other client has written.
 //!
 //! For each shard, a [`feed`] thread receives into a [`spool`] on disk, so that the source need
-//! not buffer for a slow target. One thread [applies](applier) all spools to the [`target`].
+//! not buffer for a slow target. One thread [applies](applier) all spools to the [`target`]. A
+//! source without a stream is followed by [`scan`], through the same transactions.
 
 mod applier;
+mod copies;
 mod feed;
+mod finish;
+mod marker;
+mod nodes;
+mod scan;
 mod spool;
+mod start;
 mod target;
 mod write;
 
+use std::convert::Infallible;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::thread::{sleep, spawn};
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::Server;
-use super::checkpoint::{Checkpoint, KEY};
+use super::shard::Shard;
 use super::source::{Source, SourceFlags};
 use crate::app::Failure;
-use crate::app::replay::Postponed;
-use applier::Applier;
-use spool::Spool;
+use marker::Marker;
+use start::Start;
 use target::Target;
 
 /// Pause while no shard has anything new.
@@ -42,10 +50,8 @@ const IDLE: Duration = Duration::from_millis(5);
 /// Time between two looks at the checkpoint, and between two lines of progress.
 const VERIFY_EVERY: Duration = Duration::from_millis(500);
 const REPORT_EVERY: Duration = Duration::from_secs(5);
-/// Seconds for which the checkpoint outlasts the cutover, so that the follower learns of it.
-const LINGER_S: &str = "10";
 
-const RESYNC: &str = "`driftless follow --resync` deletes the copied keys and starts over";
+const RESYNC: &str = "`driftless follow --resync` deletes all keys of the target and starts over";
 
 /// The source and the target.
 #[derive(Debug, clap::Args)]
@@ -53,13 +59,22 @@ pub(crate) struct Follow {
     /// Show this help
     #[arg(long, action = clap::ArgAction::Help)]
     help: Option<bool>,
-    /// The server to follow, or any node of its cluster: host:port, or a redis:// or rediss:// URI
+    /// The server to follow, any node of its cluster, or a Sentinel: host:port, or a redis:// or
+    /// rediss:// URI
     #[arg(required_unless_present = "finish")]
     source: Option<String>,
-    /// Cut over: wait for the last write of the source, stop the follower, and let keys expire
+    /// Let the target answer other writers with READONLY until --finish
+    #[arg(long, conflicts_with = "finish")]
+    read_only: bool,
+    /// Follow by SCAN and keyspace notifications, which implies --read-only [default: only if the
+    /// source refuses PSYNC]
+    #[arg(long, conflicts_with_all = ["finish", "spool_dir"])]
+    scan: bool,
+    /// Cut over: check that the source takes no more writes, stop the follower, let keys expire,
+    /// and let clients write
     #[arg(long)]
     finish: bool,
-    /// Delete the keys of an unfinished migration, and copy everything again
+    /// Delete all keys of an unfinished migration, also those of other clients, and copy again
     #[arg(long, conflicts_with = "finish")]
     resync: bool,
     /// Directory for the snapshot and for writes that wait [default: that for temporary files]
@@ -71,70 +86,65 @@ pub(crate) struct Follow {
     target: Server,
 }
 
+/// Brings the changes of one shard to the target.
+trait Copier {
+    /// Does a little work. Returns whether there was any.
+    fn step(&mut self, target: &mut Target) -> io::Result<bool>;
+
+    /// A line for the operator.
+    fn progress(&self) -> Option<String>;
+}
+
 /// Follows until the cutover, or until a write cannot be applied.
 pub(crate) fn run(wanted: &Follow) -> Result<(), Failure> {
+    wanted.target.check_flags()?;
     let source =
         wanted.source.as_ref().map(|it| Source::discover(it, &wanted.flags)).transpose()?;
-    let mut target = Target::open(&wanted.target)?;
+    let target = &mut Target::open(&wanted.target)?;
     let Some(source) = source.as_ref().filter(|_| !wanted.finish) else {
-        return finish(&mut target, source.as_ref());
+        return Ok(finish::run(target, source.as_ref())?);
     };
-    target.check_settings()?;
-    let mut appliers = begin(wanted, source, &mut target)?;
-    let Err(error) = follow(&mut appliers, &mut target);
-    if !target.is_cut_over() {
-        return Err(error.into());
-    }
-    say!("The cutover has begun, so the follower stops.");
-    Ok(())
-}
-
-/// Takes the target over, and starts to receive.
-fn begin(wanted: &Follow, source: &Source, target: &mut Target) -> Result<Vec<Applier>, Failure> {
-    let shards = source.shards.iter().map(|shard| (shard.slots.clone(), None)).collect();
-    let fresh = Checkpoint { source: source.address.clone(), shards, ..Checkpoint::default() };
-    let is_resumed = target.take_over(|old| {
-        if old.is_finished {
-            Err("the cutover has begun: if it was interrupted, run --finish again".to_owned())
-        } else if wanted.resync {
-            Ok(fresh.clone())
-        } else if let Some(failure) = &old.failure {
-            Err(format!("{failure}; {RESYNC}"))
-        } else if old.shards.iter().map(|it| &it.0).ne(fresh.shards.iter().map(|it| &it.0)) {
-            Err(format!("the shards of the source have changed; {RESYNC}"))
-        } else {
-            Ok(old.clone())
+    let start = Start::new(wanted, source, target)?;
+    let Err(error) = start.copiers(target).and_then(|mut copiers| {
+        source.shards.iter().for_each(Shard::watch);
+        follow(&mut copiers, target)
+    });
+    match target.look() {
+        Ok(Some(found)) if start.is_overtaken_by(&found) => {
+            say!("The cutover has begun, so the follower stops.");
+            return Ok(());
         }
-    })?;
-    if !is_resumed {
-        target.begin(fresh)?;
+        // Nothing was copied, so no migration remains.
+        Ok(None) if target.has_begun() && Marker::read(target)? != Marker::None => {
+            Marker::None.set(target)?;
+        }
+        _ => (),
     }
-    let folder = wanted.spool_dir.clone().unwrap_or_else(std::env::temp_dir);
-    let mut appliers = Vec::new();
-    for (at, shard) in source.shards.iter().cloned().enumerate() {
-        let spool = Arc::new(Spool::new(&folder)?);
-        let position = target.checkpoint().shards[at].1.clone();
-        appliers.push(Applier::new(source, at, position.clone(), Arc::clone(&spool), is_resumed));
-        spawn(move || feed::run(&shard, position, &spool));
-    }
-    Ok(appliers)
+    Err(error.into())
 }
 
-fn follow(appliers: &mut [Applier], target: &mut Target) -> io::Result<std::convert::Infallible> {
+fn follow(copiers: &mut [Box<dyn Copier>], target: &mut Target) -> io::Result<Infallible> {
     let (mut verified, mut reported) = (Instant::now(), None::<Instant>);
-    let mut shown = vec![String::new(); appliers.len()];
+    let (mut shown, mut has_warned) = (vec![String::new(); copiers.len()], false);
     loop {
         let mut is_busy = false;
-        for applier in &mut *appliers {
-            is_busy |= applier.step(target)?;
+        for copier in &mut *copiers {
+            is_busy |= copier.step(target)?;
         }
         if verified.elapsed() >= VERIFY_EVERY {
             verified = Instant::now();
             target.verify()?;
+            if !has_warned && Marker::read(target)? == Marker::Written {
+                has_warned = true;
+                eprintln!(
+                    "Warning: other clients may have written to the target. The source overwrites \
+                     their keys if it has keys of the same names; --read-only prevents that"
+                );
+            }
         }
         if reported.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
-            for (applier, shown) in appliers.iter().zip(&mut shown) {
-                if let Some(line) = applier.progress().filter(|line| line != shown) {
+            for (copier, shown) in copiers.iter().zip(&mut shown) {
+                if let Some(line) = copier.progress().filter(|line| line != shown) {
                     say!("{line}");
                     (*shown, reported) = (line, Some(Instant::now()));
                 }
@@ -144,32 +154,4 @@ fn follow(appliers: &mut [Applier], target: &mut Target) -> io::Result<std::conv
             sleep(IDLE);
         }
     }
-}
-
-/// The cutover. It can be repeated if it is interrupted.
-fn finish(target: &mut Target, source: Option<&Source>) -> Result<(), Failure> {
-    let is_current = source
-        .map_or(Ok(true), |source| target.retry(|it| Checkpoint::await_source(it, source)))?;
-    let was_following = target.take_over(|old| {
-        if let Some(failure) = &old.failure {
-            Err(format!("{failure}; {RESYNC}"))
-        } else if old.shards.iter().any(|shard| shard.1.is_none()) {
-            Err("the snapshot of the source is not loaded yet".to_owned())
-        } else if is_current || old.is_finished {
-            Ok(Checkpoint { is_finished: true, ..old.clone() })
-        } else {
-            Err("the target lacks writes of the source, and is not catching up: start the \
-                 follower, or run --finish without a source to do without them"
-                .to_owned())
-        }
-    })?;
-    if !was_following {
-        return Err("the target has no migration in progress".into());
-    }
-    target.retry(|connection| {
-        Postponed::ALL.restore(connection)?;
-        connection.ask_all([&["SELECT", "0"][..], &["EXPIRE", KEY, LINGER_S]])
-    })?;
-    say!("The migration is finished: clients can switch to the target.");
-    Ok(())
 }

@@ -7,9 +7,11 @@ use driftless_core::placement::{SLOTS, slot_of};
 use serde::{Deserialize, Serialize};
 
 use super::Server;
+use super::sentinel::{Sentinels, is_sentinel};
+use super::shard::{Authority, Shard};
 use crate::app::cli::uri::Uri;
 use crate::app::login::Login;
-use crate::app::resp::{Answer, Connection, unexpected};
+use crate::app::resp::{Answer, unexpected};
 use crate::app::secure::Secure;
 
 /// Credentials and certificates for the source.
@@ -24,20 +26,31 @@ pub(super) struct SourceFlags {
         value_name = "PASSWORD"
     )]
     source_password: Option<String>,
-    /// Authorities (PEM) that may sign the certificate of the source
-    #[arg(long, value_name = "FILE")]
+    /// Name of the primary, if the source is a Sentinel [default: the only one]
+    #[arg(long, requires = "source", value_name = "NAME")]
+    source_master: Option<String>,
+    /// Password of the Sentinels [default: that of the source, if they need one]
+    #[arg(
+        long,
+        env = "DRIFTLESS_SOURCE_SENTINEL_PASSWORD",
+        hide_env_values = true,
+        value_name = "PASSWORD"
+    )]
+    source_sentinel_password: Option<String>,
+    /// Authorities (PEM) that may sign the certificate of the source [default: the system's]
+    #[arg(long, requires = "source", value_name = "FILE")]
     source_cacert: Option<PathBuf>,
     /// Client certificate (PEM) for the source
-    #[arg(long, requires = "source_key", value_name = "FILE")]
+    #[arg(long, requires_all = ["source", "source_key"], value_name = "FILE")]
     source_cert: Option<PathBuf>,
     /// Private key of --source-cert (PEM)
     #[arg(long, requires = "source_cert", value_name = "FILE")]
     source_key: Option<PathBuf>,
     /// Name in the certificate of the source [default: the host]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, requires = "source", value_name = "NAME")]
     source_sni: Option<String>,
     /// Accept any certificate from the source
-    #[arg(long, conflicts_with = "source_cacert")]
+    #[arg(long, requires = "source", conflicts_with = "source_cacert")]
     source_insecure: bool,
 }
 
@@ -52,9 +65,9 @@ impl SourceFlags {
         }
         let mut secure = Secure::default();
         let own = self.clone();
-        secure.tls = own.source_cacert.is_some() || own.source_insecure;
-        if !secure.tls && (uri.tls || own.source_cert.is_some() || own.source_sni.is_some()) {
-            return Err("TLS to the source needs --source-cacert FILE, or --source-insecure");
+        secure.tls = uri.tls || own.source_cacert.is_some() || own.source_insecure;
+        if !secure.tls && (own.source_cert.is_some() || own.source_sni.is_some()) {
+            return Err("--source-cert and --source-sni need TLS: use a rediss:// address");
         }
         (secure.cacert, secure.insecure) = (own.source_cacert, own.source_insecure);
         (secure.cert, secure.key, secure.sni) = (own.source_cert, own.source_key, own.source_sni);
@@ -64,7 +77,7 @@ impl SourceFlags {
 }
 
 /// A standalone server, which is one shard, or a Redis Cluster.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Source {
     /// The address that the operator gave, without credentials.
     pub(super) address: String,
@@ -76,35 +89,46 @@ pub(super) struct Source {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Slots(Vec<(i64, i64)>);
 
-/// A primary and its replicas.
-#[derive(Clone, Debug)]
-pub(super) struct Shard {
-    pub(super) slots: Slots,
-    /// The first one was the primary at the start.
-    servers: Vec<Server>,
-}
-
 impl Source {
     /// Asks the server at an address for its shards.
     pub(super) fn discover(address: &str, flags: &SourceFlags) -> io::Result<Self> {
         let server = flags.server(address).map_err(io::Error::other)?;
-        Self::ask(&server).map_err(|error| server.blame("source", &error))
-    }
-
-    fn ask(server: &Server) -> io::Result<Self> {
-        let mut connection = server.connect()?;
-        let info = connection.info("cluster")?;
-        let is_cluster = info.get("cluster_enabled").is_some_and(|it| it == "1");
-        let shards = if is_cluster {
-            shards_in(&connection.ask(&["CLUSTER", "SLOTS"])?, server).ok_or_else(unexpected)?
-        } else {
-            vec![Shard { slots: Slots::all(), servers: vec![server.clone()] }]
-        };
-        if shards.is_empty() {
-            return Err(io::Error::other("the cluster has no slots assigned"));
+        let shards = shards(&server, flags).map_err(|error| server.blame("source", &error))?;
+        for shard in &shards {
+            shard.contact().map_err(|error| shard.blame(&error))?;
         }
         Ok(Self { address: server.address(), shards })
     }
+
+    /// Fails if a shard is a replica that does not get the writes of its primary.
+    pub(super) fn check_fresh(&self) -> io::Result<()> {
+        self.shards.iter().try_for_each(|shard| {
+            shard.contact().and_then(|it| it.check_fresh()).map_err(|error| shard.blame(&error))
+        })
+    }
+}
+
+fn shards(server: &Server, flags: &SourceFlags) -> io::Result<Vec<Shard>> {
+    let mut sentinel = server.clone();
+    if let Some(password) = &flags.source_sentinel_password {
+        sentinel.login = Login { user: None, password: Some(password.clone()) };
+    }
+    if flags.source_master.is_some() || is_sentinel(&sentinel) {
+        let sentinels = Sentinels::discover(sentinel, flags.source_master.as_deref())?;
+        let (host, port) = sentinels.primary()?;
+        let (primary, authority) = (server.at(&host, port), Authority::Sentinels(sentinels));
+        return Ok(vec![Shard::new(Slots::all(), primary, Vec::new(), authority)]);
+    }
+    let mut connection = server.connect()?;
+    if connection.info("cluster")?.get("cluster_enabled").is_none_or(|it| it != "1") {
+        return Ok(vec![Shard::new(Slots::all(), server.clone(), Vec::new(), Authority::Operator)]);
+    }
+    let found =
+        shards_in(&connection.ask(&["CLUSTER", "SLOTS"])?, server).ok_or_else(unexpected)?;
+    if found.is_empty() {
+        return Err(io::Error::other("the cluster has no slots assigned"));
+    }
+    Ok(found)
 }
 
 /// The shards in a reply to CLUSTER SLOTS.
@@ -125,13 +149,14 @@ fn shards_in(answer: &Answer, asked: &Server) -> Option<Vec<Shard>> {
         let [Answer::Integer(first), Answer::Integer(last), nodes @ ..] = &range[..] else {
             return None;
         };
-        let servers: Vec<_> = nodes.iter().map(server).collect::<Option<_>>()?;
-        let primary = servers.first()?.address();
-        if let Some(shard) = shards.iter_mut().find(|it| it.address() == primary) {
+        let mut servers = nodes.iter().map(server);
+        let (primary, replicas) = (servers.next()??, servers.collect::<Option<_>>()?);
+        if let Some(shard) = shards.iter_mut().find(|it| it.address() == primary.address()) {
             shard.slots.0.push((*first, *last));
             shard.slots.0.sort_unstable();
         } else {
-            shards.push(Shard { slots: Slots(vec![(*first, *last)]), servers });
+            let slots = Slots(vec![(*first, *last)]);
+            shards.push(Shard::new(slots, primary, replicas, Authority::Cluster));
         }
     }
     shards.sort_by_key(|shard| shard.slots.0[0]);
@@ -146,41 +171,5 @@ impl Slots {
     pub(super) fn has(&self, key: &[u8]) -> bool {
         let slot = i64::from(slot_of(key));
         self.0.iter().any(|(first, last)| (first..=last).contains(&&slot))
-    }
-}
-
-impl Shard {
-    pub(super) fn address(&self) -> String {
-        self.servers[0].address()
-    }
-
-    pub(super) fn blame(&self, error: &io::Error) -> io::Error {
-        self.servers[0].blame("source", error)
-    }
-
-    /// Connects to the current primary. A single server may be a replica too.
-    pub(super) fn connect(&self) -> io::Result<Connection> {
-        if let [only] = &self.servers[..] {
-            return only.connect();
-        }
-        let mut last = io::Error::new(io::ErrorKind::NotFound, "the shard has no primary");
-        for server in &self.servers {
-            match server.connect().and_then(|mut it| Ok((it.info("replication")?, it))) {
-                Ok((info, it)) if info.get("role").is_some_and(|role| role == "master") => {
-                    return Ok(it);
-                }
-                Ok(_) => (),
-                Err(error) => last = error,
-            }
-        }
-        Err(last)
-    }
-
-    /// The replication ID and offset of its latest write.
-    pub(super) fn head(&self) -> io::Result<(String, u64)> {
-        let info = self.connect().and_then(|mut it| it.info("replication"));
-        let mut info = info.map_err(|error| self.blame(&error))?;
-        let offset = info.get("master_repl_offset").and_then(|it| it.parse().ok());
-        info.remove("master_replid").zip(offset).ok_or_else(|| self.blame(&unexpected()))
     }
 }

@@ -6,6 +6,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Arc, Mutex};
 use std::thread::spawn;
 
 use driftless_tests::cluster::{PATIENCE, binary, until};
@@ -13,38 +14,64 @@ use driftless_tests::cluster::{PATIENCE, binary, until};
 use super::{Node, arrays, file};
 
 /// Replies to the handshake, and leaves the rest of each link to the test.
-struct Primary {
-    address: String,
+pub(super) struct Primary {
+    pub(super) address: String,
     links: Receiver<(String, TcpStream)>,
+    facts: Arc<Mutex<Facts>>,
+}
+
+#[derive(Default)]
+struct Facts {
+    /// The text of INFO. `#` stands for the number of the connection.
+    info: String,
+    /// The port of the primary, if it plays a Sentinel.
+    monitored: String,
 }
 
 impl Primary {
-    fn start() -> Self {
+    pub(super) fn start() -> Self {
         let (listener, address) = listen();
-        let (tell, links) = channel();
+        let ((tell, links), facts) = (channel(), Arc::<Mutex<Facts>>::default());
+        let shared = Arc::clone(&facts);
         spawn(move || {
-            for mut link in listener.incoming().flatten() {
+            for (number, mut link) in listener.incoming().flatten().enumerate() {
                 let mut bytes = [0; 1024];
                 while let Ok(count @ 1..) = link.read(&mut bytes) {
                     let text = String::from_utf8_lossy(&bytes[..count]);
                     let words: Vec<_> = text.lines().skip(2).step_by(2).collect();
-                    let _ = link.write_all(match words[0] {
-                        "AUTH" => b"-WRONGPASS invalid username-password pair\r\n",
-                        "INFO" => b"$17\r\ncluster_enabled:0\r\n",
-                        "PSYNC" => {
+                    let Facts { info, monitored } = &*shared.lock().expect("no thread panics");
+                    let info = info.replace('#', &number.to_string());
+                    let _ = link.write_all(&match words[..] {
+                        ["AUTH", ..] => b"-WRONGPASS invalid username-password pair\r\n".to_vec(),
+                        ["INFO", _] => format!("${}\r\n{info}\r\n", info.len()).into_bytes(),
+                        ["SENTINEL", "MASTERS"] => [b"*1\r\n", &*arrays(&["name main"])].concat(),
+                        ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main"] => {
+                            arrays(&[&format!("127.0.0.1 {monitored}")])
+                        }
+                        ["PSYNC", ..] => {
                             let _ = tell.send((words.join(" "), link));
                             break;
                         }
-                        _ => b"+OK\r\n",
+                        _ => b"+OK\r\n".to_vec(),
                     });
                 }
             }
         });
-        Self { address, links }
+        Self { address, links, facts }
+    }
+
+    /// Sets the lines of INFO.
+    pub(super) fn tells(&self, lines: &[&str]) {
+        self.facts.lock().expect("no thread panics").info = lines.join("\r\n");
+    }
+
+    pub(super) fn monitors(&self, primary: &Self) {
+        let port = primary.address.trim_start_matches("127.0.0.1:");
+        port.clone_into(&mut self.facts.lock().expect("no thread panics").monitored);
     }
 
     /// Waits for a request, and replies.
-    fn serve(&self, request: &str, reply: &[&[u8]]) -> TcpStream {
+    pub(super) fn serve(&self, request: &str, reply: &[&[u8]]) -> TcpStream {
         let (found, mut link) = self.links.recv_timeout(PATIENCE).expect("the follower connects");
         assert_eq!(found, request);
         link.write_all(&reply.concat()).expect("the follower reads");
@@ -58,30 +85,36 @@ fn listen() -> (TcpListener, String) {
     (listener, address)
 }
 
-/// A full synchronization at offset 0.
-fn snapshot(name: &str) -> Vec<u8> {
+/// A full synchronization at offset 0. Some hosted services add words to the reply.
+pub(super) fn snapshot(name: &str) -> Vec<u8> {
     let rdb = fs::read(file(name)).expect("it is there");
-    [format!("\n+FULLRESYNC one 0\r\n\n${}\r\n", rdb.len()).into_bytes(), rdb].concat()
+    [format!("\n+FULLRESYNC one 0 more\r\n\n${}\r\n", rdb.len()).into_bytes(), rdb].concat()
 }
 
-/// A running tool, and the file with its errors.
-struct Tool(Child, PathBuf);
+/// A running tool, and the file with its output.
+pub(super) struct Tool(Child, PathBuf);
 
 impl Tool {
-    fn start(node: &Node, arguments: &[&str]) -> Self {
+    pub(super) fn start(node: &Node, arguments: &[&str]) -> Self {
         Self::at(node, &node.0.address(0).port().to_string(), arguments)
     }
 
     fn at(node: &Node, port: &str, arguments: &[&str]) -> Self {
         let paths = (0..100).map(|it| node.0.log_path(0).with_extension(format!("tool{it}")));
         let mut created = paths.filter_map(|path| Some((fs::File::create_new(&path).ok()?, path)));
-        let (errors, path) = created.next().expect("the folder takes files");
+        let (output, path) = created.next().expect("the folder takes files");
         let mut tool = Command::new(binary());
-        tool.args(arguments).args(["-p", port]).stderr(errors).stdout(std::process::Stdio::null());
+        tool.args(arguments).args(["-p", port]);
+        tool.stderr(output.try_clone().expect("it is open")).stdout(output);
         Self(tool.spawn().expect("it starts"), path)
     }
 
-    fn ends(mut self, succeeds: bool, says: &str) {
+    /// Waits for a text.
+    pub(super) fn says(&self, text: &str) {
+        until(text, || fs::read_to_string(&self.1).ok().filter(|said| said.contains(text)));
+    }
+
+    pub(super) fn ends(mut self, succeeds: bool, says: &str) {
         let status = until("the tool ends", || self.0.try_wait().expect("a child can be asked"));
         let said = fs::read_to_string(&self.1).expect("it is text");
         assert!(status.success() == succeeds && said.contains(says), "{said}");
@@ -95,7 +128,7 @@ impl Drop for Tool {
     }
 }
 
-fn wait_for(node: &Node, question: &str, answer: &str) {
+pub(super) fn wait_for(node: &Node, question: &str, answer: &str) {
     until(question, || (node.ask(question) == answer).then_some(()));
 }
 
@@ -200,7 +233,7 @@ fn obstacles_stop_the_follower_with_their_names() {
         (snapshot("redis-8.8.rdb"), "module type vectorset", "0"),
         (then(&["SET a 1", "JSON.SET j $ 1", "SET b 1"]), "cannot apply JSON.SET \"j\"", "2"),
         (then(&["SELECT 16", "SET a 1"]), "database 16", "1"),
-        (then(&["INCR list"]), "cannot apply INCR \"list\": WRONGTYPE", "1"),
+        (then(&["SETRANGE far 500000000 x"]), "cannot apply SETRANGE \"far\"", "1"),
     ] {
         node.ask("flushall");
         let follower = Tool::start(&node, &follow);
@@ -208,8 +241,8 @@ fn obstacles_stop_the_follower_with_their_names() {
         follower.ends(false, says);
         assert_eq!(node.ask("exists text a b"), keys, "{says}");
     }
-    Tool::start(&node, &follow).ends(false, "WRONGTYPE");
-    Tool::start(&node, &["follow", "--finish"]).ends(false, "WRONGTYPE");
+    Tool::start(&node, &follow).ends(false, "SETRANGE");
+    Tool::start(&node, &["follow", "--finish"]).ends(false, "SETRANGE");
 }
 
 #[test]

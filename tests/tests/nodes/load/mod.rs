@@ -1,6 +1,7 @@
 //! `driftless cli --load` with damaged backups, the files of Redis, and files as people save them.
 //! Each RDB file in `files/` was written by the server in its name, and `dump.rdb` by Redis 8.8.
 
+mod cutover;
 mod follow;
 mod whole;
 

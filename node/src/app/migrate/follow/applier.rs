@@ -2,33 +2,45 @@
 
 use std::fs::File;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
+use std::thread::{sleep, spawn};
 
 use driftless::backup::{self, Input, Place};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::resp::{ArgsBuffer, Parsed, parse_more};
 use indicatif::HumanBytes;
 
-use super::RESYNC;
+use super::marker::Marker;
 use super::spool::{Item, Spool};
+use super::start::Beginning;
 use super::target::Target;
-use super::write::{Batch, Step, Write, cannot_apply};
+use super::write::{Batch, Step, Write, cannot_apply, with_absolute_ttl};
+use super::{Copier, IDLE, copies, feed};
 use crate::app::cli::progress::{Progress, Unit};
-use crate::app::migrate::checkpoint::{KEY, Position};
+use crate::app::migrate::checkpoint::{Checkpoint, Position};
 use crate::app::migrate::is_transient;
-use crate::app::migrate::source::{Shard, Source};
+use crate::app::migrate::shard::Shard;
+use crate::app::migrate::source::Source;
 use crate::app::replay::{self, Words};
 
 /// The longest command that Redis accepts by default.
 const COMMAND_BYTES: usize = 1 << 30;
 
-#[derive(Debug)]
+const NEW_SNAPSHOT: &str = "a new snapshot of the source has to replace all keys";
+const FLUSHED: &str = "the source was flushed";
+
 pub(super) struct Applier {
     /// The address of the source, the shard, and its place in the checkpoint.
     source: String,
     shard: Shard,
     at: usize,
     spool: Arc<Spool>,
+    /// Where its feed began.
+    first_position: Option<Position>,
+    /// What was taken from the spool before the target was taken over.
+    pending: Option<Item>,
+    checked: Option<Snapshot>,
     /// The replication ID and the offset behind the batch; `None` until the snapshot is loaded.
     reached: Option<(String, u64)>,
     keyspace: u64,
@@ -36,43 +48,31 @@ pub(super) struct Applier {
     is_in_transaction: bool,
     /// The start of the next command, and the parser's progress in it.
     unparsed: (Vec<u8>, ArgsBuffer),
-    /// Whether the target may have keys of this shard.
-    has_keys: bool,
+    /// What the next snapshot finds in the target.
+    beginning: Beginning,
     /// Writes of the stream that this process has applied.
     writes: usize,
 }
 
-impl Applier {
-    pub(super) fn new(
-        source: &Source,
-        at: usize,
-        position: Option<Position>,
-        spool: Arc<Spool>,
-        has_keys: bool,
-    ) -> Self {
-        Self {
-            source: source.address.clone(),
-            shard: source.shards[at].clone(),
-            at,
-            spool,
-            keyspace: position.as_ref().map_or(0, |it| it.keyspace),
-            reached: position.map(|it| (it.id, it.offset)),
-            batch: Batch::default(),
-            is_in_transaction: false,
-            unparsed: Default::default(),
-            has_keys,
-            writes: 0,
-        }
-    }
+/// A snapshot that may be loaded.
+struct Snapshot {
+    input: Input,
+    keys: u64,
+    /// Where the stream goes on.
+    end: Position,
+}
 
-    /// Applies the next item of the spool. Returns whether there was one.
-    pub(super) fn step(&mut self, target: &mut Target) -> io::Result<bool> {
-        match self.spool.take()? {
+impl Copier for Applier {
+    /// Applies the next item of the spool.
+    fn step(&mut self, target: &mut Target) -> io::Result<bool> {
+        if let Some(snapshot) = self.checked.take() {
+            return self.load(snapshot, target).map(|()| true);
+        }
+        match self.pending.take().map_or_else(|| self.spool.take(), |it| Ok(Some(it)))? {
             None => return Ok(false),
             Some(Item::Failed(error)) => return Err(error),
             Some(Item::Snapshot(file, id, offset)) => {
-                self.load(file, target)?;
-                self.reached = Some((id, offset));
+                return self.check(file, (id, offset), target).map(|()| true);
             }
             Some(Item::Continued(id)) => {
                 // The history of the new ID includes that of the old one.
@@ -80,7 +80,11 @@ impl Applier {
                 target.rename_source(&self.source);
                 say!("{}: continues the stream", self.shard.address());
             }
-            Some(Item::Stream(bytes)) => self.stream(&bytes, target)?,
+            Some(Item::Stream(pieces)) => {
+                for (bytes, arrived) in pieces {
+                    self.stream(&bytes, arrived, target)?;
+                }
+            }
         }
         if !self.is_in_transaction {
             self.commit(target)?;
@@ -88,8 +92,7 @@ impl Applier {
         Ok(true)
     }
 
-    /// A line for the operator.
-    pub(super) fn progress(&self) -> Option<String> {
+    fn progress(&self) -> Option<String> {
         let (status, address) = (self.spool.status(), self.shard.address());
         if let Some(bytes) = status.snapshot_bytes {
             return Some(format!("{address}: receiving the snapshot, {}", HumanBytes(bytes)));
@@ -98,33 +101,111 @@ impl Applier {
         let lag = HumanBytes(status.received.saturating_sub(status.applied.1));
         Some(format!("{address}: {} writes applied, lag {lag}", self.writes))
     }
+}
 
-    /// Checks a snapshot, and then replaces the keys of the shard.
-    fn load(&mut self, file: File, target: &mut Target) -> io::Result<()> {
-        let (known, address) = (&target.checkpoint().source, self.shard.address());
-        if *known != self.source {
-            let problem = format!("the target follows {known}, which {address} cannot continue");
-            return Err(io::Error::other(format!("{problem}; {RESYNC}")));
+impl Applier {
+    /// Starts to receive from a shard into a spool in this folder.
+    pub(super) fn start(
+        source: &Source,
+        at: usize,
+        position: Option<Position>,
+        beginning: Beginning,
+        folder: &Path,
+    ) -> io::Result<Self> {
+        let (shard, spool) = (source.shards[at].clone(), Arc::new(Spool::new(folder)?));
+        let applier = Self {
+            source: source.address.clone(),
+            shard: shard.clone(),
+            at,
+            spool: Arc::clone(&spool),
+            first_position: position.clone(),
+            pending: None,
+            checked: None,
+            keyspace: position.as_ref().map_or(0, |it| it.keyspace),
+            reached: position.clone().map(|it| (it.id, it.offset)),
+            batch: Batch::default(),
+            is_in_transaction: false,
+            unparsed: Default::default(),
+            beginning,
+            writes: 0,
+        };
+        spawn(move || feed::run(&shard, position, &spool));
+        Ok(applier)
+    }
+
+    pub(super) fn first_position(&self) -> Option<&Position> {
+        self.first_position.as_ref()
+    }
+
+    /// Waits until the shard has granted the PSYNC. A snapshot that would replace keys also has to
+    /// pass its checks. Nothing is written.
+    pub(super) fn await_source(&mut self, target: &mut Target) -> io::Result<()> {
+        let progress = Progress::new("receiving", Unit::Bytes(None), "the source");
+        let mut shown = 0;
+        while self.beginning != Beginning::Empty || !self.spool.status().is_granted {
+            match self.spool.take()? {
+                None => sleep(IDLE),
+                Some(Item::Failed(error)) => return Err(error),
+                Some(Item::Snapshot(file, id, offset)) => {
+                    progress.end();
+                    return self.check(file, (id, offset), target);
+                }
+                item => {
+                    self.pending = item;
+                    break;
+                }
+            }
+            let bytes = self.spool.status().snapshot_bytes.unwrap_or(0).max(shown);
+            progress.advance(bytes - std::mem::replace(&mut shown, bytes));
         }
+        Ok(())
+    }
+
+    /// Checks that a snapshot can be stored, and that it may replace the keys of the shard.
+    fn check(
+        &mut self,
+        file: File,
+        (id, offset): (String, u64),
+        target: &mut Target,
+    ) -> io::Result<()> {
         let mut input = Input::of_file(file)?;
         let (keys, keyspace) = survey(&mut input).map_err(|error| self.shard.blame(&error))?;
-        say!("{address}: loads a snapshot of {keys} keys");
+        if self.beginning == Beginning::Resumed {
+            let Checkpoint { source: followed, .. } = target.checkpoint();
+            if *followed != self.source {
+                return Err(copies::other_source(followed, &self.shard));
+            }
+            if target.checkpoint().position(self.at).is_some_and(|it| it.id != id) {
+                copies::check_not_emptied(target, &self.shard, keys)?;
+            }
+            Marker::check_only_copies(target, NEW_SNAPSHOT)?;
+        }
+        self.checked = Some(Snapshot { input, keys, end: Position { id, offset, keyspace } });
+        Ok(())
+    }
+
+    /// Replaces the keys of the shard.
+    fn load(&mut self, snapshot: Snapshot, target: &mut Target) -> io::Result<()> {
+        let Snapshot { mut input, keys, end } = snapshot;
+        say!("{}: loads a snapshot of {keys} keys", self.shard.address());
         (self.reached, self.keyspace, self.is_in_transaction) = (None, 0, false);
         (self.batch, self.unparsed) = Default::default();
         self.commit(target)?;
-        if std::mem::replace(&mut self.has_keys, true) {
-            self.flush(true, target)?;
+        let beginning = std::mem::replace(&mut self.beginning, Beginning::Resumed);
+        if beginning != Beginning::Empty {
+            self.flush(true, (beginning == Beginning::Resumed).then_some(NEW_SNAPSHOT), target)?;
             if target.checkpoint().shards.len() == 1 {
                 share(&replay::owned(&[b"FUNCTION", b"FLUSH"]), target)?;
             }
         }
         let progress = Progress::new("loading", Unit::Bytes(input.bytes()), "the target");
         input.load(&mut Loading(self, target), &|bytes| progress.advance(bytes))?;
-        self.keyspace = keyspace;
+        self.commit(target)?;
+        (self.reached, self.keyspace) = (Some((end.id, end.offset)), end.keyspace);
         self.commit(target)
     }
 
-    fn stream(&mut self, more: &[u8], target: &mut Target) -> io::Result<()> {
+    fn stream(&mut self, more: &[u8], arrived: i64, target: &mut Target) -> io::Result<()> {
         let ((mut bytes, mut args), mut start) = (std::mem::take(&mut self.unparsed), 0);
         bytes.extend_from_slice(more);
         while start < bytes.len() {
@@ -133,7 +214,9 @@ impl Applier {
                 self.shard.blame(&io::Error::other(format!("unreadable stream: {error}")))
             })?;
             let Parsed::Command { used } = parsed else { break };
-            self.command(&args.args(rest).iter().collect::<Vec<_>>(), used as u64, target)?;
+            let words: Vec<_> = args.args(rest).iter().collect();
+            let absolute = with_absolute_ttl(&words, arrived);
+            self.command(&absolute.as_ref().map_or(words, replay::borrowed), used as u64, target)?;
             args.clear();
             start += used;
         }
@@ -157,7 +240,7 @@ impl Applier {
                 let end = self.reached.as_ref().map(|(_, offset)| offset + length);
                 self.batch.push(Write { keyspace: self.keyspace, words, end }, cost);
             }
-            Step::Flush(all) => self.flush(all, target)?,
+            Step::Flush(all) => self.flush(all, Some(FLUSHED), target)?,
             Step::Shared(words) => share(&words, target)?,
         }
         if let Some((_, offset)) = &mut self.reached {
@@ -176,15 +259,18 @@ impl Applier {
     }
 
     /// Deletes the keys of the shard. FLUSHALL would take the checkpoint and other shards along.
-    fn flush(&mut self, all: bool, target: &mut Target) -> io::Result<()> {
+    /// With a `cause`, it deletes nothing once other clients have written.
+    fn flush(&mut self, all: bool, cause: Option<&str>, target: &mut Target) -> io::Result<()> {
         assert!(self.batch.writes.is_empty(), "the checkpoint stands right before a flush");
         let selected = self.keyspace;
         for keyspace in (0..u64::from(KEYSPACES)).filter(|it| all || *it == selected) {
             let mut cursor = Some("0".to_owned());
             while let Some(from) = cursor {
-                let mut keys;
-                (cursor, keys) = target.retry(|connection| connection.scan(keyspace, &from))?;
-                keys.retain(|key| key != KEY.as_bytes() && self.shard.slots.has(key));
+                let keys;
+                (cursor, keys) = copies::page(target, &self.shard, keyspace, &from)?;
+                if let Some(cause) = cause.filter(|_| !keys.is_empty()) {
+                    Marker::check_only_copies(target, cause)?;
+                }
                 for key in keys {
                     let words = vec![b"UNLINK".to_vec(), key];
                     self.batch.push(Write { keyspace, words, end: None }, 0);
@@ -199,7 +285,7 @@ impl Applier {
 }
 
 /// Changes the functions or scripts.
-fn share(words: &Words, target: &mut Target) -> io::Result<()> {
+pub(super) fn share(words: &Words, target: &mut Target) -> io::Result<()> {
     target.retry(|connection| match connection.ask(words) {
         Err(error) if is_transient(&error) => Err(error),
         Err(error) if error.to_string() != "ERR Library not found" => {

@@ -14,6 +14,9 @@ const FILE_BYTES: u64 = 64 << 20;
 /// Bytes of the stream that are taken at a time.
 const TAKEN_BYTES: u64 = 256 << 10;
 
+/// Bytes that arrive within this many milliseconds share their time of arrival.
+const ARRIVAL_MS: u64 = 100;
+
 /// A queue from the thread that receives to the thread that applies.
 #[derive(Debug)]
 pub(super) struct Spool {
@@ -29,20 +32,24 @@ pub(super) enum Item {
     Snapshot(File, String, u64),
     /// The stream goes on under this replication ID.
     Continued(String),
-    Stream(Vec<u8>),
+    /// Pieces of the stream, each with the Unix time of its arrival in milliseconds.
+    Stream(Vec<(Vec<u8>, i64)>),
     Failed(io::Error),
 }
 
 #[derive(Debug)]
 enum Stored {
     Item(Item),
-    Stream(File, Range<u64>),
+    /// The unread ranges of a file, each with its time of arrival. The last one may be empty.
+    Stream(File, VecDeque<(Range<u64>, i64)>),
 }
 
 /// What the two threads know of each other.
 #[derive(Debug, Default)]
 pub(super) struct Status {
     pub(super) is_connected: bool,
+    /// Whether the shard has ever granted a PSYNC.
+    pub(super) is_granted: bool,
     /// Bytes so far, while a snapshot arrives.
     pub(super) snapshot_bytes: Option<u64>,
     /// The offset of the last byte that has arrived.
@@ -83,16 +90,21 @@ impl Spool {
     }
 
     pub(super) fn append(&self, bytes: &[u8]) -> io::Result<()> {
-        let mut queue = self.queue();
+        let (mut queue, now) = (self.queue(), driftless::clock::wall().0.cast_signed());
         loop {
             if let Some(Stored::Stream(file, unread)) = queue.back_mut()
-                && unread.end < FILE_BYTES
+                && let Some((last, arrived)) = unread.back_mut().filter(|it| it.0.end < FILE_BYTES)
             {
-                file.write_all_at(bytes, unread.end).map_err(|error| self.blame(&error))?;
-                unread.end += bytes.len() as u64;
+                file.write_all_at(bytes, last.end).map_err(|error| self.blame(&error))?;
+                let added = last.end..last.end + bytes.len() as u64;
+                if now.abs_diff(*arrived) < ARRIVAL_MS {
+                    last.end = added.end;
+                } else {
+                    unread.push_back((added, now));
+                }
                 return Ok(());
             }
-            queue.push_back(Stored::Stream(self.create()?, 0..0));
+            queue.push_back(Stored::Stream(self.create()?, [(0..0, now)].into()));
         }
     }
 
@@ -100,19 +112,16 @@ impl Spool {
         let mut queue = self.queue();
         loop {
             let is_last = queue.len() == 1;
-            match queue.front_mut() {
-                Some(Stored::Stream(file, unread)) if unread.start < unread.end => {
-                    let mut bytes = vec![0; (unread.end - unread.start).min(TAKEN_BYTES) as usize];
-                    file.read_exact_at(&mut bytes, unread.start).map_err(|it| self.blame(&it))?;
-                    unread.start += bytes.len() as u64;
-                    return Ok(Some(Item::Stream(bytes)));
+            if let Some(Stored::Stream(file, unread)) = queue.front_mut() {
+                let pieces = read(file, unread).map_err(|error| self.blame(&error))?;
+                if !pieces.is_empty() || is_last {
+                    return Ok((!pieces.is_empty()).then_some(Item::Stream(pieces)));
                 }
-                Some(Stored::Stream(..)) if is_last => return Ok(None),
-                None => return Ok(None),
-                Some(_) => (),
             }
-            if let Some(Stored::Item(item)) = queue.pop_front() {
-                return Ok(Some(item));
+            match queue.pop_front() {
+                Some(Stored::Item(item)) => return Ok(Some(item)),
+                Some(Stored::Stream(..)) => (),
+                None => return Ok(None),
             }
         }
     }
@@ -120,4 +129,22 @@ impl Spool {
     fn queue(&self) -> MutexGuard<'_, VecDeque<Stored>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Takes the first bytes of these ranges. The last range stays, because it marks the end of the file.
+fn read(file: &File, unread: &mut VecDeque<(Range<u64>, i64)>) -> io::Result<Vec<(Vec<u8>, i64)>> {
+    let (mut pieces, mut room) = (Vec::new(), TAKEN_BYTES);
+    for (range, arrived) in unread.iter_mut().filter(|it| !it.0.is_empty()) {
+        let length = (range.end - range.start).min(room);
+        if length == 0 {
+            break;
+        }
+        let mut bytes = vec![0; length as usize];
+        file.read_exact_at(&mut bytes, range.start)?;
+        (range.start, room) = (range.start + length, room - length);
+        pieces.push((bytes, *arrived));
+    }
+    let done = unread.iter().take_while(|it| it.0.is_empty()).count();
+    unread.drain(..done.min(unread.len() - 1));
+    Ok(pieces)
 }

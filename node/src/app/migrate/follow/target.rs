@@ -1,12 +1,14 @@
 //! Commits writes together with the checkpoint, through failovers and lost connections.
 
-use std::io;
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
 use std::thread::sleep;
 
 use driftless_core::ids::KEYSPACES;
 
 use super::RESYNC;
-use super::write::{Write, cannot_apply};
+use super::nodes::Nodes;
+use super::write::{Write, cannot_apply, describe, is_skipped_by_replicas};
 use crate::app::migrate::checkpoint::{Checkpoint, KEY, Position};
 use crate::app::migrate::{RETRY, Server, is_transient};
 use crate::app::replay::{self, Words};
@@ -15,7 +17,7 @@ use crate::app::resp::{Answer, Connection, unexpected};
 /// The cluster that is migrated to.
 #[derive(Debug)]
 pub(super) struct Target {
-    server: Server,
+    nodes: Nodes,
     connection: Option<Connection>,
     /// The checkpoint that the next transaction builds on.
     checkpoint: Checkpoint,
@@ -24,14 +26,13 @@ pub(super) struct Target {
     /// The latest stamp that this process has given out.
     stamp: (u64, u64),
     request_bytes: usize,
-    is_cut_over: bool,
+    has_begun: bool,
 }
 
 /// The fate of a transaction.
 enum Fate {
-    Applied,
-    /// It was applied, except for a command that had this error.
-    Failed(io::Error),
+    /// It was applied, except for these writes, by their places, which had these errors.
+    Applied(Vec<(usize, String)>),
     /// Nothing was applied, because of this error.
     Refused(String),
     /// Nothing was applied, because the target has this checkpoint.
@@ -40,14 +41,17 @@ enum Fate {
 
 impl Target {
     pub(super) fn open(server: &Server) -> io::Result<Self> {
+        let mut nodes = Nodes::new(server);
+        let connection = nodes.connect().and_then(|mut it| nodes.learn(&mut it).map(|()| it));
+        let connection = connection.map_err(|error| server.blame("target", &error))?;
         Ok(Self {
-            connection: Some(server.connect().map_err(|error| server.blame("target", &error))?),
-            server: server.clone(),
+            nodes,
+            connection: Some(connection),
             checkpoint: Checkpoint::default(),
             is_stored: false,
             stamp: (random()?, 0),
             request_bytes: usize::MAX,
-            is_cut_over: false,
+            has_begun: false,
         })
     }
 
@@ -59,9 +63,24 @@ impl Target {
         self.request_bytes
     }
 
-    /// Whether another process has begun the cutover.
-    pub(super) fn is_cut_over(&self) -> bool {
-        self.is_cut_over
+    pub(super) fn nodes(&self) -> &Nodes {
+        &self.nodes
+    }
+
+    /// Whether this process has begun a migration.
+    pub(super) fn has_begun(&self) -> bool {
+        self.has_begun
+    }
+
+    /// Reads the stored checkpoint, without taking it over.
+    pub(super) fn look(&mut self) -> io::Result<Option<Checkpoint>> {
+        let found = self.retry(Checkpoint::read)?;
+        self.checkpoint = found.clone().unwrap_or_default();
+        Ok(found)
+    }
+
+    pub(super) fn check_empty(&mut self) -> io::Result<()> {
+        self.retry(check_empty)
     }
 
     /// Fails if the target could lose keys, or has no transactions.
@@ -83,28 +102,27 @@ impl Target {
         Ok(())
     }
 
-    /// Replaces the stored checkpoint, which fences off its writer. Returns whether there is one.
+    /// Replaces the stored checkpoint, which fences off its writer.
     pub(super) fn take_over(
         &mut self,
         change: impl Fn(&Checkpoint) -> Result<Checkpoint, String>,
-    ) -> io::Result<bool> {
+    ) -> io::Result<()> {
         while let Some(old) = self.retry(Checkpoint::read)? {
             let next = change(&old).map_err(io::Error::other)?;
             (self.checkpoint, self.is_stored) = (old, true);
             match self.transact(&[], next)? {
-                Fate::Applied => return Ok(true),
-                Fate::Failed(error) => return Err(error),
+                Fate::Applied(_) => return Ok(()),
                 Fate::Refused(why) => return Err(cannot_apply(&["SET", KEY], &why)),
                 Fate::Fenced(_) => (),
             }
         }
-        Ok(false)
+        Err(fenced(None))
     }
 
     /// Begins a migration, without a write.
     pub(super) fn begin(&mut self, checkpoint: Checkpoint) -> io::Result<()> {
-        (self.checkpoint, self.is_stored) = (checkpoint, false);
-        self.retry(check_empty)
+        (self.checkpoint, self.is_stored, self.has_begun) = (checkpoint, false, true);
+        self.check_empty()
     }
 
     /// Notes a new address of the source, with the next commit.
@@ -112,11 +130,12 @@ impl Target {
         address.clone_into(&mut self.checkpoint.source);
     }
 
-    /// Fails if another process has changed the checkpoint.
+    /// Fails if another process has changed the checkpoint. It also learns of new nodes.
     pub(super) fn verify(&mut self) -> io::Result<()> {
         let found = self.retry(Checkpoint::read)?;
+        self.connection.take_if(|connection| self.nodes.learn(connection).is_err());
         let is_own = found.as_ref().map(|it| it.stamp) == self.base();
-        if is_own { Ok(()) } else { Err(self.fenced(found.as_ref())) }
+        if is_own { Ok(()) } else { Err(fenced(found.as_ref())) }
     }
 
     /// Applies writes, and moves a shard to the position behind them. A batch that is refused is
@@ -128,18 +147,14 @@ impl Target {
         position: Option<&Position>,
     ) -> io::Result<()> {
         if !self.is_stored {
-            self.retry(check_empty)?;
+            self.check_empty()?;
         }
         let mut next = self.checkpoint.clone();
         next.shards[shard].1 = position.cloned();
         match (self.transact(writes, next)?, writes) {
-            (Fate::Applied, _) => Ok(()),
-            (Fate::Fenced(found), _) => Err(self.fenced(found.as_ref())),
-            (Fate::Failed(error), _) => {
-                let failure = Some(error.to_string());
-                self.transact(&[], Checkpoint { failure, ..self.checkpoint.clone() })?;
-                Err(io::Error::other(format!("{error}; {RESYNC}")))
-            }
+            (Fate::Applied(errors), _) if errors.is_empty() => Ok(()),
+            (Fate::Applied(errors), _) => self.note_errors(writes, errors),
+            (Fate::Fenced(found), _) => Err(fenced(found.as_ref())),
             (Fate::Refused(why), []) => Err(cannot_apply(&["SET", KEY], &why)),
             (Fate::Refused(why), [only]) => Err(cannot_apply(&only.words, &why)),
             (Fate::Refused(_), _) => {
@@ -155,27 +170,56 @@ impl Target {
         }
     }
 
-    /// Repeats an attempt, on a new connection, until it succeeds or cannot.
+    /// Repeats an attempt, on a new connection, until it succeeds or cannot. A node that has only
+    /// closed the connection gets a second chance.
     pub(super) fn retry<T>(
         &mut self,
         mut attempt: impl FnMut(&mut Connection) -> io::Result<T>,
     ) -> io::Result<T> {
-        let mut shown = String::new();
+        let mut shown = BTreeSet::new();
         loop {
-            let connection = self.connection.take().map_or_else(|| self.server.connect(), Ok);
+            let was_connected = self.connection.is_some();
+            let connection = self.connection.take().map_or_else(|| self.nodes.connect(), Ok);
             let error = match connection.and_then(|mut it| Ok((attempt(&mut it)?, it))) {
                 Ok((outcome, connection)) => {
                     self.connection = Some(connection);
                     return Ok(outcome);
                 }
-                Err(error) if is_transient(&error) => self.server.blame("target", &error),
-                Err(error) => return Err(self.server.blame("target", &error)),
+                Err(error) => error,
             };
-            if std::mem::replace(&mut shown, error.to_string()) != shown {
-                eprintln!("Warning: {error}; retrying");
+            let blamed = self.nodes.current().blame("target", &error);
+            if !is_transient(&error) {
+                return Err(blamed);
+            }
+            if shown.insert(blamed.to_string()) {
+                eprintln!("Warning: {blamed}; retrying");
+            }
+            if !was_connected || matches!(error.kind(), ErrorKind::Other | ErrorKind::WouldBlock) {
+                self.nodes.turn_to_next();
             }
             sleep(RETRY);
         }
+    }
+
+    /// Goes on after errors that a replica of Redis would skip too. Any other spoils the copy.
+    fn note_errors(&mut self, writes: &[Write], errors: Vec<(usize, String)>) -> io::Result<()> {
+        let mut next = self.checkpoint.clone();
+        for (at, why) in errors {
+            let write = &writes[at];
+            if write.end.is_some() && is_skipped_by_replicas(&why) {
+                let command = describe(write);
+                eprintln!("Warning: skipped {command}, as a replica does: {why}");
+                next.skipped.add(command);
+            } else {
+                next.failure.get_or_insert_with(|| cannot_apply(&write.words, &why).to_string());
+            }
+        }
+        let failure = next.failure.clone();
+        // If another process has taken over, the next transaction finds that out.
+        self.transact(&[], next)?;
+        let cure =
+            if self.checkpoint.is_scan { "remove the cause, and follow again" } else { RESYNC };
+        failure.map_or(Ok(()), |why| Err(io::Error::other(format!("{why}; {cure}"))))
     }
 
     /// The stamp that the target must have.
@@ -193,7 +237,7 @@ impl Target {
                 let found = Checkpoint::watch(connection)?;
                 let stamp = found.as_ref().map(|it| it.stamp);
                 if stamp == Some(next.stamp) {
-                    return Ok(Fate::Applied);
+                    return Ok(Fate::Applied(Vec::new()));
                 } else if stamp != base {
                     return Ok(Fate::Fenced(found));
                 } else if let Some(fate) = exec(connection, writes, &json)? {
@@ -201,26 +245,25 @@ impl Target {
                 }
             }
         })?;
-        if matches!(fate, Fate::Applied | Fate::Failed(_)) {
+        if matches!(fate, Fate::Applied(_)) {
             (self.checkpoint, self.is_stored) = (next, true);
         }
         Ok(fate)
     }
+}
 
-    fn fenced(&mut self, found: Option<&Checkpoint>) -> io::Error {
-        self.is_cut_over = found.is_some_and(|it| it.is_finished);
-        io::Error::other(match found {
-            Some(_) => "another follower has taken over the target".to_owned(),
-            None => format!("the key {KEY} was deleted on the target"),
-        })
-    }
+fn fenced(found: Option<&Checkpoint>) -> io::Error {
+    io::Error::other(match found {
+        Some(_) => "another follower has taken over the target".to_owned(),
+        None => format!("the key {KEY} was deleted on the target"),
+    })
 }
 
 /// Sends one transaction. `None` if the watched checkpoint may have changed.
 fn exec(connection: &mut Connection, writes: &[Write], json: &[u8]) -> io::Result<Option<Fate>> {
     let numbers: Words = (0..KEYSPACES).map(|it| it.to_string().into_bytes()).collect();
     let (key, mut selected) = (KEY.as_bytes(), 0);
-    let mut commands: Vec<Vec<&[u8]>> = Vec::new();
+    let (mut commands, mut places): (Vec<Vec<&[u8]>>, Vec<usize>) = Default::default();
     if writes.iter().any(|it| it.words[0].eq_ignore_ascii_case(b"SWAPDB")) {
         commands.push(vec![b"DEL", key]);
     }
@@ -228,6 +271,7 @@ fn exec(connection: &mut Connection, writes: &[Write], json: &[u8]) -> io::Resul
         if std::mem::replace(&mut selected, *keyspace) != *keyspace {
             commands.push(vec![b"SELECT", &numbers[*keyspace as usize]]);
         }
+        places.push(commands.len());
         commands.push(replay::borrowed(words));
     }
     if selected != 0 {
@@ -237,25 +281,26 @@ fn exec(connection: &mut Connection, writes: &[Write], json: &[u8]) -> io::Resul
     // If MULTI were refused within the pipeline, the writes would run without it.
     connection.ask(&["MULTI"])?;
     let mut answers = connection.call_all(&commands)?;
-    if let Some((_, why)) = first_error(&answers) {
+    if let Some(why) = answers.iter().find_map(error_in) {
         let error = io::Error::other(why);
         return if is_transient(&error) { Err(error) } else { Ok(Some(Fate::Refused(why.into()))) };
     }
     match answers.pop() {
-        Some(Answer::Array(results)) if results.len() < commands.len() => {
-            let failure = first_error(&results).map(|(at, why)| cannot_apply(&commands[at], why));
-            Ok(Some(failure.map_or(Fate::Applied, Fate::Failed)))
+        Some(Answer::Array(results)) if results.len() + 1 == commands.len() => {
+            if let Some(why) = results.last().and_then(error_in) {
+                return Err(cannot_apply(&["SET", KEY], why));
+            }
+            let error_of =
+                |(at, place): (usize, &usize)| Some((at, error_in(&results[*place])?.into()));
+            Ok(Some(Fate::Applied(places.iter().enumerate().filter_map(error_of).collect())))
         }
         Some(Answer::Null) => Ok(None),
         _ => Err(unexpected()),
     }
 }
 
-fn first_error(answers: &[Answer]) -> Option<(usize, &str)> {
-    answers.iter().enumerate().find_map(|(at, answer)| match answer {
-        Answer::Error(text) => Some((at, text.as_str())),
-        _ => None,
-    })
+fn error_in(answer: &Answer) -> Option<&str> {
+    if let Answer::Error(text) = answer { Some(text) } else { None }
 }
 
 fn check_empty(connection: &mut Connection) -> io::Result<()> {

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use driftless_core::command;
 use driftless_core::command::spec::flag::WRITE;
 use driftless_core::ids::KEYSPACES;
 use driftless_core::resp::ArgsBuffer;
@@ -21,6 +22,26 @@ const COMMAND_COST: usize = 320;
 const COPY_COST: usize = BATCH_COST / 16;
 /// The bytes of a key that an error shows.
 const SHOWN_BYTES: usize = 100;
+
+/// Keys of one command that a warning shows.
+const SHOWN_KEYS: usize = 4;
+/// How the errors begin that Redis gives too if a key differs from that of its primary. A replica
+/// goes on after them.
+const OF_DIFFERENT_KEYS: [&str; 13] = [
+    "WRONGTYPE ",
+    "BUSYKEY ",
+    "BUSYGROUP ",
+    "NOGROUP ",
+    "ERR no such key",
+    "ERR index out of range",
+    "ERR value is not",
+    "ERR hash value is not",
+    "ERR increment",
+    "ERR One or more scores",
+    "ERR The ID specified",
+    "ERR The entries_added specified",
+    "ERR The XGROUP subcommand requires",
+];
 
 const MOVING: &str =
     "the source is moving slots between shards, whose streams have no common order";
@@ -83,7 +104,7 @@ impl Step {
 }
 
 /// Checks all that does not depend on the stored keys. Returns the cost.
-fn check(words: &Words, slots: &Slots, most: usize) -> Result<usize, String> {
+pub(super) fn check(words: &Words, slots: &Slots, most: usize) -> Result<usize, String> {
     let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
     let args = buffer.compose(&mut bytes, &replay::borrowed(words));
     let spec = replay::check(&args, most)?;
@@ -130,12 +151,62 @@ fn repeatable(name: &[u8], words: &[&[u8]]) -> Words {
     }
 }
 
+/// A command with a relative TTL, as Redis 6 propagates it, in a form with an absolute one. So its
+/// time in the spool does not count. `arrived` is a Unix time in milliseconds.
+pub(super) fn with_absolute_ttl(words: &[&[u8]], arrived: i64) -> Option<Words> {
+    let is = |word: &[u8], it: &str| word.eq_ignore_ascii_case(it.as_bytes());
+    let end = |ttl: &[u8], is_ms: bool| {
+        let ttl = replay::number::<i64>(ttl).filter(|ttl| *ttl > 0)?;
+        let end = ttl.checked_mul(if is_ms { 1 } else { 1_000 })?.checked_add(arrived)?;
+        Some(end.to_string().into_bytes())
+    };
+    let join = |parts: &[&[&[u8]]]| Some(replay::owned(&parts.concat()));
+    match *words {
+        [name, key, ttl, value] if is(name, "SETEX") || is(name, "PSETEX") => {
+            join(&[&[b"SET", key, value, b"PXAT", &end(ttl, is(name, "PSETEX"))?]])
+        }
+        [name, key, ttl, ref rest @ ..] if is(name, "EXPIRE") || is(name, "PEXPIRE") => {
+            join(&[&[b"PEXPIREAT", key, &end(ttl, is(name, "PEXPIRE"))?], rest])
+        }
+        [name, key, ttl, payload, ref rest @ ..]
+            if is(name, "RESTORE") && !rest.iter().any(|it| is(it, "ABSTTL")) =>
+        {
+            join(&[&[name, key, &end(ttl, true)?, payload, b"ABSTTL"], rest])
+        }
+        [name, _, _, ref options @ ..] if is(name, "SET") => {
+            // Servers that have options with other values propagate absolute times.
+            let is_relative = |it: &&[u8]| is(it, "EX") || is(it, "PX");
+            let is_flag = |it: &&&[u8]| ["NX", "XX", "GET"].iter().any(|flag| is(it, flag));
+            let at = 3 + options.iter().take_while(is_flag).count();
+            let (unit, ttl) = words.get(at).filter(|it| is_relative(it)).zip(words.get(at + 1))?;
+            join(&[&words[..at], &[b"PXAT", &end(ttl, is(unit, "PX"))?], &words[at + 2..]])
+        }
+        _ => None,
+    }
+}
+
+/// Whether a replica of Redis could get this error too.
+pub(super) fn is_skipped_by_replicas(error: &str) -> bool {
+    OF_DIFFERENT_KEYS.iter().any(|start| error.starts_with(start))
+}
+
+/// The name and the keys of a command.
+pub(super) fn describe(Write { keyspace, words, .. }: &Write) -> String {
+    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let args = buffer.compose(&mut bytes, &replay::borrowed(words));
+    let keys = command::resolve(&args).into_iter().flat_map(|spec| spec.keys_in(&args));
+    let keys = keys.take(SHOWN_KEYS).map(|(at, _)| format!("\"{}\"", shown(args.at(at))));
+    let keys = keys.collect::<Vec<_>>().join(" ");
+    format!("{} {keys} in keyspace {keyspace}", shown(&words[0]).to_uppercase())
+}
+
+fn shown(word: &[u8]) -> String {
+    word[..word.len().min(SHOWN_BYTES)].escape_ascii().to_string()
+}
+
 /// The error for a command that the target cannot apply.
 pub(super) fn cannot_apply<W: AsRef<[u8]>>(words: &[W], why: &str) -> io::Error {
-    let shown = |at: usize| {
-        let word = words.get(at).map(AsRef::as_ref).unwrap_or_default();
-        word[..word.len().min(SHOWN_BYTES)].escape_ascii().to_string()
-    };
+    let shown = |at: usize| shown(words.get(at).map(AsRef::as_ref).unwrap_or_default());
     io::Error::other(format!("cannot apply {} \"{}\": {why}", shown(0).to_uppercase(), shown(1)))
 }
 
@@ -154,5 +225,31 @@ impl Batch {
 
     pub(super) fn is_full(&self, is_in_transaction: bool) -> bool {
         self.cost >= if is_in_transaction { TRANSACTION_COST } else { BATCH_COST }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn relative_ttls_count_from_their_arrival() {
+        for (line, wanted) in [
+            ("SET k v PX 5", "SET k v PXAT 1005"),
+            ("set k v nx ex 5 get", "set k v nx PXAT 6000 get"),
+            ("SETEX k 5 v", "SET k v PXAT 6000"),
+            ("PSETEX k 5 v", "SET k v PXAT 1005"),
+            ("EXPIRE k 5", "PEXPIREAT k 6000"),
+            ("PEXPIRE k 5", "PEXPIREAT k 1005"),
+            ("RESTORE k 5 v REPLACE", "RESTORE k 1005 v ABSTTL REPLACE"),
+            ("RESTORE k 0 v", ""),
+            ("RESTORE k 5 v ABSTTL", ""),
+            ("SET k EX", ""),
+            ("SET k v PXAT 5", ""),
+        ] {
+            let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+            let found = with_absolute_ttl(&words, 1_000).unwrap_or_default().join(&b' ');
+            assert_eq!(String::from_utf8_lossy(&found), wanted, "{line}");
+        }
     }
 }

@@ -1,0 +1,175 @@
+//! The guards of a migration: for its source, for other writers, and at its end.
+
+use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::info::connect;
+use redis::cmd;
+
+use super::follow::{Primary, Tool, snapshot, wait_for};
+use super::{Node, arrays, file};
+
+/// A snapshot without keys, at the start of a new history.
+const EMPTY: &[u8] = b"+FULLRESYNC new 9\r\n$18\r\nREDIS0009\xff\0\0\0\0\0\0\0\0";
+
+#[test]
+fn the_follower_acknowledges_nothing_and_finds_the_promoted_replica() {
+    let (old, new, node) = (Primary::start(), Primary::start(), Node::start());
+    let replica = new.address.replace("127.0.0.1:", "slave0:ip=127.0.0.1,port=");
+    old.tells(&["master_replid:one", "min_slaves_good_slaves:1", &replica]);
+    let follower = Tool::start(&node, &["follow", &old.address]);
+    let stream = arrays(&["SET a 1", "REPLCONF GETACK *"]);
+    let mut link = old.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb"), &stream]);
+    wait_for(&node, "get a", "1");
+    let ack = arrays(&["REPLCONF ACK 0"]).repeat(3);
+    let mut sent = vec![0; ack.len()];
+    std::io::Read::read_exact(&mut link, &mut sent).expect("the follower stays connected");
+    assert_eq!(sent, ack);
+    follower.says("min-replicas-to-write");
+
+    // The old primary comes back empty.
+    new.tells(&["master_replid:two", "master_replid2:one"]);
+    old.tells(&["master_replid:other"]);
+    drop(link);
+    let request = format!("PSYNC one {}", stream.len() + 1);
+    let _link = new.serve(&request, &[b"+CONTINUE two\r\n", &arrays(&["SET a 2"])]);
+    wait_for(&node, "get a", "2");
+}
+
+#[test]
+fn a_sentinel_names_the_primary() {
+    let (sentinel, old, new) = (Primary::start(), Primary::start(), Primary::start());
+    let node = Node::start();
+    sentinel.tells(&["redis_mode:sentinel"]);
+    sentinel.monitors(&old);
+    let wrong = ["follow", &sentinel.address, "--source-master", "other"];
+    Tool::start(&node, &wrong).ends(false, "must be one of main");
+    let _follower = Tool::start(&node, &wrong[..2]);
+    let link = old.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb")]);
+    sentinel.monitors(&new);
+    drop(link);
+    let _link = new.serve("PSYNC one 1", &[b"+CONTINUE two\r\n", &arrays(&["SET a 2"])]);
+    wait_for(&node, "get a", "2");
+}
+
+#[test]
+fn only_resync_deletes_a_good_copy_or_the_keys_of_other_clients() {
+    let (primary, node) = (Primary::start(), Node::start());
+    let (follow, resync) = (["follow", &primary.address], ["follow", &primary.address, "--resync"]);
+    let first = Tool::start(&node, &follow);
+    let stream = arrays(&["SET a 1"]);
+    let mut link = primary.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb"), &stream]);
+    wait_for(&node, "get a", "1");
+    let behind = format!("PSYNC one {}", stream.len() + 1);
+
+    // Starts that are refused leave the first follower at work.
+    let second = Tool::start(&node, &follow);
+    let _link = primary.serve(&behind, &[EMPTY]);
+    second.ends(false, "it has come back with 0 keys");
+    let second = Tool::start(&node, &resync);
+    let _link = primary.serve("PSYNC ? -1", &[b"-NOPERM no\r\n"]);
+    second.ends(false, "PSYNC is refused");
+    Tool::start(&node, &[&resync[..], &["--spool-dir", "/missing"]].concat())
+        .ends(false, "missing");
+
+    assert_eq!(node.ask("set own 1"), "OK");
+    let more = arrays(&["SET a 2"]);
+    let flush = [&more[..], &arrays(&["FLUSHALL"])].concat();
+    std::io::Write::write_all(&mut link, &flush).expect("the follower reads");
+    first.ends(false, "the source was flushed, but other clients may have written");
+    let behind = format!("PSYNC one {}", stream.len() + more.len() + 1);
+    let second = Tool::start(&node, &follow);
+    let _link = primary.serve(&behind, &[&snapshot("redis-6.2.rdb")]);
+    second.ends(false, "other clients may have written");
+    assert_eq!(node.ask("mget own a"), "1 2");
+
+    let _follower = Tool::start(&node, &resync);
+    let _link = primary.serve("PSYNC ? -1", &[EMPTY, &arrays(&["SET b 1"])]);
+    wait_for(&node, "get b", "1");
+    assert_eq!(node.ask("exists own a"), "0");
+}
+
+#[test]
+fn all_nodes_are_read_only_until_the_cutover_and_any_of_them_may_fail() {
+    let (primary, mut node) = (Primary::start(), Node(Cluster::start(3, &[])));
+    let write = |node: &Node, at: usize| {
+        let reply = cmd("SET").arg(&["own", "1"]).exec(&mut connect(&node.0.url(at)).ok()?);
+        reply.map_or_else(|error| error.code().map(str::to_owned), |()| Some("OK".to_owned()))
+    };
+    wait_for(&node, "dbsize", "0");
+    let follower = Tool::start(&node, &["follow", &primary.address, "--read-only"]);
+    let mut link = primary.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb"), &arrays(&["INCR n"])]);
+    wait_for(&node, "get n", "1");
+    for at in 0..3 {
+        assert_eq!(write(&node, at).as_deref(), Some("READONLY"));
+    }
+    node.0.kill(0);
+    std::io::Write::write_all(&mut link, &arrays(&["INCR n"])).expect("the follower reads");
+    let count = || cmd("GET").arg("n").query::<u64>(&mut connect(&node.0.url(1))?);
+    until("the follower goes on", || count().ok().filter(|it| *it == 2));
+    node.0.restart(0);
+    assert_eq!(until("the node answers", || write(&node, 0)), "READONLY");
+    Tool::start(&node, &["status"]).says("a migration is unfinished");
+    Tool::start(&node, &["follow", "--finish"]).ends(true, "without a source");
+    follower.ends(true, "");
+    for at in 0..3 {
+        assert_eq!(write(&node, at).as_deref(), Some("OK"));
+    }
+}
+
+#[test]
+fn the_cutover_refuses_a_stale_source_and_one_that_takes_writes() {
+    let (primary, node) = (Primary::start(), Node::start());
+    let finish = ["follow", &primary.address, "--finish"];
+    let follower = Tool::start(&node, &finish[..2]);
+    let stream = arrays(&["RENAME unsent new", "SET a 1"]);
+    let _link = primary.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb"), &stream]);
+    wait_for(&node, "get a", "1");
+    let skipped = "RENAME \"unsent\" \"new\" in keyspace 0";
+    follower.says(skipped);
+    let offset = format!("master_repl_offset:{}", stream.len());
+
+    primary.tells(&["role:slave", "master_link_status:down", "master_replid:one", &offset]);
+    Tool::start(&node, &finish).ends(false, "has lost its primary");
+    Tool::start(&node, &["compare", &primary.address]).ends(false, "has lost its primary");
+    primary.tells(&["master_replid:one", &offset, "cmdstat_incr:calls=#"]);
+    Tool::start(&node, &finish).ends(false, "it still takes writes");
+    primary.tells(&["master_replid:one", &offset, "cmdstat_get:calls=#"]);
+    Tool::start(&node, &finish).ends(true, skipped);
+    follower.ends(true, "");
+}
+
+/// A node refuses PSYNC, so it can play a hosted Redis.
+#[test]
+fn a_scan_follows_notifications_and_the_cutover_repairs_the_rest() {
+    let (source, node) = (Node::start(), Node::start());
+    let follow = ["follow", &source.0.url(0)];
+    source.load(&file("valkey-9.1.rdb"), true, "");
+    source.ask("config set notify-keyspace-events Eg$");
+    Tool::start(&node, &follow).ends(false, "add the letters EA");
+    assert_eq!(node.ask("set own 1") + &node.ask("del own"), "OK1");
+
+    source.ask("config set notify-keyspace-events KA");
+    let follower = Tool::start(&node, &follow);
+    follower.says("has scanned");
+    assert!(node.ask("set own 1").contains("READONLY"));
+    source.ask("rename text moved");
+    wait_for(&node, "exists moved moved text", "2");
+    assert_eq!(node.ask("pexpiretime moved"), "4000000000000");
+
+    // A flush sends no notification, so only a new scan or the cutover finds it.
+    source.ask("-n 3 flushdb");
+    source.ask("client kill type pubsub");
+    wait_for(&node, "-n 3 dbsize", "0");
+    source.ask("-n 5 set flushed 1");
+    wait_for(&node, "-n 5 get flushed", "1");
+    drop(follower);
+    source.ask("-n 5 flushdb");
+    source.ask("rpush list last");
+    source.ask("function flush");
+    let stranger = Node::start();
+    Tool::start(&node, &["follow", &stranger.0.url(0), "--finish"]).ends(false, "cannot continue");
+    Tool::start(&node, &[&follow[..], &["--finish"]].concat()).ends(true, "Repaired: 2");
+    Tool::start(&node, &["compare", follow[1]]).ends(true, "");
+    assert_eq!(node.ask("set own 1"), "OK");
+    Tool::start(&node, &[&follow[..], &["--finish"]].concat()).ends(true, "");
+    assert_eq!(node.ask("get own"), "1");
+}
