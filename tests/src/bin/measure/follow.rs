@@ -1,5 +1,6 @@
 //! `measure follow`: three nodes follow a Redis under load, while links, the follower and a leader
-//! fail. Both sides must end up equal, and so must a load of the AOF.
+//! fail. Both sides must end up equal, and so must a load of the AOF. With `--scan`, the Redis
+//! forbids PSYNC, and both sides must be equal after the cutover.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -51,6 +52,9 @@ pub(crate) struct Follow {
     /// Number of partitions
     #[arg(long, default_value_t = 1)]
     partitions: u32,
+    /// Forbid PSYNC, as a hosted Redis does
+    #[arg(long)]
+    scan: bool,
     /// Seed of the first series of commands
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -90,6 +94,9 @@ pub(crate) fn run(arguments: &Follow) -> Result<(), Failure> {
     let options: Vec<_> = options.split_whitespace().collect();
     let source = RedisServer::start_program(&arguments.server, &folder.join("dump.rdb"), &options)?;
     let sides = &mut Sides { program, source, cluster };
+    if arguments.scan {
+        return sides.scan(arguments);
+    }
     sides.refusals()?;
     let small = sides.load(0..arguments.keys / 10)?.1;
     let (mut follower, large) = sides.load(arguments.keys / 10..arguments.keys)?;
@@ -105,13 +112,7 @@ pub(crate) fn run(arguments: &Follow) -> Result<(), Failure> {
     }
     println!("{series} series of commands were applied once each, without a further snapshot");
     succeed(&mut sides.tool("compare"))?;
-    let begun = Instant::now();
-    succeed(sides.tool("follow").arg("--finish"))?;
-    println!("the cutover took {:.1} s", begun.elapsed().as_secs_f64());
-    if !follower.0.wait()?.success() {
-        return Err("the follower has failed at the cutover".into());
-    }
-    succeed(&mut sides.tool("compare"))?;
+    sides.cut_over(follower)?;
     sides.clear();
     let port = sides.cluster.address(0).port().to_string();
     succeed(Command::new(program).args(["cli", "-p", &port, "--load"]).arg(&folder))?;
@@ -133,6 +134,34 @@ impl Sides<'_> {
         for line in ["FLUSHALL", "FUNCTION FLUSH"] {
             until(line, || command(line).exec(&mut connect(&self.cluster.url(0)).ok()?).ok());
         }
+    }
+
+    /// The cutover begins as soon as the writers have stopped, and follows a flush.
+    fn scan(&mut self, arguments: &Follow) -> Result<(), Failure> {
+        let mut source = connect(&self.url())?;
+        for line in [
+            "CONFIG SET appendonly no",
+            "CONFIG SET notify-keyspace-events EA",
+            "ACL SETUSER default -psync -sync -replconf",
+        ] {
+            command(line).exec(&mut source)?;
+        }
+        let mut follower = self.load(0..arguments.keys)?.0;
+        let series = self.disturb(&mut follower, arguments)?;
+        println!("{series} series of commands were sent");
+        command("SELECT 1").exec(&mut source)?;
+        command("FLUSHDB").exec(&mut source)?;
+        self.cut_over(follower)
+    }
+
+    fn cut_over(&self, mut follower: Follower) -> Result<(), Failure> {
+        let begun = Instant::now();
+        succeed(self.tool("follow").arg("--finish"))?;
+        println!("the cutover took {:.1} s", begun.elapsed().as_secs_f64());
+        if !follower.0.wait()?.success() {
+            return Err("the follower has failed at the cutover".into());
+        }
+        succeed(&mut self.tool("compare"))
     }
 
     /// Each obstacle must end the follower with one line. Redis runs these commands without an AOF.
@@ -201,7 +230,8 @@ impl Sides<'_> {
         let mut failures = || -> Result<(), Failure> {
             wait();
             println!("cuts the link");
-            command("CLIENT KILL TYPE replica").exec(&mut connect(&self.url())?)?;
+            let link = if arguments.scan { "pubsub" } else { "replica" };
+            command(&format!("CLIENT KILL TYPE {link}")).exec(&mut connect(&self.url())?)?;
             wait();
             println!("kills the follower");
             follower.0.kill()?;

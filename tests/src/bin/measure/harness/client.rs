@@ -144,6 +144,11 @@ impl<'r> Client<'r> {
         lock(self.seat.tally).operations += operations;
     }
 
+    /// Counts an attempt of a client that uses neither [`Client::repeat`] nor [`Client::assist`].
+    pub(super) fn count_attempt(&self) {
+        self.seat.attempts.fetch_add(1, Ordering::SeqCst);
+    }
+
     pub(super) fn harm(&self, text: impl Display) {
         lock(self.seat.tally).add_harm(format!("at node {}: {text}", self.seat.node + 1));
     }

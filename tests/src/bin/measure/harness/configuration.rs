@@ -78,6 +78,11 @@ impl Configuration {
         (self.maxmemory_mb > 0).then_some((self.maxmemory_mb << 20) * holders / copies)
     }
 
+    /// The same without eviction, as a migration needs it.
+    pub(super) fn for_migration(&self) -> Self {
+        Self { maxmemory_mb: 0, policy: "noeviction".to_owned(), ..self.clone() }
+    }
+
     pub(super) fn is_only_a_cache(&self) -> bool {
         self.policy != SHARED_POLICY
     }

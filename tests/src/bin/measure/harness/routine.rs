@@ -58,9 +58,11 @@ pub(crate) fn run(arguments: &Routine) -> Result<(), Failure> {
     println!("A cell counts operations; * marks excused harm.");
     let mut summary = Summary::default();
     let chosen = arguments.configuration.clone();
-    for configuration in chosen.map_or_else(Configuration::all, |it| vec![it]) {
-        let kinds = arguments.kinds(&configuration);
-        for events in sequences.iter().filter(|_| !kinds.is_empty()) {
+    let configurations = chosen.map_or_else(Configuration::all, |it| vec![it]);
+    for (configuration, kinds) in configurations.iter().flat_map(|it| arguments.groups(it)) {
+        // A scan needs a read-only target, which the older release lacks.
+        let fits = |events: &[Event]| kinds != [Kind::Scan] || !events.contains(&Event::Upgrade);
+        for events in sequences.iter().filter(|events| fits(events)) {
             println!("\n{configuration}");
             let older = older.clone().filter(|_| events.contains(&Event::Upgrade));
             let launch = Launch {
@@ -68,7 +70,8 @@ pub(crate) fn run(arguments: &Routine) -> Result<(), Failure> {
                 events: events.to_vec(),
                 ..configuration.launch(&arguments.program)
             };
-            let workloads = kinds.iter().map(|kind| kind.workload(&configuration)).collect();
+            let program = arguments.program.path();
+            let workloads = kinds.iter().map(|it| it.workload(&configuration, program)).collect();
             let pace = Pace { pause: Duration::from_millis(arguments.pause_ms), operations: 0 };
             let mut run = Run::new(catch(|| launch.start())?, workloads, pace);
             if let Some(last) = summary.play(&mut run, &kinds, events) {
@@ -81,11 +84,16 @@ pub(crate) fn run(arguments: &Routine) -> Result<(), Failure> {
 }
 
 impl Routine {
-    fn kinds(&self, configuration: &Configuration) -> Vec<Kind> {
+    /// The workloads that share a cluster, each group with the configuration of that.
+    fn groups(&self, configuration: &Configuration) -> Vec<(Configuration, Vec<Kind>)> {
         let mut kinds = Kind::value_variants().to_vec();
         kinds.retain(|kind| self.workloads.is_empty() || self.workloads.contains(kind));
         kinds.retain(|kind| *kind == Kind::Cache || !configuration.is_only_a_cache());
-        kinds
+        kinds.retain(|kind| !kind.is_migration());
+        let shared = (!kinds.is_empty()).then(|| (configuration.clone(), kinds));
+        let migrations = self.workloads.iter().filter(|kind| kind.is_migration());
+        let alone = migrations.map(|kind| (configuration.for_migration(), vec![*kind]));
+        shared.into_iter().chain(alone).collect()
     }
 
     /// The command line of one run.

@@ -28,6 +28,8 @@ impl Writes {
         let is_kept = |command: &Command| match command.spec.name {
             "flushall" | "flushdb" | "swapdb" => false,
             "sort" => !self.has_partitions || !command.words.concat().contains(&b'*'),
+            // If all its writes overflow, it creates a key that Redis does not propagate.
+            "bitfield" => !command.words.iter().any(|it| it.eq_ignore_ascii_case(b"FAIL")),
             // Redis 8.8 propagates too low an ID for these, so its own replicas differ too.
             "xadd" | "xtrim" => {
                 let has =

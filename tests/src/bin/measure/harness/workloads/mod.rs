@@ -3,6 +3,7 @@
 mod cache;
 mod channels;
 mod counters;
+mod following;
 #[cfg(not(madsim))]
 pub(super) mod greedy;
 mod ledger;
@@ -24,6 +25,8 @@ pub(super) use modest::Modest;
 pub(super) use queues::Queues;
 pub(super) use transfers::Transfers;
 pub(super) use watches::Watches;
+
+use std::path::Path;
 
 use super::client::{Answer, Client, EVENTUAL_KEYSPACE};
 use super::configuration::Configuration;
@@ -61,6 +64,10 @@ pub(crate) trait Workload: Sync {
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Cache,
+    /// Only if named; it runs alone, and needs redis-server
+    Follow,
+    /// The same without PSYNC
+    Scan,
     Sessions,
     Counters,
     Watches,
@@ -74,10 +81,22 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) fn workload(self, configuration: &Configuration) -> Box<dyn Workload> {
+    /// Whether it needs an empty cluster of its own.
+    pub(super) fn is_migration(self) -> bool {
+        matches!(self, Self::Follow | Self::Scan)
+    }
+
+    pub(super) fn workload(
+        self,
+        configuration: &Configuration,
+        program: &Path,
+    ) -> Box<dyn Workload> {
         let (is_eventual, capacity) = (configuration.eventual, configuration.capacity());
         match self {
             Self::Cache => Box::new(cache::Cache::new(capacity, is_eventual)),
+            Self::Follow | Self::Scan => {
+                Box::new(following::Following::new(program, self == Self::Scan))
+            }
             Self::Sessions => Box::new(sessions::Sessions::new(is_eventual)),
             Self::Counters => Box::new(Counters::new(None, is_eventual)),
             Self::Watches => Box::new(Watches::new(None)),

@@ -1,0 +1,169 @@
+//! A migration from `redis-server`, by its stream or by a scan. Each round is a whole one. A client
+//! writes to the source, and a client at each node tries to write to the target.
+//!
+//! Verdict: the follower outlasts the event, no node takes another write, and both sides are equal
+//! before and after the cutover. Then all nodes take writes.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Instant;
+
+use driftless_tests::cluster::PATIENCE;
+use driftless_tests::info::connect;
+use redis::{Connection, RedisResult, cmd, pipe};
+
+use super::{Answer, Client, Workload};
+use crate::Failure;
+use crate::harness::client::RETRY;
+use crate::redis_server::RedisServer;
+use crate::table::pause;
+
+/// Keys of each type: enough to reach most partitions.
+const KEYS: usize = 64;
+const WRITER: usize = 0;
+
+pub(super) struct Following {
+    program: PathBuf,
+    is_scan: bool,
+    migration: Option<Migration>,
+}
+
+struct Migration {
+    source: RedisServer,
+    follower: Child,
+    /// The nodes of the release before an upgrade cannot be made read-only.
+    is_read_only: bool,
+}
+
+impl Drop for Migration {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = self.follower.kill();
+        let _ = self.follower.wait();
+    }
+}
+
+impl Following {
+    pub(super) fn new(program: &Path, is_scan: bool) -> Self {
+        Self { program: program.to_owned(), is_scan, migration: None }
+    }
+
+    fn tool(&self, name: &str, source: &RedisServer, node: SocketAddr) -> Command {
+        let mut tool = Command::new(&self.program);
+        tool.args([name, &source.address().to_string()]);
+        tool.args(["-h", &node.ip().to_string(), "-p", &node.port().to_string()]);
+        tool
+    }
+
+    fn begin(&self, client: &Client<'_>) -> Result<Migration, Failure> {
+        let options = ["--repl-diskless-sync-delay", "0", "--notify-keyspace-events", "EA"];
+        let file = std::env::temp_dir().join(format!("driftless-{}.rdb", std::process::id()));
+        let source = RedisServer::start_program(Path::new("redis-server"), &file, &options)?;
+        let connection = &mut open(&source)?;
+        (0..KEYS).try_for_each(|key| write(connection, key, KEYS - key))?;
+        let is_read_only = !client.has_older_node();
+        let mut follower = self.tool("follow", &source, client.address());
+        follower.args(self.is_scan.then_some("--scan")).args(is_read_only.then_some("--read-only"));
+        let follower = follower.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        let mut migration = Migration { source, follower, is_read_only };
+        self.await_equality(&mut migration, client.address()).map(|()| migration)
+    }
+
+    fn await_equality(&self, migration: &mut Migration, node: SocketAddr) -> Result<(), Failure> {
+        let begun = Instant::now();
+        loop {
+            if let Some(status) = migration.follower.try_wait()? {
+                return Err(format!("the follower has ended with {status}").into());
+            }
+            match succeed(&mut self.tool("compare", &migration.source, node)) {
+                Err(_) if begun.elapsed() < PATIENCE => pause(RETRY),
+                outcome => return outcome,
+            }
+        }
+    }
+
+    fn cut_over(&self, mut migration: Migration, node: SocketAddr) -> Result<(), Failure> {
+        // TTLs keep their length when the clock of a node steps, so this one follows the event.
+        cmd("SET")
+            .arg(&["ends", "1", "PXAT", "4000000000000"])
+            .exec(&mut open(&migration.source)?)?;
+        self.await_equality(&mut migration, node)?;
+        succeed(self.tool("follow", &migration.source, node).arg("--finish"))?;
+        if !migration.follower.wait()?.success() {
+            return Err("the follower has failed at the cutover".into());
+        }
+        succeed(&mut self.tool("compare", &migration.source, node))
+    }
+}
+
+impl Workload for Following {
+    fn roles(&self, nodes: usize) -> Vec<usize> {
+        vec![1, nodes]
+    }
+
+    fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
+        self.migration = self.begin(client).inspect_err(|error| client.harm(error)).ok();
+        Ok(())
+    }
+
+    fn run(&self, role: usize, client: &mut Client<'_>) {
+        let Some(migration) = &self.migration else { return };
+        if role == WRITER {
+            let mut source = open(&migration.source).expect("the source runs");
+            // This client goes on while its node is down.
+            while !client.round().is_over() {
+                write(&mut source, client.draw(KEYS), client.draw(KEYS)).expect("the source runs");
+                client.count_attempt();
+                pause(RETRY / 5);
+            }
+            return;
+        }
+        client.repeat(|client| {
+            if !migration.is_read_only {
+                return client.ask("EXISTS", "counter:0");
+            }
+            let is_taken =
+                client.call("SET", |node| match cmd("SET").arg(&["own", "1"]).exec(node) {
+                    Err(error) if error.code() == Some("READONLY") => Ok(false),
+                    outcome => outcome.map(|()| true),
+                })?;
+            if is_taken {
+                client.harm("a write was taken before the cutover");
+            }
+            Ok(())
+        });
+    }
+
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+        let Some(migration) = self.migration.take() else { return Ok(()) };
+        if let Err(error) = self.cut_over(migration, judges[0].address()) {
+            judges[0].harm(error);
+        }
+        judges.iter_mut().try_for_each(|judge| judge.ask::<()>("SET", &["own", "1"]))?;
+        judges[0].ask("FLUSHALL", "SYNC")
+    }
+}
+
+fn open(source: &RedisServer) -> RedisResult<Connection> {
+    let connection = connect(&format!("redis://{}/", source.address()))?;
+    // The end of a child process can interrupt a read that has a timeout.
+    connection.set_read_timeout(None).map(|()| connection)
+}
+
+/// Writes that show if one of them is lost, repeated or out of order.
+fn write(source: &mut Connection, one: usize, other: usize) -> RedisResult<()> {
+    let mut all = pipe();
+    all.atomic().incr(format!("counter:{one}"), 1).rpush(format!("list:{one}"), other);
+    all.hincr(format!("hash:{other}"), one, 1).del(format!("moved:{one}"));
+    all.set("moving", one).rename("moving", format!("moved:{other}"));
+    all.cmd("SELECT").arg(2).zincr(format!("scores:{one}"), other, 1).cmd("SELECT").arg(0);
+    all.exec(source)
+}
+
+/// The error has the output of the tool.
+fn succeed(tool: &mut Command) -> Result<(), Failure> {
+    let output = tool.output()?;
+    let said = String::from_utf8_lossy(&output.stderr);
+    if output.status.success() { Ok(()) } else { Err(said.trim().replace('\n', "; ").into()) }
+}
