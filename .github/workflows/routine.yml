@@ -24,12 +24,15 @@ jobs:
         run: |
           rustup toolchain install 1.95 --profile minimal
           sudo apt-get update
-          sudo apt-get install --yes libfaketime ruby-sidekiq
+          sudo apt-get install --yes libfaketime redis-server ruby-sidekiq
           python3 -m venv target/clients/python
           target/clients/python/bin/pip install redis celery rq packaging
           npm install --prefix target/clients bullmq ioredis
       - name: Play the whole table
         run: cargo run --locked --release -p driftless-tests -- routine
+      - name: Migrate from Redis under each event
+        if: ${{ !cancelled() }}
+        run: cargo run --locked --release -p driftless-tests -- routine --workloads follow,scan
       - name: Cut off the leader of busy job queues
         if: ${{ !cancelled() }}
         run: cargo run --locked --release -p driftless-tests -- job-queues

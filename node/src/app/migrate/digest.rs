@@ -152,7 +152,9 @@ fn read<T>(
             return Ok(());
         };
         found.push(keep(match (expiry, answer) {
-            (Answer::Error(why), _) | (_, Answer::Error(why)) if is_for_now(&why) => {
+            (Answer::Error(why), _) | (_, Answer::Error(why))
+                if is_for_now(&why) || why.starts_with("MOVED ") =>
+            {
                 return Err(io::Error::other(why));
             }
             (Answer::Error(why), _) | (_, Answer::Error(why)) => Err(why),

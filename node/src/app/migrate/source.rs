@@ -120,6 +120,11 @@ fn shards(server: &Server, flags: &SourceFlags) -> io::Result<Vec<Shard>> {
         return Ok(vec![Shard::new(Slots::all(), primary, Vec::new(), authority)]);
     }
     let mut connection = server.connect()?;
+    if flags.source_sentinel_password.is_some() {
+        eprintln!(
+            "Warning: --source-sentinel-password is not used, because the source is no Sentinel"
+        );
+    }
     if connection.info("cluster")?.get("cluster_enabled").is_none_or(|it| it != "1") {
         return Ok(vec![Shard::new(Slots::all(), server.clone(), Vec::new(), Authority::Operator)]);
     }

@@ -95,6 +95,17 @@ fn all_nodes_are_read_only_until_the_cutover_and_any_of_them_may_fail() {
         reply.map_or_else(|error| error.code().map(str::to_owned), |()| Some("OK".to_owned()))
     };
     wait_for(&node, "dbsize", "0");
+    let evict = |policy: &str| {
+        let mut set = cmd("CONFIG");
+        set.arg(&["SET", "maxmemory-policy", policy]);
+        until("the node serves", || set.exec(&mut connect(&node.0.url(2)).ok()?).ok());
+    };
+    until("the node knows the others", || {
+        (node.ask("sentinel sentinels mymaster").matches("runid").count() == 2).then_some(())
+    });
+    evict("allkeys-lru");
+    Tool::start(&node, &["follow", &primary.address]).ends(false, "it may evict keys");
+    evict("noeviction");
     let follower = Tool::start(&node, &["follow", &primary.address, "--read-only"]);
     let mut link = primary.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb"), &arrays(&["INCR n"])]);
     wait_for(&node, "get n", "1");

@@ -233,7 +233,7 @@ fn obstacles_stop_the_follower_with_their_names() {
         (snapshot("redis-8.8.rdb"), "module type vectorset", "0"),
         (then(&["SET a 1", "JSON.SET j $ 1", "SET b 1"]), "cannot apply JSON.SET \"j\"", "2"),
         (then(&["SELECT 16", "SET a 1"]), "database 16", "1"),
-        (then(&["SETRANGE far 500000000 x"]), "cannot apply SETRANGE \"far\"", "1"),
+        (then(&[&format!("XADD s {0}-{0} f v", u64::MAX), "XADD s * f v"]), "XADD \"s\": ERR", "1"),
     ] {
         node.ask("flushall");
         let follower = Tool::start(&node, &follow);
@@ -241,8 +241,8 @@ fn obstacles_stop_the_follower_with_their_names() {
         follower.ends(false, says);
         assert_eq!(node.ask("exists text a b"), keys, "{says}");
     }
-    Tool::start(&node, &follow).ends(false, "SETRANGE");
-    Tool::start(&node, &["follow", "--finish"]).ends(false, "SETRANGE");
+    Tool::start(&node, &follow).ends(false, "cannot apply XADD");
+    Tool::start(&node, &["follow", "--finish"]).ends(false, "cannot apply XADD");
 }
 
 #[test]

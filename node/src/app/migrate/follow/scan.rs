@@ -2,7 +2,7 @@
 //!
 //! **Invariant: a key that differs is named by a notification that waits, or lies ahead of a pass
 //! that began after the subscription, or was changed without a notification.** Flushes, `SWAPDB`
-//! and the bookkeeping of consumer groups send none, so the cutover ends with a [`Repair`].
+//! and `XREADGROUP` send none, so the cutover ends with a [`Repair`].
 //!
 //! A notification is taken before its key is read, and one thread reads and writes. So an older
 //! value never replaces a newer one. Whole values travel, so keys get their true TTLs.

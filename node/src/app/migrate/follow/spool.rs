@@ -131,7 +131,7 @@ impl Spool {
     }
 }
 
-/// Takes the first bytes of these ranges. The last range stays, because it marks the end of the file.
+/// Takes the first bytes of these ranges. The last range stays, as it marks the end of the file.
 fn read(file: &File, unread: &mut VecDeque<(Range<u64>, i64)>) -> io::Result<Vec<(Vec<u8>, i64)>> {
     let (mut pieces, mut room) = (Vec::new(), TAKEN_BYTES);
     for (range, arrived) in unread.iter_mut().filter(|it| !it.0.is_empty()) {

@@ -14,6 +14,8 @@ use crate::app::migrate::{RETRY, Server, is_transient};
 use crate::app::replay::{self, Words};
 use crate::app::resp::{Answer, Connection, unexpected};
 
+const MAY_EVICT: &str = "it may evict keys: set maxmemory-policy to noeviction until the cutover";
+
 /// The cluster that is migrated to.
 #[derive(Debug)]
 pub(super) struct Target {
@@ -91,7 +93,7 @@ impl Target {
             let problem = if field("driftless_version").is_empty() {
                 "this is no Driftless node: name one with -h and -p"
             } else if field("maxmemory_policy") != "noeviction" {
-                "it may evict keys: set maxmemory-policy to noeviction until the cutover"
+                MAY_EVICT
             } else if field("eventual_keyspaces").split(',').any(|it| it == "0") {
                 "keyspace 0 is eventual, but following needs a consensus keyspace"
             } else {
@@ -99,6 +101,15 @@ impl Target {
             };
             Err(io::Error::other(problem))
         })?;
+        for (address, connection) in self.nodes.others() {
+            match connection.and_then(|mut it| it.info("memory")) {
+                Ok(info) if info.get("maxmemory_policy").is_some_and(|it| it == "noeviction") => (),
+                Ok(_) => return Err(io::Error::other(format!("target {address}: {MAY_EVICT}"))),
+                Err(error) => {
+                    eprintln!("Warning: node {address} is not checked for eviction: {error}")
+                }
+            }
+        }
         Ok(())
     }
 

@@ -27,7 +27,7 @@ const SHOWN_BYTES: usize = 100;
 const SHOWN_KEYS: usize = 4;
 /// How the errors begin that Redis gives too if a key differs from that of its primary. A replica
 /// goes on after them.
-const OF_DIFFERENT_KEYS: [&str; 13] = [
+const OF_DIFFERENT_KEYS: [&str; 14] = [
     "WRONGTYPE ",
     "BUSYKEY ",
     "BUSYGROUP ",
@@ -37,6 +37,7 @@ const OF_DIFFERENT_KEYS: [&str; 13] = [
     "ERR value is not",
     "ERR hash value is not",
     "ERR increment",
+    "ERR resulting score",
     "ERR One or more scores",
     "ERR The ID specified",
     "ERR The entries_added specified",

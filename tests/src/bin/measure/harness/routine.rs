@@ -59,7 +59,7 @@ pub(crate) fn run(arguments: &Routine) -> Result<(), Failure> {
     let mut summary = Summary::default();
     let chosen = arguments.configuration.clone();
     let configurations = chosen.map_or_else(Configuration::all, |it| vec![it]);
-    for (configuration, kinds) in configurations.iter().flat_map(|it| arguments.groups(it)) {
+    for (configuration, kinds) in configurations.iter().flat_map(|it| arguments.runs(it)) {
         // A scan needs a read-only target, which the older release lacks.
         let fits = |events: &[Event]| kinds != [Kind::Scan] || !events.contains(&Event::Upgrade);
         for events in sequences.iter().filter(|events| fits(events)) {
@@ -84,8 +84,8 @@ pub(crate) fn run(arguments: &Routine) -> Result<(), Failure> {
 }
 
 impl Routine {
-    /// The workloads that share a cluster, each group with the configuration of that.
-    fn groups(&self, configuration: &Configuration) -> Vec<(Configuration, Vec<Kind>)> {
+    /// The workloads that share a cluster, each list with the configuration of that.
+    fn runs(&self, configuration: &Configuration) -> Vec<(Configuration, Vec<Kind>)> {
         let mut kinds = Kind::value_variants().to_vec();
         kinds.retain(|kind| self.workloads.is_empty() || self.workloads.contains(kind));
         kinds.retain(|kind| *kind == Kind::Cache || !configuration.is_only_a_cache());

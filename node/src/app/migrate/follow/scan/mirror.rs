@@ -85,7 +85,12 @@ impl Mirror {
         let id = id.unwrap_or_default();
         let mut mirror = Self { source: source.clone(), at, side: None, id, is_loaded, written: 0 };
         mirror.ask(target, |side| {
-            side.connection.ask_all([&["SCAN", "0", "COUNT", "1"][..], &["DUMP", ""]])?;
+            side.connection.ask(&["SCAN", "0", "COUNT", "1"])?;
+            side.connection
+                .ask(&["DUMP", ""])
+                .err()
+                .filter(|it| !is_moved(it))
+                .map_or(Ok(()), Err)?;
             libraries(&mut side.connection)
         })?;
         Ok(mirror)
@@ -165,7 +170,7 @@ impl Mirror {
 
     fn blame(&self, error: &io::Error) -> io::Error {
         let blamed = self.shard().blame(error);
-        if is_transient(error) {
+        if is_transient(error) || is_moved(error) {
             io::Error::new(io::ErrorKind::Interrupted, blamed)
         } else {
             blamed
@@ -289,6 +294,11 @@ impl Mirror {
         let load = |code: &Vec<u8>| replay::owned(&[b"FUNCTION", b"LOAD", b"REPLACE", code]);
         wanted.iter().try_for_each(|code| share(&load(code), target))
     }
+}
+
+/// A primary of Redis Cluster answers so for other shards, and for all keys after a failover.
+fn is_moved(error: &io::Error) -> bool {
+    error.to_string().starts_with("MOVED ")
 }
 
 /// The command that gives a key this value.
