@@ -4,7 +4,7 @@
 //! another client than the follower only under [`Migration::Written`].** So as long as the ring has
 //! any other marker, all keys are copies, and the follower may delete them.
 //!
-//! An engine follows a ring only once that is on its disk, so restarts and failovers keep the marker.
+//! An engine follows a ring only once that is on its disk, so a restart keeps the marker.
 
 use alloc::format;
 use alloc::string::String;
