@@ -2,6 +2,7 @@
 //! Each RDB file in `files/` was written by the server in its name, and `dump.rdb` by Redis 8.8.
 
 mod bucket;
+mod cutover;
 mod follow;
 mod s3;
 mod whole;
