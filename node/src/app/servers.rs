@@ -223,7 +223,7 @@ impl Client {
     fn ask(&mut self, first: usize, step: usize, request: &Value) -> (String, bool) {
         let mut at = first;
         for attempt in 0..=self.retries.count {
-            match self.exchange(at, request) {
+            match self.route(at, request) {
                 Ok(answer) => {
                     let text = if self.json { format!("{answer}\n") } else { self.shown(&answer) };
                     return (text, answer["status"] == "success");
@@ -243,6 +243,25 @@ impl Client {
         let (server, count) = (first + 1, self.retries.count);
         let head = self.coloured(31, &format!("✗ ERROR (Server {server})"));
         (format!("{head}\n  Server {server} unavailable after {count} retries\n"), false)
+    }
+
+    /// Sends a request with a key to the server of that key, which the one `at` names. So the
+    /// statistics count it at the server that its answer shows.
+    fn route(&mut self, at: usize, request: &Value) -> io::Result<Value> {
+        let Some(key) = request.get("key") else { return self.exchange(at, request) };
+        let located = self.exchange(at, &json!({"command": "LOCATE", "key": key}))?;
+        let server = self.place_of(&located).filter(|server| self.connect(*server).is_ok());
+        self.exchange(server.unwrap_or(at), request)
+    }
+
+    /// The place in the list of a located server. The list may know its host by another name.
+    fn place_of(&self, located: &Value) -> Option<usize> {
+        let port = format!(":{}", located["port"].as_u64()?);
+        let address = format!("{}{port}", located["host"].as_str()?);
+        let number = located["server_id"].as_u64()?;
+        let with_port = self.servers.iter().enumerate().filter(|(_, it)| it.ends_with(&port));
+        let best = with_port.max_by_key(|(at, it)| (**it == address, *at as u64 + 1 == number));
+        best.map(|(at, _)| at)
     }
 
     fn exchange(&mut self, at: usize, request: &Value) -> io::Result<Value> {

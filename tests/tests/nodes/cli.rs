@@ -93,6 +93,16 @@ Goodbye!
     servers_by_number(&cluster, &arguments);
 }
 
+fn servers_count_the_requests_that_show_their_number(arguments: &[&str]) {
+    let (said, _) = session(arguments, "stats\nmset a 1 b 2 c 3 d 4 e 5 f 6 g 7 h 8\nstats\n");
+    let counts = said.lines().filter_map(|line| line.strip_prefix("  SET: "));
+    let counts: Vec<usize> = counts.map(|count| count.parse().unwrap()).collect();
+    for at in 0..3 {
+        let shown = said.matches(&format!("(Server {})\n  Key set", at + 1)).count();
+        assert_eq!(counts[3 + at] - counts[at], shown, "{said}");
+    }
+}
+
 fn servers_by_number(cluster: &Cluster, arguments: &[&str]) {
     let (said, well) = session(arguments, "servers\nkeys\nstats 2\nkeys 4\n");
     assert!(!well, "there is no fourth server");
@@ -115,6 +125,7 @@ fn servers_by_number(cluster: &Cluster, arguments: &[&str]) {
     assert!(said.contains("✓ SUCCESS (Server 2)\n  Total Requests: "), "{said}");
     assert!(said.contains("  Keys with TTL: "), "{said}");
     assert!(said.contains("There is no server 4\n"), "{said}");
+    servers_count_the_requests_that_show_their_number(arguments);
     let (said, _) = session(&[arguments, &["--json"]].concat(), "get user:alice\n");
     assert!(
         said.starts_with(r#"{"status":"success","key":"user:alice","value":"Alice","ttl":"#),

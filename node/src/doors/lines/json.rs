@@ -49,6 +49,7 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
             Ok(()) if command == "STATS" => stats(client).await,
             Ok(()) => servers(client),
         },
+        "LOCATE" => locate(client, request.key.as_deref()).await,
         "KEYS" => keys(client).await,
         "PING" => success(node, json!({"message": "PONG"})),
         "AUTH" => authenticate(client, &request).await,
@@ -205,6 +206,19 @@ fn servers(client: &Client) -> String {
         "sharded": sharded,
     });
     success(client.context.node, fields)
+}
+
+/// The node that serves a key, with the address of its door for lines.
+async fn locate(client: &mut Client, key: Option<&str>) -> String {
+    let Some(key) = key else { return error(client.context.node, None, "Key is required") };
+    if let Err(failure) = client.session.admit().await {
+        return error(client.context.node, None, &explain(&failure));
+    }
+    let status = &client.context.status;
+    let server = status.server_of(key.as_bytes());
+    let member = status.members().remove(&server).filter(|it| it.liveness == Liveness::Alive);
+    let port = member.map(|it| it.ports.lines);
+    success(server, json!({"key": key, "host": status.host(server), "port": port}))
 }
 
 /// Whether different nodes should serve the keys of this door.
