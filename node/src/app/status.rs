@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// The fields of INFO.
 pub(crate) type Info = BTreeMap<String, String>;
 
-/// Prints the table.
+/// Prints the table. Fails unless every node answers.
 pub(crate) fn print(dir: &Path, login: &Login) -> Result<(), Failure> {
     let mut cluster = LocalCluster::expect(dir)?;
     super::removed::refresh(&mut cluster, login);
@@ -39,8 +39,12 @@ pub(crate) fn print(dir: &Path, login: &Login) -> Result<(), Failure> {
         count => return Err(format!("{count} nodes do not run").into()),
     }
     for (node, said) in said {
-        if let Said::Refused(why) = said {
-            return Err(format!("node {}: {why}: see --user and --password", node.node).into());
+        match said {
+            Said::Refused(why) => {
+                return Err(format!("node {}: {why}: see --user and --password", node.node).into());
+            }
+            Said::Nothing => return Err(format!("node {} does not answer", node.node).into()),
+            Said::Down | Said::Info(_) => {}
         }
     }
     Ok(())
