@@ -387,12 +387,13 @@ pub(crate) fn report_extra(event: &ExtraEvent, status: &NodeStatus) {
     }
 }
 
-/// Logs a flush, with the time that `driftless export --until` takes to undo it.
+/// Logs a flush, with the time that `driftless restore --until` takes to undo it.
 fn report_flush(flush: &Flush, status: &NodeStatus) {
     let Flush { keyspace, user, address, .. } = flush;
     let (command, at) = (flush.command.to_ascii_uppercase(), crate::calendar::show(flush.at));
     tracing::warn!(%at, user, %address, keyspace = keyspace.0, "a client sent {command}");
     status.record_event(format!("{user} at {address} sent {command}"));
+    status.flushes.note(status.node, flush);
 }
 
 #[cfg(test)]

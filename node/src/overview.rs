@@ -18,9 +18,34 @@ pub struct Report {
     /// Further facts about each node.
     #[serde(default)]
     pub details: Vec<NodeDetails>,
+    /// The earliest Unix time, in milliseconds, that a majority of each partition's replicas can
+    /// rebuild.
+    #[serde(default)]
+    pub history_from_ms: Option<u64>,
+    /// The latest flushes that the running nodes have received, oldest first.
+    #[serde(default)]
+    pub flushes: Vec<FlushFacts>,
 }
 
-/// The role and the disk space of a node.
+/// A `FLUSHALL` or `FLUSHDB` that a client has sent.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FlushFacts {
+    /// The Unix time at which it arrived, in milliseconds.
+    pub at_ms: u64,
+    /// The node at which it arrived.
+    pub node: u32,
+    /// Its name, in upper case.
+    pub command: String,
+    /// The keyspace that the client had selected.
+    pub keyspace: u8,
+    /// The user of the client.
+    pub user: String,
+    /// The address of the client.
+    pub address: String,
+}
+
+/// The role, the disk space and the history of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeDetails {
@@ -32,6 +57,12 @@ pub struct NodeDetails {
     pub disk_bytes: Option<u64>,
     /// Bytes that they may take.
     pub disk_limit: Option<u64>,
+    /// Its port for HTTP.
+    #[serde(default)]
+    pub http_port: Option<u16>,
+    /// The earliest Unix time, in milliseconds, that its files can rebuild.
+    #[serde(default)]
+    pub history_from_ms: Option<u64>,
 }
 
 /// A cluster, as one of its nodes sees it. Unknown facts are `None`, never 0.

@@ -5,6 +5,7 @@ mod apart;
 mod backups;
 mod crossings;
 mod eventual;
+mod flushes;
 mod health;
 mod names;
 mod progress;
@@ -33,6 +34,7 @@ pub use eventual::{
     EventualPartitionFacts, EventualReplicaFacts, eventual_counts, eventual_partitions,
     eventual_replicas,
 };
+pub(crate) use flushes::Flushes;
 pub(crate) use health::named;
 pub use health::{Health, Obstacle};
 pub(crate) use names::announced_host;
@@ -58,6 +60,7 @@ pub struct NodeStatus {
     pub backups: Backups,
     pub(crate) apart: apart::FoundedApart,
     pub(crate) crossings: crossings::Crossings,
+    pub(crate) flushes: Flushes,
     ring: Mutex<Arc<Ring>>,
     engines: Vec<Mutex<EngineFacts>>,
     /// See [`Engine::commands_by_partition`].
@@ -237,6 +240,7 @@ impl NodeStatus {
             backups: Backups::default(),
             apart: apart::FoundedApart::default(),
             crossings: crossings::Crossings::default(),
+            flushes: Flushes::default(),
             ring: Mutex::new(Arc::new(ring)),
             engines,
             commands: Mutex::default(),

@@ -1,5 +1,7 @@
 //! `driftless export`: writes a backup from the directories of stopped nodes.
 
+use std::borrow::Cow;
+use std::fmt;
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -7,8 +9,9 @@ use std::process::ExitCode;
 use driftless::backup::{self, Writer};
 use driftless::offline::Sources;
 use driftless::{calendar, clock};
-use driftless_core::WallTime;
 use driftless_core::offline::{Content, Format, Verdict};
+use driftless_core::store::Store;
+use driftless_core::{PartitionId, WallTime};
 
 use super::Failure;
 
@@ -30,9 +33,26 @@ pub(crate) struct Export {
     until: Option<WallTime>,
 }
 
+/// What the partitions of some sources may lack.
+#[derive(Debug)]
+pub(super) struct Gaps {
+    /// One sentence for each gap.
+    pub(super) notes: Vec<String>,
+    partitions: usize,
+    /// Partitions that surely lack data.
+    lost: usize,
+    /// Partitions that may lack writes.
+    doubted: usize,
+}
+
 /// Runs the export. Its notes go to the standard error.
 pub(super) fn run(wanted: &Export) -> ExitCode {
-    match export(wanted) {
+    exit_code(export(wanted))
+}
+
+/// The exit code for work that has failed, or else for whether it is complete.
+pub(super) fn exit_code(outcome: Result<bool, Failure>) -> ExitCode {
+    match outcome {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(INCOMPLETE),
         Err(error) => {
@@ -44,11 +64,7 @@ pub(super) fn run(wanted: &Export) -> ExitCode {
 
 /// Returns false if a partition is missing or damaged.
 fn export(Export { directories, output, until }: &Export) -> Result<bool, Failure> {
-    let to_stdout = output == Path::new("-");
-    if to_stdout && io::stdout().is_terminal() {
-        return Err("a backup does not belong on a terminal: name a file with --output".into());
-    }
-    let name = if to_stdout { "the standard output".into() } else { output.to_string_lossy() };
+    let name = name_of(output)?;
     let failed = |error: io::Error| Failure::from(format!("cannot write to {name}: {error}"));
     let mut sources = Sources::open(directories, &mut |text| eprintln!("{text}"))?;
     if let Some(time) = *until {
@@ -56,58 +72,88 @@ fn export(Export { directories, output, until }: &Export) -> Result<bool, Failur
     }
     let format = backup::Format::of_name(output);
     let mut writer = Writer::create(output, format, clock::wall().0).map_err(failed)?;
-    let note = |writer: &mut Writer, text: &str| {
-        eprintln!("{text}");
-        writer.remark(text).map_err(failed)
-    };
     // The ring of format 1 is only a guess from its number of partitions.
     if sources.format() == Format::Current {
         for (name, value) in sources.ring().chosen_settings() {
             writer.ring_setting(&name, &value).map_err(failed)?;
         }
     }
-    let choices = sources.choices();
-    for text in choices.iter().filter_map(|choice| sources.note(choice)) {
-        note(&mut writer, &text)?;
-    }
-    let count = |is: fn(&Verdict) -> bool| choices.iter().filter(|it| is(&it.verdict)).count();
-    let mut lost = count(|it| matches!(it, Verdict::Damaged { .. } | Verdict::Missing(_)));
-    let doubted = count(|it| matches!(it, Verdict::MayLackWrites(_)));
     // Each consensus partition has the functions and settings. Only the first has the users.
-    let keeper = choices.iter().find(|it| !it.sources.is_empty()).map(|it| it.partition);
-    sources.each_partition(|choice, mut keys| {
-        if !sources.finish_batch(choice.partition, &mut keys) {
-            let name = sources.name(choice.partition);
-            let lack =
-                "may lack its part of a transaction, without a majority of the ring's voters";
-            note(&mut writer, &format!("{name} {lack}"))?;
-            lost +=
-                usize::from(keys.is_sound && !matches!(choice.verdict, Verdict::Damaged { .. }));
-        }
-        if !keys.is_sound {
-            let name = sources.name(choice.partition);
-            note(&mut writer, &format!("{name} is damaged: some of its data makes no sense"))?;
-            lost += usize::from(!matches!(choice.verdict, Verdict::Damaged { .. }));
-        }
-        // A load drops the keys that have ended since. The clock here decides nothing.
-        let (store, now) = match &keys.content {
-            Content::Consensus(store, stamp) => (&**store, stamp.wall()),
-            Content::Eventual(records) => (records.view(), WallTime(0)),
-        };
+    let keeper = sources.choices().iter().find(|it| !it.sources.is_empty()).map(|it| it.partition);
+    let gaps = each_store(&sources, |partition, store, now| {
         writer.put_keys(store, now, store.skew()).map_err(failed)?;
-        if keeper == Some(choice.partition) {
+        if keeper == Some(partition) {
             writer.put_shared(store).map_err(failed)?;
         }
-        Ok::<(), Failure>(())
+        Ok(())
     })?;
-    let (keys, all) = (writer.finish().map_err(failed)?, choices.len());
-    let state = match (lost, doubted) {
-        (0, 0) => "no acknowledged write is missing".to_owned(),
-        _ => format!(
-            "of {all} partitions, {lost} are missing or damaged and {doubted} may lack writes"
-        ),
-    };
+    for text in &gaps.notes {
+        eprintln!("{text}");
+        writer.remark(text).map_err(failed)?;
+    }
+    let keys = writer.finish().map_err(failed)?;
     let time = until.map(|time| format!(", as of {}", calendar::show(time))).unwrap_or_default();
-    eprintln!("{keys} keys are exported to {name}{time}: {state}");
-    Ok(lost == 0)
+    let has_left_out = until.is_some() && !sources.ring().eventual_keyspaces().is_empty();
+    let kind = if has_left_out { " of the consensus keyspaces" } else { "" };
+    eprintln!("{keys} keys{kind} are exported to {name}{time}: {gaps}");
+    Ok(gaps.lost == 0)
+}
+
+/// What messages call the file of a backup. Refuses a terminal.
+pub(super) fn name_of(output: &Path) -> Result<Cow<'_, str>, Failure> {
+    if output != Path::new("-") {
+        return Ok(output.to_string_lossy());
+    }
+    if io::stdout().is_terminal() {
+        return Err("a backup does not belong on a terminal: name a file with --output".into());
+    }
+    Ok("the standard output".into())
+}
+
+/// Builds the keys of each partition, and passes them on with the time of their log.
+pub(super) fn each_store(
+    sources: &Sources,
+    mut each: impl FnMut(PartitionId, &Store, WallTime) -> Result<(), Failure>,
+) -> Result<Gaps, Failure> {
+    let choices = sources.choices();
+    let count = |is: fn(&Verdict) -> bool| choices.iter().filter(|it| is(&it.verdict)).count();
+    let mut gaps = Gaps {
+        notes: choices.iter().filter_map(|choice| sources.note(choice)).collect(),
+        partitions: choices.len(),
+        lost: count(|it| matches!(it, Verdict::Damaged { .. } | Verdict::Missing(_))),
+        doubted: count(|it| matches!(it, Verdict::MayLackWrites(_))),
+    };
+    sources.each_partition(|choice, mut keys| {
+        let name = sources.name(choice.partition);
+        let is_whole = sources.finish_batch(choice.partition, &mut keys);
+        if !is_whole {
+            let lack =
+                "may lack its part of a transaction, without a majority of the ring's voters";
+            gaps.notes.push(format!("{name} {lack}"));
+        }
+        if !keys.is_sound {
+            gaps.notes.push(format!("{name} is damaged: some of its data makes no sense"));
+        }
+        let is_counted = matches!(choice.verdict, Verdict::Damaged { .. });
+        gaps.lost += usize::from(!(is_counted || is_whole && keys.is_sound));
+        // A load drops the keys that have ended since. The clock here decides nothing.
+        match &keys.content {
+            Content::Consensus(store, stamp) => each(choice.partition, store, stamp.wall()),
+            Content::Eventual(records) => each(choice.partition, records.view(), WallTime(0)),
+        }
+    })?;
+    Ok(gaps)
+}
+
+impl fmt::Display for Gaps {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { partitions, lost, doubted, .. } = self;
+        if self.notes.is_empty() {
+            return out.write_str("no acknowledged write is missing");
+        }
+        write!(
+            out,
+            "of {partitions} partitions, {lost} are missing or damaged and {doubted} may lack writes"
+        )
+    }
 }

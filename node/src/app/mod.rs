@@ -17,6 +17,7 @@ mod config;
 mod demo;
 mod export;
 mod health;
+mod http;
 mod interactive;
 mod local;
 mod login;
@@ -29,6 +30,7 @@ mod prompt;
 mod removed;
 mod replay;
 mod resp;
+mod restore;
 mod ring;
 mod secure;
 mod servers;
@@ -108,6 +110,9 @@ enum Command {
     Cli(Box<cli::Cli>),
     /// Write a backup from the data directories of stopped nodes, without a cluster
     Export(export::Export),
+    /// Bring back the keys of an earlier time, while all nodes run
+    #[command(disable_help_flag = true)]
+    Restore(Box<restore::Restore>),
     /// Copy the keys of a running Redis, Valkey or Redis Cluster, and keep applying its writes
     #[command(disable_help_flag = true)]
     Follow(Box<migrate::follow::Follow>),
@@ -207,6 +212,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Ring(ring) => ring::run(&ring),
         Command::Cli(cli) => return cli::run(*cli),
         Command::Export(export) => return export::run(&export),
+        Command::Restore(restore) => return restore::run(&restore),
         Command::Demo => demo::run(),
     };
     let last_words = outcome.err().map(|error| format!("driftless: {error}"));

@@ -1,18 +1,17 @@
 //! `driftless status`: the state of a cluster, from any of its nodes.
 
-use std::io::{self, Read as _, Write as _};
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use driftless::calendar;
 use driftless::overview::{
-    EventualNodeFacts, EventualOverview, NodeDetails, NodeOverview, Overview, Report,
+    EventualNodeFacts, EventualOverview, FlushFacts, NodeDetails, NodeOverview, Overview, Report,
 };
+use driftless_core::WallTime;
 
 use super::Failure;
+use super::http::Access;
 use super::login::Login;
 use super::output::Output;
-use super::resp::{Answer, Connection};
 use super::secure::Secure;
 use super::status;
 
@@ -41,59 +40,36 @@ pub(crate) struct Status {
 }
 
 /// Prints the state of the cluster. Fails if there are problems, for scripts.
-pub(crate) fn print(wanted: &Status) -> Result<(), Failure> {
-    let body = ask(wanted).map_err(|error| format!("{}:{}: {error}", wanted.host, wanted.port))?;
-    let Report { overview, notes, details, .. } = serde_json::from_str(&body)?;
-    if wanted.json {
+pub(crate) fn print(
+    Status { host, port, json, login, secure, .. }: &Status,
+) -> Result<(), Failure> {
+    let access = Access { secure, login, patience: PATIENCE };
+    let body = access.status(host, *port).map_err(|error| format!("{host}:{port}: {error}"))?;
+    let report: Report = serde_json::from_str(&body)?;
+    if *json {
         say!("{body}");
     } else {
-        show(&overview, &details, &notes, &Output::new());
+        show(&report, &Output::new());
     }
-    match overview.problems.len() {
+    match report.overview.problems.len() {
         0 => Ok(()),
         1 => Err("1 problem".into()),
         count => Err(format!("{count} problems").into()),
     }
 }
 
-/// Gets the state of the cluster by HTTP, after asking the node for its HTTP port.
-fn ask(wanted: &Status) -> io::Result<String> {
-    let Status { host, port, secure, login, .. } = wanted;
-    let mut connection = Connection::open_secure(secure, host, *port, PATIENCE)?;
-    login.greet(&mut connection)?;
-    let info = match connection.call(&["INFO", "server"])? {
-        Answer::Bulk(text) => status::parse(&String::from_utf8_lossy(&text)),
-        Answer::Error(text) => return Err(io::Error::other(text)),
-        _ => return Err(io::Error::other("this server does not answer INFO")),
-    };
-    let http = info.get("http_port").and_then(|port| port.parse().ok()).unwrap_or(0);
-    if http == 0 {
-        let text = "this node has no HTTP port: see setting http-port";
-        return Err(io::Error::other(text));
-    }
-    get(secure, host, http, login)
+fn history_line(from_ms: u64) -> String {
+    let span = Duration::from_millis(driftless::clock::wall().0.saturating_sub(from_ms));
+    let (span, from) = (indicatif::HumanDuration(span), calendar::show(WallTime(from_ms)));
+    format!("history reaches back {span}, to {from}")
 }
 
-fn get(secure: &Secure, host: &str, port: u16, login: &Login) -> io::Result<String> {
-    let mut link = secure.connect(host, port, PATIENCE)?;
-    write!(link, "GET /status HTTP/1.0\r\nhost: {host}:{port}\r\n")?;
-    if let Some(password) = &login.password {
-        let user = login.user.as_deref().unwrap_or("default");
-        let pass = STANDARD.encode(format!("{user}:{password}"));
-        write!(link, "authorization: Basic {pass}\r\n")?;
-    }
-    link.write_all(b"\r\n")?;
-    link.flush()?;
-    let mut answer = String::new();
-    link.read_to_string(&mut answer)?;
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
-    match head.split_whitespace().nth(1) {
-        Some("200") => Ok(body.to_owned()),
-        _ => Err(io::Error::other(format!(
-            "GET /status: {}",
-            head.lines().next().unwrap_or("no answer")
-        ))),
-    }
+fn flush_line(
+    FlushFacts { at_ms, node, command, keyspace, user, address, .. }: &FlushFacts,
+) -> String {
+    let at = calendar::show(WallTime(*at_ms));
+    let of = if command == "FLUSHDB" { format!(" of keyspace {keyspace}") } else { String::new() };
+    format!("{command}{of} at {at}, from {user} at {address} through node {node}")
 }
 
 /// The last backup of a node that writes some.
@@ -107,7 +83,8 @@ fn backup_line(node: &NodeOverview) -> Option<String> {
     Some(format!("node {} wrote its last backup {age} ago ({file}){now}", node.node))
 }
 
-fn show(overview: &Overview, details: &[NodeDetails], notes: &[String], output: &Output) {
+fn show(report: &Report, output: &Output) {
+    let Report { overview, details, notes, history_from_ms, flushes, .. } = report;
     let Overview { replication_factor, partitions, nodes, problems, .. } = overview;
     let several = |count: u64, one: &str, more: &str| {
         format!("{count} {}", if count == 1 { one } else { more })
@@ -123,6 +100,10 @@ fn show(overview: &Overview, details: &[NodeDetails], notes: &[String], output: 
         show_eventual(eventual, nodes);
     }
     nodes.iter().filter_map(backup_line).for_each(|line| say!("{line}"));
+    history_from_ms.map(history_line).inspect(|line| say!("{line}"));
+    for flush in flushes {
+        say!("{}", output.paint("33", &flush_line(flush)));
+    }
     for note in notes {
         say!("{}", output.paint("33", note));
     }

@@ -1,4 +1,4 @@
-//! Keeps the segments and snapshots that engines have removed, for `driftless export --until`.
+//! Keeps the segments and snapshots that engines have removed, for `restore` and `export --until`.
 //!
 //! The files in use at a time, and all later ones, give the keys of that time. So it is enough to
 //! keep each file for the period after its removal.

@@ -6,6 +6,7 @@ mod cluster;
 mod command;
 mod data;
 mod eventual;
+mod files;
 mod gossip;
 mod key;
 mod live;
@@ -14,6 +15,7 @@ mod metrics;
 mod names;
 mod openapi;
 mod pages;
+mod past;
 mod peers;
 mod problem;
 mod ring;
@@ -69,6 +71,8 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/stats", get(cluster::stats))
         .route("/history", get(cluster::history))
         .route("/status", get(status::status))
+        .route("/files", get(files::list))
+        .route("/files/{engine}/{name}", get(files::read))
         .route("/health", get(cluster::health))
         .route("/health/live", get(cluster::alive))
         .route("/health/ready", get(cluster::health))

@@ -1,5 +1,7 @@
-//! Reads the keys of a cluster from the directories of its stopped nodes.
+//! Reads the keys of a cluster from the directories of its stopped nodes, or from copies of those
+//! of running ones.
 
+mod copies;
 mod engines;
 mod migration;
 mod switch;
@@ -14,6 +16,7 @@ use driftless_core::offline::{self, Choice, Format, Keys, Reading, Survey, Verdi
 use driftless_core::ring::Ring;
 use driftless_core::{EngineId, FileContent, FileId, NodeId, PartitionId};
 
+pub use copies::{Copies, Remote};
 pub use engines::set_engines;
 pub use migration::migrate;
 

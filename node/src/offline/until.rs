@@ -19,12 +19,23 @@ pub(super) struct Past {
 impl Sources {
     /// Goes back to the consensus partitions as they were at a time.
     pub fn until(self, time: WallTime, tell: Tell<'_>) -> Result<Self, String> {
+        self.go_back(time, clock::wall(), "these directories", tell)
+    }
+
+    /// `now` is the time of the nodes, as far as it is known. Errors call the sources `these`.
+    pub(super) fn go_back(
+        self,
+        time: WallTime,
+        now: WallTime,
+        these: &str,
+        tell: Tell<'_>,
+    ) -> Result<Self, String> {
         if self.format() == Format::First {
             return Err("directories of format 1 have no history".to_owned());
         }
         let history = self.history(time, tell).map_err(|error| error.to_string())?;
         let (wanted, latest) = (show(time), show(history.latest()));
-        if time > history.latest().max(clock::wall()) {
+        if time > history.latest().max(now) {
             return Err(format!("{wanted} is in the future: the logs end at {latest}"));
         }
         let chosen =
@@ -32,11 +43,12 @@ impl Sources {
         let (ring, cuts) =
             chosen.map_err(|OutOfReach { partition, earliest, .. }| match earliest {
                 Some(earliest) => format!(
-                    "{wanted} is out of reach: these directories cover {} to {latest}",
-                    show(earliest)
+                    "{wanted} is out of reach: {these} cover {} to {}",
+                    show(earliest),
+                    show(history.latest().max(earliest))
                 ),
                 None => format!(
-                    "{wanted} is out of reach: these directories have no history of partition {}",
+                    "{wanted} is out of reach: {these} have no history of partition {}",
                     partition.0
                 ),
             })?;

@@ -38,6 +38,7 @@ mod moment;
 mod nonsense;
 mod recording;
 mod releases;
+mod restore;
 mod room;
 mod routine;
 mod settings;

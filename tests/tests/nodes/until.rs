@@ -131,13 +131,42 @@ fn retained_files_reach_back_as_far_as_the_disk_allows() {
     let range = error.split_once("is out of reach: these directories cover ").expect(&error).1;
     let earliest = parse(range.split_once(" to ").unwrap().0).unwrap();
     assert!(restore(&cluster, &[0], earliest.shifted(-1)).is_err());
-    let round = times.partition_point(|time| *time < earliest);
-    let (target, _) = restore(&cluster, &[0], times[round]).unwrap();
+    let round = times.partition_point(|time| *time < earliest).min(times.len() - 1);
+    until("that time has come", || (clock::wall() > earliest).then_some(()));
+    let (target, _) = restore(&cluster, &[0], times[round].max(earliest)).unwrap();
     assert_eq!(client(&target, 0).get("round"), Ok(round));
 
     cluster.set_arguments(0, &[&limits[..], &["--retention-s=1"]].concat());
     cluster.restart(0);
     until("old files go", || files(&folder).is_empty().then_some(()));
+}
+
+#[test]
+fn a_snapshot_that_may_follow_a_flush_does_not_pass_for_the_time_before_it() {
+    let mut cluster = Cluster::start(1, &["--max-disk=3mb", "--fsync=never"]);
+    let first = cluster.data_dir(0).join("engine-0/segment-1.log");
+    let mut times = Vec::new();
+    // Each start begins a segment, so a snapshot soon replaces the first one.
+    while first.exists() {
+        assert!(times.len() < 40, "no snapshot was taken");
+        if !times.is_empty() {
+            cluster.restart(0);
+        }
+        let mut client = client(&cluster, 0);
+        until("there is room", || client.set::<_, _, ()>("large", vec![7_u8; 128 << 10]).ok());
+        cmd("FLUSHALL").exec(&mut client).unwrap();
+        times.push(clock::wall());
+        cluster.stop(0);
+    }
+    // The snapshot has the last flush or the one before. Each time is a little after its flush.
+    for time in times.into_iter().rev().take(2) {
+        match restore(&cluster, &[0], time) {
+            Ok((target, notes)) => {
+                assert_eq!(client(&target, 0).exists("large"), Ok(true), "{notes}")
+            }
+            Err(error) => assert!(error.contains("is out of reach"), "{error}"),
+        }
+    }
 }
 
 #[test]

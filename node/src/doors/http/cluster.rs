@@ -279,6 +279,8 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "log_bytes": sum(|engine| engine.log_bytes),
         "partitions_led": leads.len(),
         "backup": context.status.backups.facts(),
+        "history_from_ms": super::past::of_node(context),
+        "flushes": context.status.flushes.latest(),
         "room": super::room::own_stats(context, &engines),
         "partitions_held": replicas().count(),
         "partitions_damaged": replicas().filter(|replica| replica.damaged).count(),

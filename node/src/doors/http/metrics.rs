@@ -21,7 +21,7 @@ use super::Authenticated;
 use super::problem::Problem;
 use crate::doors::context::Context;
 use crate::status::{self, EngineFacts, KeyCounts, ReplicaFacts};
-use crate::usage;
+use crate::{clock, usage};
 
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -95,6 +95,7 @@ pub(super) async fn metrics(
     page.single("partitions_under_replicated", "gauge", help, lacking);
     transaction_metrics(&mut page, &context);
     backup_metrics(&mut page, &context);
+    history_metrics(&mut page, &context);
     process_metrics(&mut page, &context);
     ([(header::CONTENT_TYPE, TEXT)], page.0).into_response()
 }
@@ -131,6 +132,14 @@ fn backup_metrics(page: &mut Page, context: &Context) {
     ] {
         page.family(name, "gauge", help);
         value.inspect(|value| page.sample(name, &[], value));
+    }
+}
+
+fn history_metrics(page: &mut Page, context: &Context) {
+    let help = "How far back the files of this node can rebuild its consensus partitions.";
+    page.family("history_seconds", "gauge", help);
+    if let Some(from) = super::past::of_node(context) {
+        page.sample("history_seconds", &[], clock::wall().0.saturating_sub(from) / 1_000);
     }
 }
 

@@ -12,7 +12,7 @@ use driftless_core::{Liveness, NodeId};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use super::{Authenticated, cluster, eventual, lost, peers, room};
+use super::{Authenticated, cluster, eventual, lost, past, peers, room};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::history::Sample;
@@ -69,13 +69,25 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     let partitions_under_replicated = replication.under_replicated.len() as u64;
     let mut notes = status.ring().advice();
     notes.extend(status.ring().advice_on_prefixes(stats.values().flatten().flat_map(crossings)));
+    notes.extend(members.iter().filter_map(|(node, member)| unchecked(*node, member)));
     state["problems"] = json!(overview.problems);
     state["notes"] = json!(notes);
-    let details = members
-        .keys()
-        .map(|node| details(&status.ring(), *node, stats.get(node).and_then(Option::as_ref)));
-    let details = details.collect();
-    (state, Report { overview, partitions_under_replicated, notes, details })
+    let details = members.iter().map(|(node, member)| {
+        details(&status.ring(), (*node, member), stats.get(node).and_then(Option::as_ref))
+    });
+    let details: Vec<_> = details.collect();
+    let history_from_ms = past::of_cluster(&status.ring(), &details);
+    let flushes = past::flushes(stats.values().flatten());
+    (
+        state,
+        Report { overview, partitions_under_replicated, notes, details, history_from_ms, flushes },
+    )
+}
+
+/// A note on a node that cannot be asked for its problems.
+fn unchecked(node: NodeId, member: &MemberFacts) -> Option<String> {
+    (member.liveness == Liveness::Alive && member.ports.http == 0)
+        .then(|| format!("node {} has no HTTP port, so its state is not checked", node.0))
 }
 
 /// The prefixes that cause transactions across partitions at a node, with their counts.
@@ -84,13 +96,19 @@ fn crossings(stats: &Value) -> impl Iterator<Item = (&str, u64)> {
     counts.filter_map(|(prefix, count)| Some((prefix.as_str(), count.as_u64()?)))
 }
 
-fn details(ring: &Ring, node: NodeId, stats: Option<&Value>) -> NodeDetails {
+fn details(
+    ring: &Ring,
+    (node, member): (NodeId, &MemberFacts),
+    stats: Option<&Value>,
+) -> NodeDetails {
     let bytes = |name: &str| stats?["room"][name].as_u64().filter(|bytes| *bytes < u64::MAX);
     NodeDetails {
         node: node.0,
         role: ring.member(node).map(|(member, _)| member.role.name().to_owned()),
         disk_bytes: bytes("disk_bytes"),
         disk_limit: bytes("disk_limit"),
+        http_port: Some(member.ports.http).filter(|port| *port > 0),
+        history_from_ms: stats.and_then(|stats| stats["history_from_ms"].as_u64()),
     }
 }
 

@@ -1,0 +1,73 @@
+//! A small client for the HTTP ports of nodes.
+
+use std::io::{self, BufRead as _, BufReader, Read, Write as _};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+
+use super::login::Login;
+use super::resp::Connection;
+use super::secure::Secure;
+
+/// How a command connects to the nodes of a cluster, and logs in.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Access<'a> {
+    pub(super) secure: &'a Secure,
+    pub(super) login: &'a Login,
+    /// The time limit for each read and write.
+    pub(super) patience: Duration,
+}
+
+impl Access<'_> {
+    /// Logs in at a port for Redis clients.
+    pub(super) fn connect(self, host: &str, port: u16) -> io::Result<Connection> {
+        let mut connection = Connection::open_secure(self.secure, host, port, self.patience)?;
+        self.login.greet(&mut connection)?;
+        Ok(connection)
+    }
+
+    /// The state of the cluster as JSON, from the node with this port for Redis clients.
+    pub(super) fn status(self, host: &str, port: u16) -> io::Result<String> {
+        let info = self.connect(host, port)?.info("server")?;
+        match info.get("http_port").and_then(|port| port.parse().ok()) {
+            None | Some(0) => {
+                Err(io::Error::other("this node has no HTTP port: see setting http-port"))
+            }
+            Some(http) => io::read_to_string(self.get(host, http, "/status")?),
+        }
+    }
+
+    /// Returns the body of a response. A refused login has the kind `PermissionDenied`, and an
+    /// unknown path `NotFound`.
+    pub(super) fn get(self, host: &str, port: u16, path: &str) -> io::Result<impl Read + use<>> {
+        let name = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+        let request =
+            format!("GET {path} HTTP/1.0\r\nhost: {name}:{port}\r\n{}\r\n", self.authorization());
+        let mut link = self.secure.connect(host, port, self.patience)?;
+        link.write_all(request.as_bytes())?;
+        link.flush()?;
+        let mut response = BufReader::with_capacity(64 << 10, link);
+        let mut head = response.by_ref().lines();
+        let first = head.next().transpose()?.unwrap_or_else(|| "no answer".to_owned());
+        while head.next().transpose()?.is_some_and(|line| !line.is_empty()) {}
+        let kind = match first.split_whitespace().nth(1) {
+            Some("200") => return Ok(response),
+            Some("401" | "403") => io::ErrorKind::PermissionDenied,
+            Some("404") => io::ErrorKind::NotFound,
+            _ => io::ErrorKind::Other,
+        };
+        let problem: Value = serde_json::from_reader(response).unwrap_or_default();
+        let detail = problem["detail"].as_str().unwrap_or(&first);
+        Err(io::Error::new(kind, format!("GET {path}: {detail}")))
+    }
+
+    fn authorization(self) -> String {
+        let (user, password) = match (self.login.user.as_deref(), self.login.password.as_deref()) {
+            (None, None) => return String::new(),
+            (user, password) => (user.unwrap_or("default"), password.unwrap_or_default()),
+        };
+        format!("authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{password}")))
+    }
+}

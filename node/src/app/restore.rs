@@ -1,0 +1,255 @@
+//! `driftless restore`: brings back the keys of an earlier time, while all nodes run.
+//!
+//! The command copies the files of the nodes, and rebuilds the old keys from them as `export` does.
+//! It notes the keys to write in a [`Plan`], shows that, and then writes them as any client would.
+//!
+//! **Invariant: each key appears whole or not at all, and only if it is missing at that moment.**
+//! So clients may go on writing, and an interrupted run can simply be repeated. Only `--replace`
+//! lifts the second half.
+
+mod large;
+mod nodes;
+mod plan;
+mod spool;
+mod tally;
+mod target;
+
+use std::io::{self, BufRead as _};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use driftless::backup::{Format, Writer};
+use driftless::offline::Sources;
+use driftless::{calendar, clock};
+use driftless_core::command::contents::{Dumped, each_key};
+use driftless_core::command::glob;
+use driftless_core::ids::KEYSPACES;
+use driftless_core::ring::Ring;
+use driftless_core::{Keyspace, WallTime};
+
+use super::Failure;
+use super::cli::progress::{Progress, Unit};
+use super::export::{self, Gaps};
+use super::http::Access;
+use super::login::Login;
+use super::secure::Secure;
+use nodes::Nodes;
+use plan::{Batch, OldKey, Plan};
+use spool::Spool;
+use tally::{Fate, Tally};
+use target::Target;
+
+/// Time limit for an answer of a node. After that, the command goes on with the others.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// The wanted restore.
+#[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags of the command line")]
+pub(crate) struct Restore {
+    /// Show this help
+    #[arg(long, action = clap::ArgAction::Help)]
+    help: Option<bool>,
+    /// The time to go back to, such as 2027-01-05T14:30:00Z or a Unix time; `driftless status`
+    /// shows those of the latest flushes
+    #[arg(long, value_name = "TIME", value_parser = calendar::parse)]
+    until: WallTime,
+    /// Only this keyspace [default: all consensus keyspaces]
+    #[arg(short = 'n', long, value_parser = clap::value_parser!(u8).range(..i64::from(KEYSPACES)))]
+    keyspace: Option<u8>,
+    /// Only keys whose names match this pattern
+    #[arg(long, default_value = "*")]
+    pattern: String,
+    /// Also give existing keys their old values
+    #[arg(long)]
+    replace: bool,
+    /// Do not ask
+    #[arg(short, long)]
+    yes: bool,
+    /// Only show what would change
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Name every key, not just the first few
+    #[arg(long)]
+    list: bool,
+    /// Change nothing, and write the old keys to a backup, which may end in .gz or .rdb
+    #[arg(long, short, value_name = "FILE")]
+    #[arg(conflicts_with_all = ["replace", "yes", "dry_run", "list"])]
+    output: Option<PathBuf>,
+    /// Directory for the copies of the nodes' files [default: that for temporary files]
+    #[arg(long, value_name = "DIR")]
+    spool_dir: Option<PathBuf>,
+    /// Host of any node
+    #[arg(short = 'h', long, default_value = "127.0.0.1")]
+    host: String,
+    /// Port for Redis clients
+    #[arg(short = 'p', long, default_value_t = 6379)]
+    port: u16,
+    #[command(flatten)]
+    login: Login,
+    #[command(flatten)]
+    secure: Secure,
+}
+
+/// Runs the restore. Its notes and its question go to the standard error.
+pub(super) fn run(wanted: &Restore) -> ExitCode {
+    export::exit_code(wanted.run())
+}
+
+impl Restore {
+    /// Returns false if the old keys may be incomplete.
+    fn run(&self) -> Result<bool, Failure> {
+        self.output.as_deref().map(export::name_of).transpose()?;
+        let access = Access { secure: &self.secure, login: &self.login, patience: PATIENCE };
+        let nodes = Nodes::discover(access, &self.host, self.port)?;
+        if let Some(keyspace) = self.keyspace.filter(|it| nodes.is_eventual(*it)) {
+            return Err(format!("keyspace {keyspace} is eventual, and has no history").into());
+        }
+        let mut target = Target::connect(access, nodes.redis_addresses())?;
+        let now = target.now().max(clock::wall());
+        if self.until > now {
+            let [until, now] = [self.until, now].map(calendar::show);
+            return Err(format!("{until} is in the future: it is {now}").into());
+        }
+        let spool = Spool::create(self.spool_dir.as_deref())?;
+        let (ring, sources) = nodes.go_back(&spool, self.until, now)?;
+        let gaps = match &self.output {
+            Some(path) => self.write_file(&sources, path)?,
+            None => self.write_keys(&sources, &ring, &spool, &mut target)?,
+        };
+        if !gaps.notes.is_empty() {
+            eprintln!("driftless: the old keys may be incomplete: {gaps}");
+        }
+        Ok(gaps.notes.is_empty())
+    }
+
+    fn write_file(&self, sources: &Sources, path: &Path) -> Result<Gaps, Failure> {
+        let name = export::name_of(path)?;
+        let failed = |error: io::Error| Failure::from(format!("cannot write to {name}: {error}"));
+        let mut writer =
+            Writer::create(path, Format::of_name(path), self.until.0).map_err(failed)?;
+        let gaps = self.each_old_key(sources, |Dumped { key, payload, expires_at }| {
+            writer.key(key.keyspace.0, key.name, payload, expires_at).map_err(failed)
+        })?;
+        gaps.notes.iter().try_for_each(|text| writer.remark(text)).map_err(failed)?;
+        let keys = writer.finish().map_err(failed)?;
+        eprintln!("{keys} keys are written to {name}, as of {}", calendar::show(self.until));
+        Ok(gaps)
+    }
+
+    fn write_keys(
+        &self,
+        sources: &Sources,
+        ring: &Ring,
+        spool: &Spool,
+        target: &mut Target<'_>,
+    ) -> Result<Gaps, Failure> {
+        let (mut plan, mut batch) = (Plan::create(spool)?, Batch::default());
+        let mut planned = Tally::new(self.list);
+        let gaps = self.each_old_key(sources, |dumped| {
+            let keys = batch.add(OldKey::new(dumped));
+            self.judge(keys, ring, target, &mut plan, &mut planned)
+        })?;
+        self.judge(batch.take(), ring, target, &mut plan, &mut planned)?;
+        let (time, count) = (calendar::show(self.until), plan.len());
+        planned.show(&format!("{} matching keys existed at {time}", planned.total()));
+        if count == 0 {
+            say!("There is nothing to restore.");
+            return Ok(gaps);
+        }
+        eprintln!("Warning: this also brings back keys that were deleted on purpose since then.");
+        if self.dry_run {
+            say!("Nothing was changed: this is a dry run.");
+            return Ok(gaps);
+        }
+        if !self.yes && !confirms(count)? {
+            return Err("nothing was changed: answer yes, or pass --yes".into());
+        }
+        let mut done = Tally::new(self.list);
+        let outcome = self.carry_out(plan, ring, target, &mut done);
+        let (restored, failed) = (done.count(Fate::Restored), done.count(Fate::Failed));
+        done.show(&format!("{restored} of {count} keys are restored"));
+        outcome.map_err(|error| format!("{error}; run the command again to go on"))?;
+        if failed > 0 {
+            return Err(format!("{failed} keys could not be restored").into());
+        }
+        Ok(gaps)
+    }
+
+    /// Visits the wanted keys of the earlier time, and then tells what they may lack.
+    fn each_old_key(
+        &self,
+        sources: &Sources,
+        mut each: impl FnMut(Dumped<'_>) -> Result<(), Failure>,
+    ) -> Result<Gaps, Failure> {
+        let progress = Progress::new("rebuilding", Unit::Keys, "the next partitions");
+        let gaps = export::each_store(sources, |_, store, now| {
+            each_key(store, now, store.skew(), |dumped| {
+                progress.advance(1);
+                let is_wanted = self.keyspace.is_none_or(|it| it == dumped.key.keyspace.0)
+                    && glob::matches(self.pattern.as_bytes(), dumped.key.name, false);
+                if is_wanted { each(dumped) } else { Ok(()) }
+            })
+        })?;
+        progress.end();
+        gaps.notes.iter().for_each(|text| eprintln!("Warning: {text}"));
+        Ok(gaps)
+    }
+
+    /// Adds those keys of one keyspace to the plan that are to be written.
+    fn judge(
+        &self,
+        keys: Vec<OldKey>,
+        ring: &Ring,
+        target: &mut Target<'_>,
+        plan: &mut Plan,
+        tally: &mut Tally,
+    ) -> Result<(), Failure> {
+        let (exist, now) = (target.exist(&keys)?, target.now());
+        for (key, exists) in keys.into_iter().zip(exist) {
+            let fate = match exists {
+                _ if ring.eventual_keyspaces().has(Keyspace(key.keyspace)) => Fate::Eventual,
+                _ if key.has_ended(now) => Fate::Expired,
+                true if self.replace => Fate::ToReplace,
+                true => Fate::Exists,
+                false => Fate::ToCreate,
+            };
+            if matches!(fate, Fate::ToCreate | Fate::ToReplace) {
+                plan.add(&key)?;
+            }
+            tally.add(&key, &fate.into());
+        }
+        Ok(())
+    }
+
+    fn carry_out(
+        &self,
+        plan: Plan,
+        ring: &Ring,
+        target: &mut Target<'_>,
+        tally: &mut Tally,
+    ) -> io::Result<()> {
+        let progress = Progress::new("restoring", Unit::Bytes(Some(plan.bytes())), "the cluster");
+        plan.each_batch(|keys| {
+            let (bytes, now) = (keys.iter().map(OldKey::bytes).sum(), target.now());
+            let (ended, keys): (Vec<_>, Vec<_>) =
+                keys.into_iter().partition(|it| it.has_ended(now));
+            ended.iter().for_each(|key| tally.add(key, &Fate::Expired.into()));
+            let (large, small): (Vec<_>, Vec<_>) = keys.into_iter().partition(large::is_large);
+            for (key, outcome) in small.iter().zip(target.restore(&small, self.replace)?) {
+                tally.add(key, &outcome);
+            }
+            for key in &large {
+                tally.add(key, &large::restore(target, key, ring.partitioning(), self.replace)?);
+            }
+            progress.advance(bytes);
+            Ok(())
+        })
+    }
+}
+
+fn confirms(count: u64) -> io::Result<bool> {
+    eprint!("Restore {count} keys? [y/N] ");
+    let answer = io::stdin().lock().lines().next().transpose()?.unwrap_or_default();
+    Ok(["y", "yes"].iter().any(|yes| answer.trim().eq_ignore_ascii_case(yes)))
+}

@@ -1,0 +1,106 @@
+//! Restores a key that is too large for one command, or a bitmap that RESTORE would not keep
+//! sparse. It is built under another name, and renamed.
+//!
+//! That draft has a TTL, so an interrupted run leaves nothing behind for long. It may also be
+//! evicted or flushed, so the transaction of each part first checks that it is still there.
+
+use std::io;
+
+use driftless::backup::each_part;
+use driftless_core::placement::Partitioning;
+use driftless_core::rdb::Form;
+
+use super::plan::OldKey;
+use super::tally::{Fate, Outcome};
+use super::target::{Target, is_refusal};
+use crate::app::cli::load::large::{LargeKeys, saves_memory};
+use crate::app::replay::{borrowed, owned};
+use crate::app::resp::{Answer, Connection, unexpected};
+
+/// Half of the smallest request that a node may be limited to.
+const MOST_BYTES: u64 = 512 << 10;
+/// Milliseconds that a draft outlives its last part.
+const DRAFT_TTL: &[u8] = b"600000";
+
+pub(super) fn is_large(key: &OldKey) -> bool {
+    let is_string = key.payload.first() == Some(&Form::String.byte());
+    key.bytes() > MOST_BYTES || is_string && saves_memory(&key.payload)
+}
+
+pub(super) fn restore(
+    target: &mut Target<'_>,
+    key: &OldKey,
+    partitioning: &Partitioning,
+    replaces: bool,
+) -> io::Result<Outcome> {
+    let mut drafts = Vec::new();
+    let outcome = target.persist(key.keyspace, |connection| {
+        // A part of an earlier attempt may still be on its way, so each attempt has its own draft.
+        let draft = draft_name(&key.name, partitioning)?;
+        drafts.push(draft.clone());
+        match build(connection, &draft, key)
+            .and_then(|()| rename(connection, &draft, key, replaces))
+        {
+            Err(error) if is_refusal(&error) => Ok(Outcome::failed(error.to_string())),
+            done => done.map(Outcome::from),
+        }
+    })?;
+    target
+        .persist(key.keyspace, |it| it.ask_all(drafts.iter().map(|draft| [b"DEL", &draft[..]])))?;
+    Ok(outcome)
+}
+
+/// A new name in the partition of a key, where renaming copies nothing.
+fn draft_name(name: &[u8], partitioning: &Partitioning) -> io::Result<Vec<u8>> {
+    let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
+    let candidate = |tag: u32| format!("{{{tag}}}driftless-restore:{random:016x}").into_bytes();
+    let is_beside = |it: &Vec<u8>| partitioning.partition_of(it) == partitioning.partition_of(name);
+    Ok((0..u32::MAX).map(candidate).find(is_beside).expect("some tag has each slot"))
+}
+
+fn build(connection: &mut Connection, draft: &[u8], key: &OldKey) -> io::Result<()> {
+    let (mut has_begun, mut bitmaps) = (false, LargeKeys::new(key.keyspace));
+    each_part(draft, &key.payload, |part| {
+        let writes = bitmaps.take(part, |_| true).unwrap_or_else(|| vec![owned(part)]);
+        let mut commands = vec![vec![b"EXISTS".as_slice(), draft]];
+        commands.extend(writes.iter().map(borrowed));
+        commands.push(vec![b"PEXPIRE", draft, DRAFT_TTL]);
+        let answers = transact(connection, &commands)?;
+        if has_begun && answers[0] != Answer::Integer(1) {
+            return Err(io::Error::other("its draft was evicted or deleted"));
+        }
+        has_begun |= answers.last() == Some(&Answer::Integer(1));
+        Ok(())
+    })
+}
+
+fn rename(
+    connection: &mut Connection,
+    draft: &[u8],
+    key: &OldKey,
+    replaces: bool,
+) -> io::Result<Fate> {
+    let deadline = key.expires_at.map(|at| at.to_string());
+    let expire = match &deadline {
+        Some(at) => vec![b"PEXPIREAT".as_slice(), draft, at.as_bytes()],
+        None => vec![b"PERSIST".as_slice(), draft],
+    };
+    let verb: &[u8] = if replaces { b"RENAME" } else { b"RENAMENX" };
+    let answers = transact(connection, &[expire, vec![verb, draft, &key.name]])?;
+    Ok(if answers[1] == Answer::Integer(0) { Fate::Exists } else { Fate::Restored })
+}
+
+/// Runs a transaction. Fails with its first error.
+fn transact(connection: &mut Connection, commands: &[Vec<&[u8]>]) -> io::Result<Vec<Answer>> {
+    let (multi, exec) = (vec![b"MULTI".as_slice()], vec![b"EXEC".as_slice()]);
+    let mut answers = connection.call_all([&multi].into_iter().chain(commands).chain([&exec]))?;
+    if let Some(Answer::Array(results)) = answers.pop_if(|it| matches!(it, Answer::Array(_))) {
+        answers.extend(results);
+    }
+    if let Some(Answer::Error(text)) = answers.iter().find(|it| matches!(it, Answer::Error(_))) {
+        return Err(io::Error::other(text.clone()));
+    }
+    Some(answers.split_off(1 + commands.len()))
+        .filter(|results| results.len() == commands.len())
+        .ok_or_else(unexpected)
+}

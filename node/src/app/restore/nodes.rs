@@ -1,0 +1,138 @@
+//! Finds the nodes of a cluster, and copies their files.
+
+use std::io::{self, Read};
+use std::net::IpAddr;
+
+use driftless::disk::live::{Listed, Listing};
+use driftless::offline::{Copies, Remote, Sources};
+use driftless::overview::{NodeOverview, Report};
+use driftless_core::ring::Ring;
+use driftless_core::{NodeId, WallTime};
+
+use super::spool::Spool;
+use crate::app::Failure;
+use crate::app::cli::progress::{Progress, Unit};
+use crate::app::http::Access;
+
+/// The members of a cluster.
+pub(super) struct Nodes<'a> {
+    access: Access<'a>,
+    report: Report,
+    /// The address for Redis clients that the user has given.
+    given: (&'a str, u16),
+}
+
+/// The HTTP port of one node.
+struct Files<'a> {
+    access: Access<'a>,
+    host: &'a str,
+    port: u16,
+    progress: Option<Progress>,
+}
+
+/// A file on its way.
+struct Arriving<'a, R>(R, Option<&'a Progress>);
+
+impl<'a> Nodes<'a> {
+    /// Asks one node for the others.
+    pub(super) fn discover(access: Access<'a>, host: &'a str, port: u16) -> Result<Self, Failure> {
+        let body = access.status(host, port).map_err(|error| format!("{host}:{port}: {error}"))?;
+        let report: Report = serde_json::from_str(&body)?;
+        if report.details.iter().all(|node| node.http_port.is_none()) {
+            return Err(format!("{host}:{port} runs a release without this command").into());
+        }
+        Ok(Self { access, report, given: (host, port) })
+    }
+
+    pub(super) fn is_eventual(&self, keyspace: u8) -> bool {
+        self.report.overview.eventual.as_ref().is_some_and(|it| it.keyspaces.contains(&keyspace))
+    }
+
+    /// The addresses for Redis clients, the given one first.
+    pub(super) fn redis_addresses(&self) -> Vec<(&str, u16)> {
+        let nodes = self.report.overview.nodes.iter();
+        let others = nodes.filter(|it| it.node != self.report.overview.seen_from);
+        let others = others.filter_map(|it| Some((self.host_of(it), it.port.try_into().ok()?)));
+        [self.given].into_iter().chain(others).collect()
+    }
+
+    /// The present ring, and the consensus partitions as they were at a time.
+    pub(super) fn go_back(
+        &self,
+        spool: &Spool,
+        time: WallTime,
+        now: WallTime,
+    ) -> Result<(Ring, Sources), Failure> {
+        let mut copies = Copies::new(spool.path().to_owned(), time);
+        loop {
+            for node in &self.report.overview.nodes {
+                self.copy(node, &mut copies, spool)?;
+            }
+            let progress = Progress::new("reading the logs", Unit::Bytes(None), "their end");
+            let opened = copies.open(now, &mut |text| progress.say(text));
+            if opened.is_ok() || !copies.stop_sparing() {
+                return Ok(opened?);
+            }
+        }
+    }
+
+    /// Other replicas can stand in for a node, so its failure is only a warning. Even a node that
+    /// counts as dead is asked: it may only be cut off from the given one.
+    fn copy(&self, node: &NodeOverview, copies: &mut Copies, spool: &Spool) -> Result<(), Failure> {
+        let details = self.report.details.iter().find(|it| it.node == node.node);
+        let copied = match details.and_then(|it| it.http_port) {
+            None => Err(io::Error::other("it has no HTTP port")),
+            Some(port) => {
+                let (access, host) = (self.access, self.host_of(node));
+                copies.add(NodeId(node.node), &mut Files { access, host, port, progress: None })
+            }
+        };
+        let Err(error) = copied else { return Ok(()) };
+        match error.kind() {
+            io::ErrorKind::PermissionDenied => Err(format!("node {}: {error}", node.node).into()),
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+                Err(spool.failed(&error).into())
+            }
+            _ => {
+                eprintln!("Warning: the files of node {} are left out: {error}", node.node);
+                Ok(())
+            }
+        }
+    }
+
+    /// A node with a loopback address runs on the machine of the given one.
+    fn host_of<'s>(&'s self, node: &'s NodeOverview) -> &'s str {
+        let is_loopback = |host: &str| host.parse().is_ok_and(|it: IpAddr| it.is_loopback());
+        let is_beside = is_loopback(&node.host) && !is_loopback(self.given.0);
+        let is_given = node.node == self.report.overview.seen_from;
+        if is_given || is_beside && self.given.0 != "localhost" { self.given.0 } else { &node.host }
+    }
+}
+
+impl Remote for Files<'_> {
+    fn list(&mut self) -> io::Result<Listing> {
+        Ok(serde_json::from_reader(self.access.get(self.host, self.port, "/files")?)?)
+    }
+
+    fn open(&mut self, file: &Listed) -> io::Result<Option<Box<dyn Read + '_>>> {
+        let path = format!("/files/{}/{}", file.engine, file.name);
+        match self.access.get(self.host, self.port, &path) {
+            Ok(body) => Ok(Some(Box::new(Arriving(body, self.progress.as_ref())))),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn expect(&mut self, bytes: u64) {
+        self.progress =
+            Some(Progress::new("copying a node", Unit::Bytes(Some(bytes)), "its files"));
+    }
+}
+
+impl<R: Read> Read for Arriving<'_, R> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.read(bytes)?;
+        self.1.inspect(|progress| progress.advance(count as u64));
+        Ok(count)
+    }
+}

@@ -1,0 +1,114 @@
+//! An operator who deletes keys by mistake, again and again, and runs `driftless restore`. It goes
+//! back to the start of the run, so the history has to outlast all events.
+//!
+//! Verdict: each restore succeeds, brings back all deleted keys, and overwrites no later value.
+
+use std::process::Command;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use driftless::{calendar, clock};
+use driftless_core::WallTime;
+use redis::{ErrorKind, RedisError, pipe};
+
+use super::{Answer, Client, Workload};
+use crate::harness::excuses::Excuse;
+use crate::table::pause;
+
+/// Enough keys to reach most partitions.
+const KEYS: usize = 64;
+/// The times in a log may be this far off after a failover.
+const UNCERTAIN: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(super) struct Restores {
+    /// A time at which each key had its own name as its value.
+    time: Option<WallTime>,
+}
+
+impl Restores {
+    fn undo_a_mistake(&self, client: &mut Client<'_>) -> Answer {
+        if client.has_older_node() {
+            client.excuse(Excuse::OlderRelease);
+            return Ok(());
+        }
+        let (mut expected, later) = (names(), client.draw(KEYS));
+        let mut mistake = pipe();
+        for name in &expected {
+            mistake.del(name).ignore();
+        }
+        client.send::<()>("DEL", mistake.set(&expected[later], "later").ignore())?;
+        "later".clone_into(&mut expected[later]);
+        if !self.restore(client)? {
+            return Ok(());
+        }
+        let found: Vec<Option<String>> = client.ask("MGET", names())?;
+        if let Some((found, due)) =
+            found.iter().zip(&expected).find(|it| it.0.as_ref() != Some(it.1))
+        {
+            client.harm(format!("after a restore, a key has {found:?} instead of {due:?}"));
+        }
+        Ok(())
+    }
+
+    /// Runs the program of the client's node. Returns false after an excused failure.
+    fn restore(&self, client: &mut Client<'_>) -> Answer<bool> {
+        let info: redis::InfoDict = client.ask("INFO", "server")?;
+        let program = format!("/proc/{}/exe", info.get::<u32>("process_id").unwrap_or_default());
+        let time = calendar::show(self.time.expect("the round was prepared"));
+        let (port, round) = (client.address().port().to_string(), client.round());
+        let is_done = client.call("restore", |_| {
+            let mut command = Command::new(program);
+            command.args([
+                "restore",
+                "--yes",
+                "--pattern=restored:*",
+                "--until",
+                &time,
+                "-p",
+                &port,
+            ]);
+            let output = command.output()?;
+            // Nodes of the older release give no files.
+            if output.status.success() || round.stops_older.load(Ordering::SeqCst) {
+                return Ok(output.status.success());
+            }
+            let said = [output.stdout, output.stderr].concat();
+            let said = String::from_utf8_lossy(&said).into_owned();
+            Err(RedisError::from((ErrorKind::Client, "it has failed", said)))
+        })?;
+        if !is_done {
+            client.excuse(Excuse::OlderRelease);
+        }
+        Ok(is_done)
+    }
+}
+
+impl Workload for Restores {
+    fn roles(&self, _nodes: usize) -> Vec<usize> {
+        vec![1]
+    }
+
+    fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
+        if self.time.is_some() {
+            return Ok(());
+        }
+        let written = names().iter().try_for_each(|name| client.ask("SET", (name, name)));
+        pause(UNCERTAIN);
+        self.time = Some(clock::wall());
+        pause(UNCERTAIN);
+        written
+    }
+
+    fn run(&self, _role: usize, client: &mut Client<'_>) {
+        client.repeat(|client| self.undo_a_mistake(client));
+    }
+
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+        self.undo_a_mistake(judges.last_mut().expect("a node runs"))
+    }
+}
+
+fn names() -> Vec<String> {
+    (0..KEYS).map(|number| format!("restored:{number}")).collect()
+}
