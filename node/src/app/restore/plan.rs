@@ -1,4 +1,4 @@
-//! The keys that a restore is about to write. They wait in a file, since they may not fit in memory.
+//! The keys that a restore is about to write. They may not fit in memory, so they wait in a file.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write as _};
