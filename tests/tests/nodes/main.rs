@@ -39,6 +39,7 @@ mod moment;
 mod nonsense;
 mod recording;
 mod releases;
+mod restore;
 mod room;
 mod routine;
 mod settings;
