@@ -1,7 +1,7 @@
 //! `driftless cli`: one command, a prompt, or the commands of a file.
 
 mod effect;
-mod load;
+pub(super) mod load;
 pub(super) mod progress;
 mod save;
 mod talk;
@@ -119,14 +119,14 @@ pub(crate) struct Cli {
     #[arg(long)]
     json: bool,
     /// Load a backup, an RDB file, an AOF or its folder, an ACL file, or lines of commands (-:
-    /// standard input; s3://BUCKET/KEY: an object)
+    /// standard input; `s3://BUCKET/KEY`: an object)
     #[arg(long, value_name = "FILE", conflicts_with_all = ["servers", "command"])]
     load: Option<PathBuf>,
     /// The same as --load -
     #[arg(long, conflicts_with_all = ["load", "servers", "command"])]
     pipe: bool,
-    /// Save a backup (-: standard output; s3://BUCKET/KEY: an object). A name that ends in .rdb or
-    /// .gz chooses that format
+    /// Save a backup (-: standard output; `s3://BUCKET/KEY`: an object). A name that ends in .rdb
+    /// or .gz chooses that format
     #[arg(long, value_name = "FILE", conflicts_with_all = ["servers", "command", "load", "watch"])]
     save: Option<PathBuf>,
     #[arg(long, env = find("s3-endpoint").variable, value_name = "URL")]

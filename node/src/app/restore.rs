@@ -234,7 +234,9 @@ impl Restore {
             let (bytes, now) = (keys.iter().map(OldKey::bytes).sum(), target.now());
             let (ended, keys): (Vec<_>, Vec<_>) =
                 keys.into_iter().partition(|it| it.has_ended(now));
-            ended.iter().for_each(|key| tally.add(key, &Fate::Expired.into()));
+            for key in &ended {
+                tally.add(key, &Fate::Expired.into());
+            }
             let (large, small): (Vec<_>, Vec<_>) = keys.into_iter().partition(large::is_large);
             for (key, outcome) in small.iter().zip(target.restore(&small, self.replace)?) {
                 tally.add(key, &outcome);

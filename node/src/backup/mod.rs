@@ -12,6 +12,7 @@ mod draft;
 mod gzip;
 mod marks;
 mod moment;
+mod parts;
 mod read;
 mod script;
 mod sink;
@@ -22,6 +23,7 @@ mod version;
 mod writer;
 
 pub use moment::Moment;
+pub use parts::each_part;
 pub use read::{Contents, Input, Place, Skipped, Target, User, read, split};
 pub use writer::{Form, Format, Writer};
 

@@ -3,6 +3,7 @@
 mod claim;
 mod directory;
 mod keeping;
+pub mod live;
 mod names;
 mod private;
 mod retention;

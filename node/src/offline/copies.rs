@@ -184,7 +184,7 @@ mod tests {
         ];
         let all = files.iter().map(|(name, removed, _)| listed(name, *removed)).collect();
         let kept: Vec<_> = needed(all, WallTime(600_000)).into_iter().map(|it| it.name).collect();
-        assert_eq!(kept, Vec::from_iter(files.iter().filter(|it| it.2).map(|it| it.0)));
+        assert_eq!(kept, files.iter().filter(|it| it.2).map(|it| it.0).collect::<Vec<_>>());
     }
 
     /// Lists one snapshot after the other, and has only the last one. Its segment has grown since.

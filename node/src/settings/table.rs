@@ -140,7 +140,7 @@ Own {
     /// volume has room for
     max_disk: Bytes = Bytes(0),
         env "DRIFTLESS_MAX_DISK", value "BYTES";
-    /// Directory or s3://BUCKET/FOLDER into which this node writes backups of the whole cluster
+    /// Directory or `s3://BUCKET/FOLDER` into which this node writes backups of the whole cluster
     backup_dir: PathBuf,
         env "DRIFTLESS_BACKUP_DIR", value "DIR";
     /// Seconds between two backups into backup-dir; 0: only for SAVE and BGSAVE

@@ -287,7 +287,7 @@ fn a_founder_does_not_advertise_loopback_to_other_machines() {
             flags.peers = Some(vec![peer.to_owned()]);
         })
     };
-    assert!(founder("192.0.2.2:16380").starts_with("setting advertise: this node has the loop"));
+    assert!(founder("203.0.113.77:16380").starts_with("setting advertise: this node has the loop"));
     assert_eq!(founder("localhost:16379"), "none");
 }
 

@@ -15,7 +15,7 @@ fn routine(words: &str) -> (bool, String) {
 #[test]
 fn no_workload_notices_a_cut_or_a_kill() {
     let (passed, said) = routine("--partitions 2 --events cut,kill");
-    assert!(passed && said.contains("all 22 cells pass"), "{said}");
+    assert!(passed && said.contains("all 24 cells pass"), "{said}");
 }
 
 #[test]

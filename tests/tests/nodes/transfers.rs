@@ -49,11 +49,15 @@ fn status_names_stuck_locks_and_the_nodes_that_they_wait_for() {
         client.send_packed_command(&request).unwrap();
         // Commands on all keys wait for any lock.
         while redis::cmd("KEYS").arg("*").exec(&mut reader).is_ok() {}
-        paused.iter().for_each(|at| cluster.signal(*at, Signal::STOP));
+        for at in paused {
+            cluster.signal(at, Signal::STOP);
+        }
         let end = Instant::now() + Duration::from_secs(15);
         let mut seen = std::iter::repeat_with(problems).take_while(|_| Instant::now() < end);
         let found = seen.find(|it| it.contains("locked") && it.contains("lost its majority"));
-        paused.iter().for_each(|at| cluster.signal(*at, Signal::CONT));
+        for at in paused {
+            cluster.signal(at, Signal::CONT);
+        }
         found
     });
     assert!(problems.contains("a transaction keeps keys locked in partition"), "{problems}");

@@ -162,7 +162,7 @@ fn a_snapshot_that_may_follow_a_flush_does_not_pass_for_the_time_before_it() {
     for time in times.into_iter().rev().take(2) {
         match restore(&cluster, &[0], time) {
             Ok((target, notes)) => {
-                assert_eq!(client(&target, 0).exists("large"), Ok(true), "{notes}")
+                assert_eq!(client(&target, 0).exists("large"), Ok(true), "{notes}");
             }
             Err(error) => assert!(error.contains("is out of reach"), "{error}"),
         }

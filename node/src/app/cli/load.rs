@@ -6,7 +6,7 @@
 
 mod admission;
 mod evictions;
-mod large;
+pub(crate) mod large;
 mod ring;
 mod rules;
 mod sender;

@@ -15,7 +15,7 @@ const BLOCK_BYTES: usize = 16 << 10;
 const MOST_BYTES: usize = 16 << 20;
 
 #[derive(Debug, Default)]
-pub(super) struct LargeKeys {
+pub(crate) struct LargeKeys {
     keyspace: u64,
     current: Option<Built>,
     done: Vec<Built>,
@@ -36,13 +36,13 @@ struct Built {
 }
 
 impl LargeKeys {
-    pub(super) fn new(keyspace: u8) -> Self {
+    pub(crate) fn new(keyspace: u8) -> Self {
         Self { keyspace: keyspace.into(), ..Self::default() }
     }
 
     /// Notes a command. Returns the commands to send instead, if it is a part of a sparse bitmap.
     /// `has_bitmaps` tells whether a keyspace takes SETBIT.
-    pub(super) fn take(
+    pub(crate) fn take(
         &mut self,
         words: &[&[u8]],
         has_bitmaps: impl FnOnce(u64) -> bool,
@@ -146,7 +146,7 @@ impl Built {
     }
 }
 
-fn saves_memory(part: &[u8]) -> bool {
+pub(crate) fn saves_memory(part: &[u8]) -> bool {
     let used = |block: &[u8]| block.chunks(8).filter(|word| !is_zero(word)).count();
     part.chunks_exact(BLOCK_BYTES).any(|block| used(block) <= BLOCK_BYTES / 64)
 }

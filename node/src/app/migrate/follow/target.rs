@@ -106,7 +106,7 @@ impl Target {
                 Ok(info) if info.get("maxmemory_policy").is_some_and(|it| it == "noeviction") => (),
                 Ok(_) => return Err(io::Error::other(format!("target {address}: {MAY_EVICT}"))),
                 Err(error) => {
-                    eprintln!("Warning: node {address} is not checked for eviction: {error}")
+                    eprintln!("Warning: node {address} is not checked for eviction: {error}");
                 }
             }
         }

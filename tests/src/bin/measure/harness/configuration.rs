@@ -65,7 +65,7 @@ impl Configuration {
         // A busy machine must not use up a node's patience, or pass for a stalled disk.
         let common_flags = format!(
             "--maxmemory {maxmemory_mb}mb --maxmemory-policy {policy} --fsync {fsync} \
-             --patience-ms 20s --disk-stall-ms 20s --rebalance-ms 1s"
+             --patience-ms 20s --disk-stall-ms 20s --rebalance-ms 1s --retention-s 1d"
         );
         Launch { common_flags, ..Launch::new(program, self.nodes.into(), &flags) }
     }

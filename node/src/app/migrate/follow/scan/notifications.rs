@@ -137,7 +137,7 @@ impl Notifications {
                     }
                 }
                 Err(it) if it.kind() == io::ErrorKind::WouldBlock && heard.elapsed() < SILENCE => {
-                    ()
+                    // Nothing has changed.
                 }
                 Err(error) => return Err(error),
             }

@@ -11,6 +11,8 @@ mod locks;
 #[cfg(not(madsim))]
 mod modest;
 mod queues;
+#[cfg(not(madsim))]
+mod restores;
 mod scripts;
 mod sessions;
 mod streams;
@@ -78,6 +80,8 @@ pub(super) enum Kind {
     Tracking,
     Scripts,
     Transfers,
+    #[cfg(not(madsim))]
+    Restores,
 }
 
 impl Kind {
@@ -108,6 +112,8 @@ impl Kind {
             Self::Tracking => Box::<tracking::Tracking>::default(),
             Self::Scripts => Box::<scripts::Scripts>::default(),
             Self::Transfers => Box::new(Transfers::new(None, "", None)),
+            #[cfg(not(madsim))]
+            Self::Restores => Box::<restores::Restores>::default(),
         }
     }
 }
