@@ -45,7 +45,10 @@ impl Context<'_> {
         let is_repeated = planted!(place <= listeners.latest, self.config.bug, OldLifeHeardAgain => {
             published.number <= peer.received
         });
-        if published.term < listeners.heard || is_repeated {
+        // Nothing is kept of a dropped partition. If this message was overtaken, that was noticed.
+        let is_outdated =
+            published.number <= peer.received && self.ring.has_dropped(published.partition);
+        if published.term < listeners.heard || is_repeated || is_outdated {
             return false;
         }
         (listeners.term, listeners.latest) = (listeners.term.max(published.term), place);

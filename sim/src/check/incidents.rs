@@ -22,6 +22,8 @@ pub(crate) struct Incidents {
     engines: BTreeMap<(usize, usize), EngineState>,
     /// When a replica was last known to be corrupt.
     pub(crate) corrupt: Moment,
+    /// When the cutover of a resharding has last been older than the patience.
+    pub(crate) stuck_cutover: Moment,
 }
 
 #[derive(Debug, Default)]
@@ -46,6 +48,8 @@ struct EngineState {
     first: Option<PartitionId>,
     /// When its ring last replaced the partitions.
     switched: Moment,
+    /// Since when its ring has paused commands for a cutover.
+    paused: Option<Moment>,
     /// The last applied entry of each log, and whether others follow.
     ends: BTreeMap<PartitionId, (Index, bool)>,
     /// When one of these logs was last deleted, or replaced before its end was known to count.
@@ -65,6 +69,10 @@ impl Incidents {
             (self.engines.entry(place).or_default(), engine.ring().partitioning().first());
         if own.first.replace(first).is_some_and(|before| before != first) {
             own.switched = at;
+        }
+        own.paused = engine.ring().pause().map(|_| own.paused.unwrap_or(at));
+        if own.paused.is_some_and(|since| at.0 - since.0 >= patience.0 * 2 / 3) {
+            self.stuck_cutover = at;
         }
         for &id in engine.finished() {
             let Some(view) = engine.view(id) else {

@@ -77,6 +77,10 @@ impl Clients<'_> {
             }
             Seen::Switch => switched >= sent,
             Seen::Seal => incidents.sealed() >= sent,
+            // Its node learns of the end of the cutover only later.
+            Seen::StuckCutover => {
+                incidents.stuck_cutover.0 + 2 * options.timing.election_timeout.0 >= sent.0
+            }
             Seen::StuckLocks => incidents.stuck() >= sent,
             Seen::KindChange => machines.rings.all().any(|ring| ring.wanted_closed().is_some()),
             Seen::RecordLost => {
@@ -95,6 +99,9 @@ impl Clients<'_> {
                     && self.connections.clients.iter().any(|it| it.answered_at > pending.since)
             }
             Seen::Unrepeatable => state.listens || state.has(role::CACHES | role::MODELLED),
+            Seen::TrackingGap => {
+                self.connections.harm.closes.may_miss_changes(machines.now, client)
+            }
             Seen::QueueError => {
                 state.transaction.clean_since.is_none_or(|at| switched >= Moment(at))
             }

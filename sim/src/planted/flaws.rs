@@ -103,15 +103,11 @@ const WITNESSES: &[Witness] = &[
     witness!(CostlyWritesFillTheLog, "Prompt", "a_small_write_passes_costly_ones"),
     witness!(LeaderKeepsAllCopies, "AsDocumented", "a_leader_limits_what_other_nodes_await"),
     witness!(LossClosesNewSubscriber, "AsDocumented", "skipped_messages_close_no_later_subscriber"),
-    witness!(RefusedAttemptGoesOn, "ErrorFits", "a_refused_attempt_is_not_continued"),
+    witness!(RefusedAttemptGoesOn, "Prompt", "a_refused_attempt_is_not_continued"),
     witness!(LocalWritePassesRead, "Linearizable", "local_write_waits_for_an_earlier_read"),
     witness!(RefusedWaitAsksLate, "Liveness", "ack_all_asks_again_after_a_refusal"),
     witness!(AdvancingQueueGivenUp, "ErrorFits", "a_queue_that_advances_is_not_given_up"),
-    witness!(
-        LeaderMovesBeforeEvents,
-        "StaysConnected",
-        "a_leader_publishes_events_before_it_moves"
-    ),
+    witness!(LeaderMovesBeforeEvents, "AsDocumented", "a_leader_publishes_events_before_it_moves"),
     witness!(OutdatedQuestionStays, "StaysConnected", "a_repeated_question_keeps_no_feed_out"),
     witness!(InheritedLocksAgeEarly, "ErrorFits", "inherited_locks_get_a_whole_patience"),
     witness!(UntilUsesNewestLog, "ExportFits", "export_until_uses_an_older_log"),

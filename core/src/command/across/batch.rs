@@ -41,7 +41,7 @@ pub(crate) struct Batch {
     was_bisected: bool,
 }
 
-/// The most bytes of calls, results and Lua heaps in a batch.
+/// The most bytes of calls and results in a batch. If it is shared, its Lua heaps count too.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BatchLimits {
     /// For one transaction, and for several.
@@ -82,7 +82,9 @@ impl Batch {
             }
             hashes.extend(transaction.reached.iter().map(|id| (*id, BTreeSet::new())));
         }
-        hashes.iter().for_each(|(id, hashes)| self.rounds.join(*id, LockSet::encode(hashes)));
+        for (id, hashes) in hashes {
+            self.rounds.join(id, LockSet::encode(&hashes));
+        }
     }
 
     /// Whether a transaction uses keys that it has not named.
@@ -175,7 +177,10 @@ impl Batch {
         let Terms { most, is_whole, flaw, .. } = self.rounds.terms;
         let Self { transactions, rounds, .. } = self;
         let (mut busy, mut is_open, mut heaps) = (BTreeSet::new(), false, 0);
-        let is_too_large = |it: &Rounds, heaps| it.is_too_large() || it.bytes + heaps > most;
+        // One script has the heap limit that it has in a partition, and collects garbage by that.
+        let shares = transactions.len() > 1;
+        let is_too_large =
+            |it: &Rounds, heaps| it.is_too_large() || shares && it.bytes + heaps > most;
         for transaction in transactions.iter_mut().filter(|it| it.is_open()) {
             // One that may use any key runs alone.
             let is_alone = is_whole && (transaction.has_script || !transaction.reached.is_empty());

@@ -11,7 +11,7 @@ use crate::command::across::all_keys::{self, AllKeys};
 use crate::command::across::call::{Action, Call, Runner, Unrun};
 use crate::command::across::{TOO_LARGE, copies};
 use crate::command::budget::Budget;
-use crate::command::closed::CLOSED;
+use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::flush::{FLUSHALL, is_flush};
 use crate::command::long::keys_of;
 use crate::command::quota::{Grant, OOM};
@@ -249,7 +249,9 @@ impl Draft {
                 applying.afford(copies::items_for(source.map_or(0, |it| it.content.bytes())))?;
                 let names = formed_keys((spec, &args), source, room);
                 let names = names.ok_or(Unrun::Failed(TOO_LARGE))?;
-                names.iter().for_each(|name| put_short(results, name));
+                for name in &names {
+                    put_short(results, name);
+                }
             }
             _ => self.look(call, (store, applying), room, buffer, results)?,
         }
@@ -335,6 +337,10 @@ impl Draft {
                 let Queued { spec, keyspace, args } = call.command(buffer)?;
                 if spec.keys.is_empty() && !store.locks().is_some_and(|it| it.keys.covers_all()) {
                     return Err(Malformed.into());
+                }
+                // Other commands meet a closed keyspace when their keys are fetched.
+                if spec.keys.is_empty() && meets_closed(spec, keyspace, &args, store) {
+                    return Err(Unrun::Failed(CLOSED));
                 }
                 keys_of(spec, &args, keyspace).try_for_each(|key| self.fetch(key, store))
             }

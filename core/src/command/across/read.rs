@@ -93,7 +93,9 @@ impl ReadAcross {
             let (names, _) = sites.entry(partitioning.home_of(key)).or_insert((Vec::new(), None));
             names.push(key.name.to_vec());
         }
-        sites.keys().for_each(|id| rounds.join(*id, Vec::new()));
+        for id in sites.keys() {
+            rounds.join(*id, Vec::new());
+        }
         let execution = Execution::new(args, proto, ring, 0);
         let mut read = Self { keyspace, execution, rounds, sites };
         (read.execution.runs() && matches!(read.advance(false), Pass::Next)).then_some(read)

@@ -111,7 +111,9 @@ impl<'a> Spread<'a> {
             homes.rotate_left(first);
         }
         let add = |rounds: &mut Rounds| {
-            homes.iter().for_each(|id| rounds.add(*id, &command.call(), command.writes()));
+            for id in homes {
+                rounds.add(id, &command.call(), command.writes());
+            }
         };
         let calls = rounds.collect(add);
         Pending::Split(calls, how, Vec::new())
@@ -120,7 +122,7 @@ impl<'a> Spread<'a> {
     /// SCAN goes on in the partition of its cursor. After a resharding, it begins again.
     fn scan(&self, rounds: &mut Rounds) -> Pending {
         let (partitioning, mut words) =
-            (rounds.terms.partitioning, Vec::from_iter(self.args.iter()));
+            (rounds.terms.partitioning, self.args.iter().collect::<Vec<_>>());
         let mut id = PartitionId((scan_cursor(words[1]).unwrap_or(0) >> PLACE_BITS) as u32);
         if !partitioning.has(id) {
             words[1] = if id.0 == 0 { words[1] } else { b"0" };
@@ -194,7 +196,9 @@ impl<'a> Spread<'a> {
         {
             let homes: BTreeMap<_, _> = self.keys.iter().map(|it| (it.key, it.home)).collect();
             let look = |rounds: &mut Rounds| {
-                homes.keys().for_each(|key| rounds.look(Action::CopySmall, *key, b""));
+                for key in homes.keys() {
+                    rounds.look(Action::CopySmall, *key, b"");
+                }
             };
             let (found, mut bytes) = (probe.ask(rounds, look)?, BTreeMap::new());
             for (home, copy) in homes.values().zip(&found) {
@@ -258,7 +262,9 @@ impl<'a> Spread<'a> {
         let unnamed = formed.iter().filter(|key| self.keys.iter().all(|it| it.key != **key));
         needed.extend(unnamed.map(|key| (*key, (Action::CopyValue, &b""[..]))));
         let look = |rounds: &mut Rounds| {
-            needed.iter().for_each(|(key, (action, member))| rounds.look(*action, *key, member));
+            for (key, (action, member)) in &needed {
+                rounds.look(*action, *key, member);
+            }
         };
         let found = probe.ask(rounds, look)?;
         Some(needed.into_keys().zip(found).collect())
@@ -273,7 +279,7 @@ impl<'a> Spread<'a> {
     ) -> Pending {
         Pending::Agreed(rounds.collect(|rounds| {
             for runner in runners {
-                let (mut words, mut foreign) = (Vec::from_iter(self.args.iter()), Vec::new());
+                let (mut words, mut foreign) = (self.args.iter().collect::<Vec<_>>(), Vec::new());
                 let mut own = BTreeSet::new();
                 for named in &self.keys {
                     if named.home == *runner {

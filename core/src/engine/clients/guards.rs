@@ -146,7 +146,9 @@ impl Clients {
     ) -> bool {
         let Way::Wrapped(home) = way_of(command, &self.scripts, context) else { return false };
         let mut guard = self.guards.next((command.client, Route::to(home)), false, context);
-        guard.iter_mut().for_each(|guard| guard.is_single = true);
+        if let Some(guard) = &mut guard {
+            guard.is_single = true;
+        }
         keep(asked, words_of(&asked.args), Route::to(home), context);
         let spec: &Spec = if writes(asked.spec) { EXEC.spec() } else { &EXEC_RO };
         let words = Collected::of(asked.keyspace, &asked.args).finish_as(spec, guard);
@@ -187,7 +189,7 @@ impl Clients {
                 );
             }
             _ if spec.runs_script() => {
-                self.resend_script(asked, (route, retry), partitions, context)
+                self.resend_script(asked, (route, retry), partitions, context);
             }
             Words::Command(_) => self.start(asked, partitions, context),
         }

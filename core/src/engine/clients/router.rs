@@ -223,7 +223,7 @@ impl Router {
         let done = Ticket { part: ids.len() as u16, ..asked.ticket };
         context.sessions.split(asked.ticket, Merge::AllOk, asked.proto, ids.len() + 1, Vec::new());
         self.ask_parts(&ids, asked, partitions, context);
-        context.reply(done, asked.proto, |reply| reply.ok());
+        context.reply_bytes(done, b"+OK\r\n");
     }
 
     /// Asks each of these partitions for a part of the answer.

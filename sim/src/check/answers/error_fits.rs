@@ -50,6 +50,8 @@ pub(crate) enum Seen {
     Switch,
     /// A leader had a seal.
     Seal,
+    /// A cutover has lasted for the whole patience, so nodes no longer wait for its end.
+    StuckCutover,
     /// The locks of one batch have lasted for the whole patience.
     StuckLocks,
     /// The ring closes a keyspace, or has done so.
@@ -64,6 +66,8 @@ pub(crate) enum Seen {
     Unrepeatable,
     /// A command of its transaction has got an error.
     QueueError,
+    /// Its client is closed for changes that it may miss, so its open writes get no reply.
+    TrackingGap,
 }
 
 /// The errors that say nothing about the command itself: a part of the text, and the sets of causes
@@ -71,14 +75,15 @@ pub(crate) enum Seen {
 const TRANSIENT: [(&str, &[&[Seen]]); 16] = {
     use Seen::{
         EarlierOutage, FullQueue, Idle, KindChange, LaterCommandLost, LaterWrite, LongWait,
-        MemoryLimit, Outage, QueueError, RecordLost, Seal, StuckLocks, Switch, Unrepeatable,
+        MemoryLimit, Outage, QueueError, RecordLost, Seal, StuckCutover, StuckLocks, Switch,
+        TrackingGap, Unrepeatable,
     };
     [
         ("has not asked for the next page", &[&[Idle]]),
         ("TRYAGAIN The backup has failed", &[&[Outage], &[Switch], &[MemoryLimit], &[LongWait]]),
         ("the key was written since", &[&[Outage, LaterWrite], &[LaterCommandLost]]),
         ("a later read went ahead", &[&[LaterCommandLost]]),
-        ("TRYAGAIN The keys move", &[&[Switch], &[Seal, LongWait]]),
+        ("TRYAGAIN The keys move", &[&[Switch], &[Seal, LongWait], &[Seal, StuckCutover]]),
         ("has locked the key", &[&[StuckLocks]]),
         ("TRYAGAIN The keyspace changes", &[&[KindChange]]),
         ("no memory for the reply", &[&[MemoryLimit]]),
@@ -86,9 +91,12 @@ const TRANSIENT: [(&str, &[&[Seen]]); 16] = {
         ("still being founded", &[&[EarlierOutage]]),
         ("TRYAGAIN", &[&[LongWait, Outage]]),
         ("CLUSTERDOWN", &[&[LongWait, Outage], &[LongWait, MemoryLimit], &[LongWait, FullQueue]]),
-        ("LOADING", &[&[EarlierOutage]]),
+        ("LOADING", &[&[EarlierOutage], &[StuckCutover]]),
         ("UNKNOWN The leader was lost", &[&[Outage], &[Switch]]),
-        ("UNKNOWN The outcome", &[&[RecordLost], &[MemoryLimit], &[Unrepeatable, EarlierOutage]]),
+        (
+            "UNKNOWN The outcome",
+            &[&[RecordLost], &[MemoryLimit], &[Unrepeatable, EarlierOutage], &[TrackingGap]],
+        ),
         ("because of previous errors", &[&[QueueError], &[KindChange]]),
     ]
 };

@@ -134,6 +134,13 @@ impl StaysConnected {
         self.clients.values().any(|it| it.broadcast)
     }
 
+    /// Whether a client tracks by broadcast, and some changes of keys could not be listed in time.
+    pub(crate) fn may_miss_changes(&self, now: Time, client: usize) -> bool {
+        let has_gap = self.gap_at.is_some_and(|at| now <= at + NOTICES)
+            || self.leaders.values().any(|it| it.awaited.1 + OUTAGE <= now);
+        has_gap && self.clients.get(&client).is_some_and(|asked| asked.broadcast)
+    }
+
     /// A node closes a connection. Returns the kind of client, if that is needless.
     pub(crate) fn closed(
         &self,
@@ -142,14 +149,13 @@ impl StaysConnected {
         around: Surroundings,
     ) -> Option<&'static str> {
         let asked = self.clients.get(&client).copied().unwrap_or_default();
-        let has_gap = self.gap_at.is_some_and(|at| now <= at + NOTICES)
-            || self.leaders.values().any(|it| it.awaited.1 + OUTAGE <= now);
         let has_cause = asked.end
             || self.has_killed
             || around.is_crowded
             || asked.login && self.has_changed_users
             || asked.messages && around.is_disturbed
-            || asked.broadcast && (around.is_disturbed || has_gap);
+            || asked.broadcast && around.is_disturbed
+            || self.may_miss_changes(now, client);
         (!has_cause).then_some(match asked {
             Asked { broadcast: true, .. } => "a tracking client",
             Asked { messages: true, .. } => "a subscriber",

@@ -153,7 +153,9 @@ impl Submitter {
         if writes {
             let written = participants(&commands, context);
             let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
-            written.into_iter().for_each(|id| client.written.add(id));
+            for id in written {
+                client.written.add(id);
+            }
         }
         let goes_on = asked.spec.id == FLUSHALL && context.ring.eventual_partitioning().is_some();
         let new = Submission {

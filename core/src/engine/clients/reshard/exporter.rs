@@ -3,6 +3,7 @@
 //!
 //! **Invariant: a baseline is the value that the new partition has after all records so far.**
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -26,7 +27,7 @@ pub(super) struct Exporter {
 #[derive(Debug)]
 enum Rest {
     /// The value as it was when its first record was made, and where the next one begins.
-    Whole(Store, usize),
+    Whole(Box<Store>, usize),
     Patch(Patch),
 }
 
@@ -67,7 +68,7 @@ impl Exporter {
                 let record = store.export(key, 0, most, out);
                 let rest = record.rest.map(|from| {
                     self.note_baseline(&owned, store);
-                    (Rest::Whole(store.part([key].into_iter()), from), false)
+                    (Rest::Whole(store.part([key].into_iter()).into(), from), false)
                 });
                 (record.cost, rest)
             }

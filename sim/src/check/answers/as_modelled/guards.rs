@@ -8,7 +8,7 @@ use driftless_core::bytes::Reader;
 /// The guard of one operation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Guard {
-    group: [u8; 6],
+    key: [u8; 6],
     generation: u64,
     follows: bool,
     /// Whether its transaction stands for one command.
@@ -19,26 +19,26 @@ pub(super) struct Guard {
 
 impl Guard {
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        let (group, rest) = bytes.split_first_chunk()?;
+        let (key, rest) = bytes.split_first_chunk()?;
         let mut reader = Reader::new(rest);
         let (generation, flags) = (reader.u64().ok()?, reader.u8().ok()?);
         let [follows, is_single, awaits_locks] = [1, 2, 4].map(|bit| flags & bit != 0);
-        Some(Self { group: *group, generation, follows, is_single, awaits_locks })
+        Some(Self { key: *key, generation, follows, is_single, awaits_locks })
     }
 }
 
-/// The highest broken generation of each group.
+/// The highest broken generation under each hidden key.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Broken(BTreeMap<[u8; 6], u64>);
 
 impl Broken {
     pub(super) fn add(&mut self, guard: Guard) {
-        let highest = self.0.entry(guard.group).or_default();
+        let highest = self.0.entry(guard.key).or_default();
         *highest = guard.generation.max(*highest);
     }
 
     /// Whether an operation follows one that was handed back.
     pub(super) fn stops(&self, guard: Guard) -> bool {
-        guard.follows && self.0.get(&guard.group) >= Some(&guard.generation)
+        guard.follows && self.0.get(&guard.key) >= Some(&guard.generation)
     }
 }
