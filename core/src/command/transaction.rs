@@ -8,8 +8,8 @@
 //! |---|---|
 //! | 1 | the number of watched keys, u32; then a [`Guard`], or the first partition, u32, if any |
 //! | 2 for each of them | its state: keyspace u8, then [`Watched`]; its name |
-//! | 1 for each command | keyspace u8, the number of its arguments u32; `1` u8 before SET with a
-//! comparison | | ... | these arguments, the name first |
+//! | 1 for each command | keyspace u8, the number of its arguments u32; `1` u8 before SET with a comparison |
+//! | ... | these arguments, the name first |
 
 use alloc::vec::Vec;
 use core::cell::Cell;

@@ -45,7 +45,8 @@ impl Context<'_> {
         let is_repeated = planted!(place <= listeners.latest, self.config.bug, OldLifeHeardAgain => {
             published.number <= peer.received
         });
-        // Nothing is kept of a dropped partition. If this message was overtaken, that was noticed.
+        // A dropped partition has no `latest`. If a later message overtook this one, it has already
+        // shown the gap.
         let is_outdated =
             published.number <= peer.received && self.ring.has_dropped(published.partition);
         if published.term < listeners.heard || is_repeated || is_outdated {

@@ -10,7 +10,7 @@ use driftless_core::WallTime;
 use crate::disk::create_directory;
 use crate::s3::{Address, Bucket};
 
-/// Files by name, whoever has written them.
+/// A place that stores files by name. It may also hold files that are no backups of this node.
 #[derive(Debug)]
 pub(super) enum Shelf {
     Directory(PathBuf),

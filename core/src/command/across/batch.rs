@@ -137,7 +137,7 @@ impl Batch {
         self.rounds.lock_gap = Some(gap);
     }
 
-    /// Its first locks are this old.
+    /// Notes the age of its first locks, which decides whether a script may add further ones.
     pub(crate) fn note_age(&mut self, age: Span) {
         let is_planted = Flaw::TimePassesInScript.active(self.rounds.terms.flaw);
         self.rounds.has_old_locks = age > Span::millis(SAME_TIME_MS) && !is_planted;
@@ -177,7 +177,7 @@ impl Batch {
         let Terms { most, is_whole, flaw, .. } = self.rounds.terms;
         let Self { transactions, rounds, .. } = self;
         let (mut busy, mut is_open, mut heaps) = (BTreeSet::new(), false, 0);
-        // One script has the heap limit that it has in a partition, and collects garbage by that.
+        // A transaction that runs alone has the usual heap limit, so its heap does not count here.
         let shares = transactions.len() > 1;
         let is_too_large =
             |it: &Rounds, heaps| it.is_too_large() || shares && it.bytes + heaps > most;

@@ -298,7 +298,7 @@ impl Draft {
             self.flushed = if spec.id == FLUSHALL { all } else { self.flushed.with(keyspace) };
         }
         self.stored += budget.stored();
-        // Only writes run again, and then together.
+        // The piece repeats all writes at once, so only their bytes add up.
         Ok(if matches!(spec.run, Run::Write(_)) { budget.claimed() } else { 0 })
     }
 

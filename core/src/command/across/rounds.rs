@@ -60,8 +60,9 @@ pub(super) struct Terms {
     pub(super) level: Level,
     /// Whether it locks whole partitions. Then it may add any.
     pub(super) is_whole: bool,
-    /// The most bytes of calls and results that it may hold, and whether participants are told.
+    /// The limit for the bytes of its calls and results.
     pub(super) most: usize,
+    /// Whether the first call tells each participant that limit.
     pub(super) tells_most: bool,
     pub(super) seed: u64,
     pub(super) flaw: Flaw,

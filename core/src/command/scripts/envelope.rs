@@ -5,10 +5,13 @@
 //!
 //! | bytes | content |
 //! |---|---|
-//! | 1 | bit 0: a trial; bit 1: it may move; bit 2: a node is full; bit 3: it has a guard; bit 4:
-//! it may leave | | 1 | the level of the cluster | | 8 | the most steps | | 10 or more, 4 | the
-//! partitioning, and the partition | | 2 | the eventual keyspaces | | 3 strings | the SHA-1 of the
-//! text of EVAL; the user; its rules, unless it may do all | | 15 or none | its [`Guard`] |
+//! | 1 | bit 0: a trial; 1: it may move; 2: a node is full; 3: it has a guard; 4: it may leave |
+//! | 1 | the level of the cluster |
+//! | 8 | the most steps |
+//! | 10 or more, 4 | the partitioning, and the partition |
+//! | 2 | the eventual keyspaces |
+//! | 3 strings | the SHA-1 of the text of EVAL; the user; its rules, unless it may do all |
+//! | 15 or none | its [`Guard`] |
 
 use alloc::vec::Vec;
 
