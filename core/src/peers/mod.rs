@@ -209,12 +209,13 @@ impl Peers {
         now: Now,
         timing: &Timing,
     ) -> bool {
+        /// Well below the 50 ms from which a leader shifts Unix times.
+        const LATE_MS: u64 = 20;
         let lag = |expected: WallTime| expected.0.saturating_sub(wall.0);
         let may_be_late = match self.wall_of(node, now.mono) {
-            Some(known) => lag(known) > timing.heartbeat_every.as_millis(),
+            Some(known) => lag(known) >= LATE_MS,
             // A node that starts with a wrong clock has to learn that at once.
-            None => (timing.clock_error_ms..now.mono.since(self.begun_at).as_millis())
-                .contains(&lag(now.wall)),
+            None => (LATE_MS..now.mono.since(self.begun_at).as_millis()).contains(&lag(now.wall)),
         };
         let peer = self.peer_mut(node).expect("a node is met before it is heard");
         peer.lags_since = may_be_late.then(|| peer.lags_since.unwrap_or(now.mono));
@@ -429,7 +430,7 @@ mod tests {
 
     #[test]
     fn an_early_time_counts_once_heartbeats_have_kept_to_it() {
-        let (node, timing) = (NodeId(2), Timing { clock_error_ms: 500, ..Timing::default() });
+        let (node, timing) = (NodeId(2), Timing::default());
         let mut peers = Peers::new([node].into_iter(), Instant(0));
         let mut hear = |after: Span, lag: u64| {
             let wall = WallTime(NOW.wall.0 + after.as_millis());
@@ -438,6 +439,7 @@ mod tests {
         };
         assert!(hear(Span(0), 60_000), "this node has not run for that long");
         assert!(!hear(Span(0), 3_000) && !hear(Span(0), 2_000) && hear(Span(0), 0), "a backlog");
+        assert!(!hear(Span(0), 60) && hear(Span(0), 5), "a busy machine");
         assert!(!hear(Span(1), 3_000) && !hear(timing.election_timeout, 3_000));
         assert!(hear(Span(timing.election_timeout.0 + 1), 3_000));
     }
