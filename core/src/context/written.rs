@@ -2,9 +2,11 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::command::{Scope, Spec, consulted, reads_any, written};
+use crate::command::{CommandId, Scope, Spec, consulted, reads_any, written};
 use crate::ids::{ClientId, EngineId};
 use crate::resp::Args;
+
+const SCRIPT_LOAD: CommandId = CommandId::named("script|load");
 
 type Client = (Option<EngineId>, ClientId, u32);
 
@@ -15,7 +17,8 @@ pub(crate) struct Written(BTreeSet<(Client, Option<u64>)>);
 impl Written {
     /// Adds the keys that a command of a client writes.
     pub(crate) fn add(&mut self, client: Client, spec: &Spec, args: &Args<'_>) {
-        if spec.scope == Scope::WriteUsers {
+        // Users and the cache of scripts are no keys, and no read of keys shows them.
+        if spec.scope == Scope::WriteUsers || spec.id == SCRIPT_LOAD {
             return;
         }
         written(spec, args, |name| {
