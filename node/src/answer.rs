@@ -36,7 +36,7 @@ pub fn is_for_now(error: &str) -> bool {
     let code = error.split_once(' ').map_or(error, |(code, _)| code);
     // A server over its client limit sends this error to a new connection.
     matches!(code, "TRYAGAIN" | "CLUSTERDOWN" | "LOADING" | "BUSY" | "MASTERDOWN" | "NOREPLICAS")
-        || code == "NORETRY"
+        || code == "NORETRY" && !error.contains(": READONLY ")
         || error.starts_with("ERR max number of clients")
 }
 

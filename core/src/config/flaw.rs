@@ -190,6 +190,10 @@ pub enum Flaw {
     UnsubscribeNeedsLeader,
     /// A script across partitions locks further ones at any later time.
     TimePassesInScript,
+    /// During an open migration, a write does not wait until the ring has recorded it.
+    WritePassesMarker,
+    /// The guard of a migration misses the commands that were queued before it began.
+    QueuedWritePassesGuard,
 }
 
 impl Flaw {

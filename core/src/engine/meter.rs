@@ -15,8 +15,10 @@ use crate::eventual::{EventualReplica, Relief};
 use crate::ids::{EngineId, Life, NodeId, PartitionId};
 use crate::message::{self, Memo, Message};
 use crate::outputs::Outputs;
-use crate::ring::Level;
-use crate::room::{Capacity, EVICTION_PAUSED, Lack, Occupancy, Resource, SPARE_PART, Usage};
+use crate::ring::{Level, Migration};
+use crate::room::{
+    Capacity, EVICTION_PAUSED, Lack, Occupancy, Policy, Resource, SPARE_PART, Usage,
+};
 use crate::time::{Instant, Span};
 
 /// The least time between two measurements: a few megabytes at 10 Gbit/s.
@@ -232,7 +234,11 @@ impl Meter {
     /// Measures, and tells the other nodes.
     #[cold]
     fn report(&mut self, partitions: &Partitions, context: &mut Context<'_>) -> Occupancy {
-        let capacity = self.capacity.expect("a measurement is due only with a capacity");
+        let mut capacity = self.capacity.expect("a measurement is due only with a capacity");
+        // During a migration, only the source evicts. A copy that lacks keys would pass for whole.
+        if context.ring.migration() != Migration::None {
+            capacity.policy = Policy::NoEviction;
+        }
         let (now, me) = (context.now.mono, context.config.node);
         (self.usage, self.growth) = (usage_of(partitions, &capacity, context), 0);
         note_peak(partitions, context);

@@ -10,7 +10,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use super::{Level, Ring};
+use super::{Level, Migration, Ring};
 use crate::ids::{Epoch, Keyspace, PartitionId};
 use crate::placement::KeyspaceSet;
 
@@ -105,6 +105,9 @@ impl Ring {
             }
             None if self.reshard.is_some() || self.wants_reshard() => {
                 Err("a resharding is under way: set the kind once the ring is settled".into())
+            }
+            None if self.migration != Migration::None => {
+                Err("a migration is unfinished: set the kind after its cutover".into())
             }
             None if !has_ids => {
                 let most = PartitionId::MOST.0;

@@ -16,7 +16,8 @@ pub(crate) const MIGRATION: &str = "migration";
 
 /// Who may write while a follower copies keys into the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Migration {
+#[non_exhaustive]
+pub enum Migration {
     /// No migration is in progress.
     None,
     /// Other clients may write, and none has.
@@ -60,8 +61,9 @@ impl Migration {
 }
 
 impl Ring {
+    /// The marker of a migration from another server.
     #[inline]
-    pub(crate) fn migration(&self) -> Migration {
+    pub fn migration(&self) -> Migration {
         self.migration
     }
 

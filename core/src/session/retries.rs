@@ -21,7 +21,8 @@ use crate::session::{Client, ENGINE, Kind, Sessions, Slot, State};
 use crate::time::Instant;
 
 /// The errors of a node that libraries retry. go-redis does so for all, and redis-py for `LOADING`.
-const RETRIED: [&[u8]; 4] = [b"-TRYAGAIN ", b"-CLUSTERDOWN ", b"-LOADING ", b"-NOREPLICAS "];
+const RETRIED: [&[u8]; 5] =
+    [b"-TRYAGAIN ", b"-CLUSTERDOWN ", b"-LOADING ", b"-NOREPLICAS ", b"-READONLY "];
 /// The other replies which show that a write has had no effect.
 const WITHOUT_EFFECT: [&[u8]; 2] = [b"-EXECABORT ", b"-MOVED "];
 

@@ -67,7 +67,7 @@ pub use answers::{
     waiter_first, watch_guarantees, whole_answer, whole_transaction,
 };
 pub(crate) use answers::{
-    retry_is_safe, sizes, stays_connected, strictly_serializable, ttl_kept, victims,
+    guarded, retry_is_safe, sizes, stays_connected, strictly_serializable, ttl_kept, victims,
 };
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,

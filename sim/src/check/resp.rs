@@ -64,7 +64,7 @@ fn one(bytes: &[u8]) -> Result<(Reply, usize), String> {
 /// Classifies errors: most promise that nothing was written, `UNKNOWN` promises nothing, and others
 /// come from the command itself.
 fn error(line: &[u8]) -> Reply {
-    const REFUSALS: [&[u8]; 13] = [
+    const REFUSALS: [&[u8]; 14] = [
         b"NORETRY",
         b"TRYAGAIN",
         b"CLUSTERDOWN",
@@ -76,6 +76,7 @@ fn error(line: &[u8]) -> Reply {
         b"NOAUTH",
         b"NOPERM",
         b"OOM",
+        b"READONLY",
         // A script is denied its only write, or is killed before it.
         b"ERR ACL failure in script",
         b"ERR Script killed",

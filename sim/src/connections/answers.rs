@@ -4,7 +4,7 @@ use driftless_core::command::connection::NodeAddress;
 use driftless_core::ring::Ack;
 
 use crate::check::error_fits::PROTOCOL;
-use crate::check::{self, Moment, OperationId, Reply, retry_is_safe, rings};
+use crate::check::{self, Moment, OperationId, Reply, guarded, retry_is_safe, rings};
 use crate::connections::client::Pending;
 use crate::connections::{Clients, reply};
 use crate::queue::MS;
@@ -15,6 +15,19 @@ const NOT_SERVED: [&[u8]; 6] =
     [b"-TRYAGAIN", b"-CLUSTERDOWN", b"-UNKNOWN", b"-PARTIAL", b"-LOADING", b"-NORETRY"];
 
 impl Clients<'_> {
+    /// Checks the next reply to a client against the marker of a migration.
+    pub(crate) fn check_guard(&mut self, client: usize, reply: &[u8]) {
+        let last = self.epoch_at(client);
+        let state = &mut self.connections.clients[client];
+        let Some(Pending { epoch, sent, .. }) = state.pending.front() else { return };
+        let Some(spec) = sent.spec else { return };
+        let rings = self.machines.rings.since(*epoch);
+        let followed = rings.take_while(|ring| last.is_none_or(|last| ring.epoch() <= last));
+        if let Some(what) = state.guard.answered(spec, reply, followed.map(|it| it.migration())) {
+            self.report_violation(guarded::NAME, format!("client {client} {what}"));
+        }
+    }
+
     /// Checks that a library could not apply a write twice because of the next reply to a client.
     pub(crate) fn check_retry(&mut self, client: usize, reply: &[u8]) {
         let state = &mut self.connections.clients[client];
@@ -96,7 +109,7 @@ impl Clients<'_> {
         let is_of_library = error.starts_with(b"-PARTIAL")
             && String::from_utf8_lossy(error).contains(": ERR Library ");
         let is_unserved = NOT_SERVED.iter().any(|start| error.starts_with(start));
-        if calm && !named && is_unserved && !is_of_library {
+        if calm && !named && is_unserved && !is_of_library && !guarded::is_refusal(error) {
             let what = format!("client {client}: {}", String::from_utf8_lossy(error).trim_end());
             self.report_violation(rings::UNNOTICED, what);
         }

@@ -5,10 +5,11 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Debug;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
-use driftless_core::{Keyspace, PartitionId};
+use driftless_core::{Epoch, Keyspace, PartitionId};
 
 use crate::check::OperationId;
 use crate::check::as_modelled::Sent;
+use crate::check::guarded::Guarded;
 use crate::check::retry_is_safe::RetryIsSafe;
 use crate::check::whole_answer::KeySet;
 use crate::connections::commands::UsersInForce;
@@ -51,6 +52,7 @@ pub(crate) struct Client {
     pub(crate) boot: u32,
     pub(crate) pending: VecDeque<Pending>,
     pub(crate) retries: RetryIsSafe,
+    pub(crate) guard: Guarded,
     /// The beginning of an answer whose rest has not come yet.
     pub(crate) partial: Vec<u8>,
     /// The name in a scenario, which then decides what this client sends.
@@ -158,6 +160,8 @@ pub(crate) struct Pending {
     pub(crate) tag: Box<dyn Tag>,
     /// The users in force at its node when it was sent.
     pub(crate) users: Option<UsersInForce>,
+    /// The epoch of the ring of its engine at that time.
+    pub(crate) epoch: Epoch,
     /// The command for the model.
     pub(crate) sent: Sent,
     /// The keys that it uses.

@@ -2,7 +2,7 @@
 
 use driftless_core::bytes::{put_bytes, put_u32};
 use driftless_core::ring::Ack;
-use driftless_core::{ClientId, Index, PartitionId, Span};
+use driftless_core::{ClientId, Epoch, Index, PartitionId, Span};
 
 use crate::check::{Call, Kind, Moment, OperationId};
 use crate::connections::Clients;
@@ -62,6 +62,7 @@ impl Clients<'_> {
         let key = parts.get(1).filter(|_| operations.1 == 1);
         let partition = key.map(|key| self.machines.partitioning().partition_of(key));
         let (tag, users) = (Box::new(()), self.users_in_force(client));
+        let epoch = self.epoch_at(client).unwrap_or(Epoch(0));
         let (state, uses) =
             (&mut self.connections.clients[client], self.connections.features.sent(client, parts));
         let pending = Pending {
@@ -73,10 +74,12 @@ impl Clients<'_> {
             purpose: None,
             tag,
             users,
+            epoch,
             sent,
             uses,
         };
         state.pending.push_back(pending);
+        state.guard.sent(parts);
         let (node, thread, boot) = (state.node, state.thread, state.boot);
         self.trace_command((client, node), partition, parts);
         self.note_read(client, operations, partition, false);
@@ -139,6 +142,12 @@ impl Clients<'_> {
 
     pub(crate) fn invoke(&mut self, client: usize, call: &Call<'_>) -> OperationId {
         self.checkers.invoked(Moment(self.machines.now), client as u32, call)
+    }
+
+    /// The epoch of the ring that the engine of a client follows, if that runs.
+    pub(super) fn epoch_at(&self, client: usize) -> Option<Epoch> {
+        let (node, thread) = self.connections.place_of(client);
+        Some(self.machines.nodes[node].threads[thread].engine.as_ref()?.ring().epoch())
     }
 
     /// The users in force at the node of a client. `None` if the workload has no users.

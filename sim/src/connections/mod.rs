@@ -22,6 +22,7 @@ use driftless_core::{ClientId, Keyspace};
 use crate::check::appended_once::AppendedOnce;
 use crate::check::as_modelled::AsModelled;
 use crate::check::as_modelled::observers::Observed;
+use crate::check::guarded::Guarded;
 use crate::check::heard::Heard;
 use crate::check::incidents::Incidents;
 pub(crate) use crate::check::resp as reply;
@@ -115,6 +116,7 @@ impl Clients<'_> {
             boot: 0,
             pending: VecDeque::new(),
             retries: RetryIsSafe::default(),
+            guard: Guarded::default(),
             partial: Vec::new(),
             name: None,
             in_cluster_mode,
@@ -223,7 +225,7 @@ impl Clients<'_> {
         self.connections.hangups.push(Hangup { node: state.node, boot: state.boot, unanswered });
         state.partial.clear();
         state.permanent_keys = Known::default();
-        state.transaction = Transaction::default();
+        (state.transaction, state.guard) = Default::default();
         let (node, thread, boot) = (state.node, state.thread, state.boot);
         self.checkers.gone(client as u32);
         self.connections.model.gone(client as u32);

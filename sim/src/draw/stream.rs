@@ -100,6 +100,8 @@ pub(crate) const COLOCATION: u64 = 143;
 pub(crate) const SMALL: u64 = 171;
 /// When the operator changes the speed of moves or an ack level.
 pub(crate) const RING_SETTINGS: u64 = 172;
+/// When the operator marks a migration.
+pub(crate) const MIGRATIONS: u64 = 173;
 /// Which commands wait inside the transactions of modelled clients.
 pub(crate) const PARKING: u64 = 164;
 /// What happens to the files of stopped nodes, from this number on by the moment.

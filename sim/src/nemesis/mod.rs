@@ -12,7 +12,7 @@ mod late_replies;
 mod lease_end;
 mod lost_nodes;
 mod offline;
-mod operator;
+pub(crate) mod operator;
 mod planned;
 mod pressure;
 mod repairs;

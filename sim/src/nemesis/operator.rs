@@ -10,6 +10,9 @@ use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, NodeFault};
 use crate::nemesis::triggers::FaultStep;
 
+/// The name of the client that marks migrations.
+pub(crate) const MIGRATOR: &str = "migrator";
+
 impl Draw<'_> {
     /// Schedules the first ambush, the starts of the nodes that join, and the operator's work.
     pub(crate) fn schedule_changes(&mut self) {
@@ -18,6 +21,7 @@ impl Draw<'_> {
         if !elastic.only_joins && elastic.gap > 0 {
             self.later(1, FaultStep::Operate);
             self.schedule_settings();
+            self.schedule_migrations();
             if elastic.reshards {
                 self.schedule_colocations();
             }
@@ -43,6 +47,23 @@ impl Draw<'_> {
             let words = ["RING", "SET", name, value].map(String::from).into();
             let (client, node) = ("operator".into(), chance.up_to(nodes - 1) as usize);
             self.later(chance.up_to(most), FaultStep::Aside(Action::Send { client, node, words }));
+        }
+    }
+
+    /// In a third of the seeds, marks a few migrations, as `driftless follow` does. A read-only one
+    /// is short, because the other workloads need their writes.
+    fn schedule_migrations(&mut self) {
+        let options = self.target.options();
+        let (most, nodes) = (options.phases.faults, options.nodes as u64);
+        let mut chance = Chance::new(Seed::from_number(options.seed), stream::MIGRATIONS);
+        for _ in 0..chance.up_to(8).saturating_sub(5) {
+            let marker = if chance.chance(1, 2) { "open" } else { "read-only" };
+            let (begins, node) = (chance.up_to(most), chance.up_to(nodes - 1) as usize);
+            for (pause, value) in [(begins, marker), (begins + chance.up_to(most / 8), "none")] {
+                let words = ["RING", "SET", "migration", value].map(String::from).into();
+                let action = Action::Send { client: MIGRATOR.into(), node, words };
+                self.later(pause, FaultStep::Aside(action));
+            }
         }
     }
 

@@ -123,6 +123,8 @@ const WITNESSES: &[Witness] = &[
     witness!(UntilIncludesFlush, "ExportFits", "export_until_stops_before_a_flush"),
     witness!(UnsubscribeNeedsLeader, "AsDocumented", "unsubscribe_succeeds_without_a_leader"),
     witness!(TimePassesInScript, "AsDocumented", "across_time_stands_still_in_a_script"),
+    witness!(WritePassesMarker, "Guarded", "planted/write_passes_marker"),
+    witness!(QueuedWritePassesGuard, "Guarded", "planted/queued_write_passes_guard"),
 ];
 
 thread_local! {

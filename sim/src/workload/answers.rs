@@ -5,7 +5,7 @@ use driftless_core::resp::decode;
 use driftless_core::ring::Ack;
 
 use crate::check::error_fits::{self, Causes, PROTOCOL};
-use crate::check::{Moment, OperationId, Reply};
+use crate::check::{Moment, OperationId, Reply, guarded};
 use crate::connections::Clients;
 use crate::connections::client::{Pending, role};
 use crate::connections::reply::{self, Answer};
@@ -32,6 +32,7 @@ impl Workloads {
                     let command = clients.begin_judging(client);
                     clients.check_retry(client, &rest[..used]);
                     clients.check_cause(client, &rest[..used]);
+                    clients.check_guard(client, &rest[..used]);
                     if clients.connections[client].name.is_none()
                         && reply::has_lost_outcome(&rest[..used])
                     {
@@ -199,7 +200,8 @@ fn check_outcome(
 /// Checks that an error has a cause that the manual names.
 fn check_error(client: usize, pending: &Pending, error: &[u8], clients: &mut Clients<'_>) {
     let (state, options) = (&clients.connections[client], &clients.options);
-    if state.name.is_some() || state.has(role::EVENTUAL) {
+    // `Guarded` has judged the cause of READONLY.
+    if state.name.is_some() || state.has(role::EVENTUAL) || guarded::is_refusal(error) {
         return;
     }
     // The clients of the model send all commands, some of them with mistakes.

@@ -25,6 +25,7 @@ use crate::world::final_checks::journals::check_journals;
 use crate::world::final_checks::locks::check_locks;
 use crate::world::final_checks::logs::await_truncation;
 use crate::world::final_checks::memory::check_memory;
+use crate::world::final_checks::migration::end_migration;
 use crate::world::final_checks::queues::check_queues;
 use crate::world::final_checks::subscribers::check_subscribers;
 use crate::world::process::Stop;
@@ -53,6 +54,7 @@ impl World {
             return;
         }
         self.heal();
+        end_migration(self);
         restore_disk(self);
         let enough = self.counts.answers + LAST_ANSWERS;
         let is_back = |node: &Node| node.up || node.abandoned;

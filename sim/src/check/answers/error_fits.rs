@@ -72,7 +72,7 @@ pub(crate) enum Seen {
 
 /// The errors that say nothing about the command itself: a part of the text, and the sets of causes
 /// of which one must be complete. The first row that matches counts.
-const TRANSIENT: [(&str, &[&[Seen]]); 16] = {
+const TRANSIENT: [(&str, &[&[Seen]]); 17] = {
     use Seen::{
         EarlierOutage, FullQueue, Idle, KindChange, LaterCommandLost, LaterWrite, LongWait,
         MemoryLimit, Outage, QueueError, RecordLost, Seal, StuckCutover, StuckLocks, Switch,
@@ -88,6 +88,7 @@ const TRANSIENT: [(&str, &[&[Seen]]); 16] = {
         ("TRYAGAIN The keyspace changes", &[&[KindChange]]),
         ("no memory for the reply", &[&[MemoryLimit]]),
         ("TRYAGAIN The ring cannot raise", &[&[EarlierOutage]]),
+        ("TRYAGAIN The ring cannot record", &[&[EarlierOutage]]),
         ("still being founded", &[&[EarlierOutage]]),
         ("TRYAGAIN", &[&[LongWait, Outage]]),
         ("CLUSTERDOWN", &[&[LongWait, Outage], &[LongWait, MemoryLimit], &[LongWait, FullQueue]]),

@@ -10,6 +10,7 @@ pub mod delivered;
 pub mod error_fits;
 pub mod evicts_by_policy;
 pub mod exactly_once;
+pub(crate) mod guarded;
 pub mod heard;
 pub mod linearizable;
 pub mod one_holder;

@@ -64,6 +64,11 @@ impl Rings {
         self.all.values()
     }
 
+    /// Those from an epoch on, oldest first.
+    pub(crate) fn since(&self, epoch: Epoch) -> impl Iterator<Item = &Arc<Ring>> {
+        self.all.range(epoch..).map(|(_, ring)| ring)
+    }
+
     /// The newest ring.
     pub fn newest(&self) -> &Arc<Ring> {
         self.all.last_key_value().expect("there is a first one").1

@@ -7,6 +7,7 @@ pub(super) mod journals;
 pub(super) mod locks;
 pub(super) mod logs;
 pub(super) mod memory;
+pub(super) mod migration;
 pub(super) mod queues;
 mod streams;
 pub(super) mod subscribers;

@@ -6,6 +6,7 @@
 use crate::command::connection::Connection;
 use crate::command::spec::flag::{ADMIN, WRITE};
 use crate::command::{Scope, Spec};
+use crate::config::Flaw;
 use crate::context::{Context, writes};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::engine::clients::router::Router;
@@ -63,6 +64,9 @@ impl OtherWriters {
         let (_, until) =
             *self.wait.get_or_insert((epoch, now.plus(context.config.timing.patience)));
         self.is_due = now >= self.report_at;
+        if Flaw::WritePassesMarker.active(context.flaw) {
+            return Ok(());
+        }
         Err(if now < until { Stop::Wait } else { Stop::Refuse(Bar::Unrecorded) })
     }
 
@@ -106,7 +110,7 @@ fn changes_data(
             spec.has(WRITE) && !spec.has(ADMIN)
         }
     };
-    if spec.scope != Scope::Exec {
+    if spec.scope != Scope::Exec || Flaw::QueuedWritePassesGuard.active(context.flaw) {
         return changes(spec, args);
     }
     let mut found = false;

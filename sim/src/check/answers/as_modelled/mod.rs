@@ -73,7 +73,7 @@ pub const NAME: &str = "AsModelled";
 pub type Finding = (&'static str, String);
 
 /// The starts of errors which promise that nothing was done.
-const REFUSALS: [&str; 9] = [
+const REFUSALS: [&str; 10] = [
     "NORETRY",
     "TRYAGAIN",
     "CLUSTERDOWN",
@@ -81,6 +81,7 @@ const REFUSALS: [&str; 9] = [
     "LOADING",
     "MOVED",
     "OOM",
+    "READONLY",
     "ERR node ",
     "ERR Script killed",
 ];
