@@ -1,6 +1,7 @@
 //! `driftless cli`: one command, a prompt, or the commands of a file.
 
 mod effect;
+pub(super) mod evictions;
 pub(super) mod load;
 pub(super) mod progress;
 mod save;
@@ -177,7 +178,7 @@ fn settle(mut cli: Cli) -> Result<Cli, String> {
     if cli.pipe {
         cli.load = Some("-".into());
     }
-    for warning in effect::check(&cli)? {
+    for warning in effect::warnings(&cli) {
         eprintln!("driftless: {warning}");
     }
     Ok(cli)

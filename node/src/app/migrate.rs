@@ -1,7 +1,7 @@
 //! Migration from a running Redis, Valkey or Redis Cluster: `driftless follow` and `compare`.
 
 mod activity;
-mod checkpoint;
+pub(super) mod checkpoint;
 pub(super) mod compare;
 mod digest;
 pub(super) mod follow;

@@ -29,10 +29,12 @@ use driftless_core::ring::Ring;
 use driftless_core::{Keyspace, WallTime};
 
 use super::Failure;
+use super::cli::evictions::Evictions;
 use super::cli::progress::{Progress, Unit};
 use super::export::{self, Gaps};
 use super::http::Access;
 use super::login::Login;
+use super::migrate::checkpoint;
 use super::secure::Secure;
 use nodes::Nodes;
 use plan::{Batch, OldKey, Plan};
@@ -42,6 +44,8 @@ use target::Target;
 
 /// Time limit for an answer of a node. After that, the command goes on with the others.
 const PATIENCE: Duration = Duration::from_secs(15);
+
+const MIGRATING: &str = "a migration was unfinished at that time, so keys and TTLs were not final: choose a time after its cutover";
 
 /// The wanted restore.
 #[derive(Debug, clap::Args)]
@@ -166,14 +170,21 @@ impl Restore {
             return Err("nothing was changed: answer yes, or pass --yes".into());
         }
         let mut done = Tally::new(self.list);
+        let memory = target.persist(0, |it| it.info("memory"))?;
+        let evictions =
+            Evictions::begin((&self.secure, &self.login), (&self.host, self.port), &memory);
         let outcome = self.carry_out(plan, ring, target, &mut done);
         let (restored, failed) = (done.count(Fate::Restored), done.count(Fate::Failed));
         done.show(&format!("{restored} of {count} keys are restored"));
         outcome.map_err(|error| format!("{error}; run the command again to go on"))?;
-        if failed > 0 {
-            return Err(format!("{failed} keys could not be restored").into());
+        match (failed, evictions.finish()) {
+            (0, 0) => Ok(gaps),
+            (0, evicted) => {
+                Err(format!("keys were evicted during the restore ({evicted}): raise maxmemory")
+                    .into())
+            }
+            _ => Err(format!("{failed} keys could not be restored").into()),
         }
-        Ok(gaps)
     }
 
     /// Visits the wanted keys of the earlier time, and then tells what they may lack.
@@ -186,6 +197,16 @@ impl Restore {
         let gaps = export::each_store(sources, |_, store, now| {
             each_key(store, now, store.skew(), |dumped| {
                 progress.advance(1);
+                // It has a deadline once the cutover has set the true TTLs.
+                let is_checkpoint =
+                    dumped.key.keyspace.0 == 0 && dumped.key.name == checkpoint::KEY.as_bytes();
+                if is_checkpoint {
+                    return if dumped.expires_at.is_some() {
+                        Ok(())
+                    } else {
+                        Err(MIGRATING.into())
+                    };
+                }
                 let is_wanted = self.keyspace.is_none_or(|it| it == dumped.key.keyspace.0)
                     && glob::matches(self.pattern.as_bytes(), dumped.key.name, false);
                 if is_wanted { each(dumped) } else { Ok(()) }

@@ -3,8 +3,9 @@
 //! A copy is what a crash of its node could have left, so it reads like any stopped directory.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, DirBuilder};
 use std::io::{self, Read};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use driftless_core::ring::Ring;
@@ -12,9 +13,7 @@ use driftless_core::{EngineId, FileId, NodeId, WallTime};
 
 use super::{Sources, Tell};
 use crate::disk::live::{Listed, Listing, folders};
-use crate::disk::{
-    IDENTITY, Stopped, create_directory, directories_in, file_name, parse_name, private_draft,
-};
+use crate::disk::{IDENTITY, Stopped, directories_in, file_name, parse_name, private_draft};
 
 /// Allows for the clocks of nodes to differ from those of the leaders.
 const MARGIN_MS: u64 = 60_000;
@@ -132,7 +131,9 @@ fn fetch(path: &Path, files: &[Listed], remote: &mut impl Remote) -> io::Result<
             }
             continue;
         };
-        create_directory(place.parent().expect("it is in a folder"))?;
+        // A copy need not outlast a crash, so nothing is synced.
+        let folder = place.parent().expect("it is in a folder");
+        DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
         if io::copy(&mut bytes.take(file.bytes), &mut private_draft(&place)?)? < file.bytes {
             let text = format!("it has sent only a part of {}", file.name);
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text));

@@ -89,8 +89,8 @@ fn the_client_names_flags_without_effect() {
     let (port, file) = (cluster.address(0).port(), cluster.log_path(0).with_extension("resp"));
     let said = run(&format!("cli -p {port} -n 3 --pattern a* --save"), &file).unwrap();
     assert!(said.contains("ignores -n") && said.contains("ignores --pattern"), "{said}");
-    let said = run(&format!("cli -p {port} --pattern a* --load"), &file).unwrap_err();
-    assert!(said.contains("--pattern cannot be used with a load"), "{said}");
+    let said = run(&format!("cli -p {port} --pattern a* --load"), &file).unwrap();
+    assert!(said.contains("ignores --pattern, because a load writes all keys"), "{said}");
 }
 
 #[test]

@@ -164,6 +164,21 @@ fn a_restore_changes_only_what_it_has_shown_and_was_allowed() {
 }
 
 #[test]
+fn a_restore_into_a_full_cache_fails() {
+    let cluster = Cluster::start_steady(1, &["--retention-s=1h"]);
+    let (mut client, mut fill) = (client(&cluster, 0), pipe());
+    for number in 0..600 {
+        fill.set(number, format!("{number:010000}"));
+    }
+    fill.exec(&mut client).unwrap();
+    cmd("FLUSHALL").exec(&mut client).unwrap();
+    let limits = ["SET", "maxmemory", "2mb", "maxmemory-policy", "allkeys-lru"];
+    cmd("CONFIG").arg(&limits).exec(&mut client).unwrap();
+    let words = ["restore", "--yes", "--until", &time_of_flush(&cluster)];
+    expect(run(&cluster, &words, ""), 1, &["keys were evicted during the restore"]);
+}
+
+#[test]
 fn only_an_administrator_gets_files_and_only_those_of_engines() {
     let cluster = Cluster::start(1, &[]);
     let mut client = client(&cluster, 0);

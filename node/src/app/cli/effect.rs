@@ -2,22 +2,21 @@
 
 use super::Cli;
 
-/// A warning for each such flag. Fails if a load would overwrite keys that a flag seems to spare.
-pub(super) fn check(cli: &Cli) -> Result<Vec<String>, String> {
+const WHOLE_FILE: &str = "a load writes all keys of its file";
+
+/// A warning for each such flag.
+pub(super) fn warnings(cli: &Cli) -> impl Iterator<Item = String> {
     let (loads, saves, watches) = (cli.load.is_some(), cli.save.is_some(), cli.watch.is_some());
     let (has_command, has_servers) = (!cli.command.is_empty(), !cli.servers.is_empty());
     let has_pattern = cli.pattern != "*";
-    let misleading = [("--pattern", has_pattern), ("--scan", cli.scan), ("--save", saves)];
-    if let Some((flag, _)) = misleading.iter().find(|(_, is_given)| loads && *is_given) {
-        return Err(format!(
-            "{flag} cannot be used with a load, which writes all keys of its file"
-        ));
-    }
     let has_retries = (cli.retries, cli.retry_delay_ms, cli.timeout_ms)
         != (super::RETRIES, super::RETRY_DELAY_MS, super::TIMEOUT_MS);
     let has_node = cli.host != super::HOST || cli.port != super::PORT;
     let all = [
-        ("--pattern", has_pattern && !cli.scan, "it needs --scan"),
+        ("--pattern", has_pattern && loads, WHOLE_FILE),
+        ("--scan", cli.scan && loads, WHOLE_FILE),
+        ("--save", saves && loads, "--pipe is given"),
+        ("--pattern", has_pattern && !cli.scan && !loads, "it needs --scan"),
         ("--scan", cli.scan && (saves || watches), "--save or --watch is given"),
         ("--pipe", cli.pipe && watches, "--watch is given"),
         ("--keys-only", cli.keys_only && !loads, "it needs --load"),
@@ -31,5 +30,5 @@ pub(super) fn check(cli: &Cli) -> Result<Vec<String>, String> {
         ("the command", has_command && has_servers, "--servers reads the standard input"),
     ];
     let idle = all.into_iter().filter(|(_, is_idle, _)| *is_idle);
-    Ok(idle.map(|(flag, _, why)| format!("ignores {flag}, because {why}")).collect())
+    idle.map(|(flag, _, why)| format!("ignores {flag}, because {why}"))
 }

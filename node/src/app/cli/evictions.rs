@@ -1,46 +1,58 @@
-//! Finds out whether the cluster has evicted keys during a load. Each leader counts its own.
+//! Finds out whether the cluster has evicted keys during a load or a restore. Each leader counts
+//! its own.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use crate::app::cli::{Cli, connect};
-use crate::app::resp::Connection;
+use crate::app::http::Access;
+use crate::app::login::Login;
+use crate::app::secure::Secure;
 use crate::app::status::Info;
 
-/// Time limit for another node, whose address may be out of this machine's reach.
+/// Time limit for a node, whose address may be out of this machine's reach.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// The count of each node before the load, if it could be asked.
-#[derive(Debug, Default)]
-pub(super) struct Evictions(BTreeMap<(String, u16), Option<u64>>);
+/// The count of each node at the beginning, if it could be asked.
+#[derive(Debug)]
+pub(crate) struct Evictions<'a> {
+    access: Access<'a>,
+    before: BTreeMap<(String, u16), Option<u64>>,
+}
 
-impl Evictions {
-    /// Asks all nodes, unless the one with this INFO never evicts.
-    pub(super) fn begin(cli: &Cli, info: &Info) -> Self {
-        if info.get("maxmemory_policy").is_none_or(|policy| policy == "noeviction") {
-            return Self::default();
+impl<'a> Evictions<'a> {
+    /// Asks all nodes, unless the given one never evicts. `memory` is that section of its INFO.
+    pub(crate) fn begin(
+        (secure, login): (&'a Secure, &'a Login),
+        (host, port): (&str, u16),
+        memory: &Info,
+    ) -> Self {
+        let access = Access { secure, login, patience: PATIENCE };
+        let mut nodes = Vec::new();
+        if memory.get("maxmemory_policy").is_some_and(|policy| policy != "noeviction") {
+            nodes = others(access, host, port).unwrap_or_default();
+            nodes.push((host.to_owned(), port));
         }
-        let nodes =
-            others(cli).unwrap_or_default().into_iter().chain([(cli.host.clone(), cli.port)]);
-        Self(nodes.map(|node| (node.clone(), count(cli, &node))).collect())
+        let before = nodes.into_iter().map(|node| (node.clone(), count(access, &node)));
+        Self { access, before: before.collect() }
     }
 
     /// The number of keys that were evicted since then.
-    pub(super) fn finish(self, cli: &Cli) -> u64 {
+    pub(crate) fn finish(self) -> u64 {
         let since = |(node, before): ((String, u16), Option<u64>)| {
-            before.and_then(|before| count(cli, &node)?.checked_sub(before)).unwrap_or_else(|| {
+            let evicted = before.and_then(|before| count(self.access, &node)?.checked_sub(before));
+            evicted.unwrap_or_else(|| {
                 eprintln!("Warning: cannot tell whether {}:{} has evicted keys", node.0, node.1);
                 0
             })
         };
-        self.0.into_iter().map(since).sum()
+        self.before.into_iter().map(since).sum()
     }
 }
 
 /// The addresses of the other nodes. Redis has none.
-fn others(cli: &Cli) -> io::Result<Vec<(String, u16)>> {
-    let mut connection = connect(cli)?;
+fn others(access: Access<'_>, host: &str, port: u16) -> io::Result<Vec<(String, u16)>> {
+    let mut connection = access.connect(host, port)?;
     connection.ask(&["HELLO", "3"])?;
     let masters = connection.ask(&["SENTINEL", "MASTERS"])?.to_json();
     let name = masters[0]["name"].as_str().unwrap_or_default();
@@ -51,8 +63,6 @@ fn others(cli: &Cli) -> io::Result<Vec<(String, u16)>> {
     Ok(nodes.as_array().into_iter().flatten().filter_map(address).collect())
 }
 
-fn count(cli: &Cli, (host, port): &(String, u16)) -> Option<u64> {
-    let mut connection = Connection::open_secure(&cli.secure, host, *port, PATIENCE).ok()?;
-    cli.login.greet(&mut connection).ok()?;
-    connection.info("stats").ok()?.get("evicted_keys")?.parse().ok()
+fn count(access: Access<'_>, (host, port): &(String, u16)) -> Option<u64> {
+    access.connect(host, *port).ok()?.info("stats").ok()?.get("evicted_keys")?.parse().ok()
 }

@@ -5,7 +5,6 @@
 //! slow file causes no deadlock. At most a few windows of commands wait for their answers.
 
 mod admission;
-mod evictions;
 pub(crate) mod large;
 mod ring;
 mod rules;
@@ -28,10 +27,11 @@ use serde_json::json;
 use super::super::replay;
 use super::super::resp::{Answers, Connection};
 use super::super::secure::Link;
+use super::evictions::Evictions;
 use super::progress::{Progress, Unit};
 use super::{Cli, connect};
+use crate::app::migrate::checkpoint;
 use admission::Admission;
-use evictions::Evictions;
 use large::LargeKeys;
 use sender::{Sender, Window};
 use tally::Tally;
@@ -103,6 +103,9 @@ fn open_and_check(cli: &Cli, path: &Path, mut admission: Admission) -> io::Resul
     if input.bytes().is_some() {
         let progress = Progress::new("checking", Unit::Bytes(input.bytes()), "the file");
         let contents = input.inspect(&mut admission, &|bytes| progress.advance(bytes))?;
+        if admission.is_for_node() && contents.keys.is_some() {
+            ring::check_writable(cli)?;
+        }
         if admission.is_for_node() && !cli.keys_only {
             rules::check(&contents)?;
         }
@@ -119,7 +122,9 @@ fn load(
     tally: &mut Tally,
 ) -> io::Result<Contents> {
     let memory = connection.info("memory").unwrap_or_default();
-    let evictions = keeping_alive(&mut connection, || Evictions::begin(cli, &memory));
+    let evictions = keeping_alive(&mut connection, || {
+        Evictions::begin((&cli.secure, &cli.login), (&cli.host, cli.port), &memory)
+    });
     let (link, mut answers) = connection.split()?;
     let link = Arc::new(Mutex::new(link));
     let (tell, told) = sync_channel(WINDOWS);
@@ -152,6 +157,13 @@ fn load(
         io::Error::other(format!("{error}{sent}"))
     })?;
     let fits = check_fit(cli, evictions, contents.keys.map(|_| large), tally);
+    let is_backup = is_for_node && contents.keys.is_some();
+    if is_backup && connect(cli).is_ok_and(|mut it| checkpoint::is_unfinished(&mut it)) {
+        eprintln!(
+            "Warning: the keys are those of an unfinished migration, and may not expire: follow \
+             its source again, or run `driftless follow --finish`"
+        );
+    }
     if cli.keys_only {
         (contents.users, contents.settings) = Default::default();
     }
@@ -200,11 +212,11 @@ fn next_window(
 /// Fails if keys were evicted. `large` are the keys of a backup or an RDB file.
 fn check_fit(
     cli: &Cli,
-    evictions: Evictions,
+    evictions: Evictions<'_>,
     large: Option<LargeKeys>,
     tally: &Tally,
 ) -> io::Result<()> {
-    let evicted = evictions.finish(cli);
+    let evicted = evictions.finish();
     if let Some(large) = large.filter(|_| evicted > 0 || tally.was_full) {
         match connect(cli).and_then(|mut it| large.delete_partial(&mut it)) {
             Ok(0) => (),

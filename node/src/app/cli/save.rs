@@ -5,6 +5,7 @@
 //! deadlines are the exception: see [`fields`].
 
 mod fields;
+mod interruption;
 mod moment;
 mod shared;
 
@@ -26,6 +27,7 @@ use serde_json::json;
 use super::super::resp::{Answer, Connection};
 use super::Cli;
 use super::progress::{Progress, Unit};
+use interruption::Interruption;
 
 /// Approximate number of keys in one SCAN.
 const PAGE: &str = "1000";
@@ -55,7 +57,14 @@ struct Entry {
 /// Saves all keyspaces to a file; `-` is the standard output.
 pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCode {
     let (to_stdout, as_json) = (path.as_os_str() == "-", cli.json);
-    let outcome = save(cli, &mut connection, path);
+    let mut failure = ExitCode::FAILURE;
+    let outcome = Interruption::watch().and_then(|interruption| {
+        let outcome = save(cli, &mut connection, path, &interruption);
+        if interruption.has_come() {
+            failure = interruption::EXIT_CODE.into();
+        }
+        outcome
+    });
     match outcome {
         Ok(keys) => {
             if as_json && !to_stdout {
@@ -67,7 +76,7 @@ pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCod
         }
         Err(error) => {
             eprintln!("Error: {}: {error}", path.display());
-            ExitCode::FAILURE
+            failure
         }
     }
 }
@@ -84,22 +93,33 @@ fn format(cli: &Cli, path: &Path) -> Format {
 }
 
 /// Returns the number of keys.
-fn save(cli: &Cli, connection: &mut Connection, path: &Path) -> io::Result<u64> {
+fn save(
+    cli: &Cli,
+    connection: &mut Connection,
+    path: &Path,
+    interruption: &Interruption,
+) -> io::Result<u64> {
     let progress = Progress::new("saving", Unit::Keys, "the file");
     let (endpoint, now) = (cli.s3_endpoint.as_deref(), driftless::clock::wall());
     let mut writer = Writer::create_via(endpoint, path, format(cli, path), now.0)?;
     progress.wait_for("the server or the file");
-    if !moment::save(connection, cli.eventual_only, &mut writer, &progress)? {
-        scan(connection, &mut writer, &progress)?;
+    if !moment::save(connection, cli.eventual_only, &mut writer, &progress, interruption)? {
+        scan(connection, &mut writer, &progress, interruption)?;
         shared::save_functions(connection, &mut writer, &progress)?;
         shared::save_users_and_settings(connection, &mut writer, &progress)?;
     }
     progress.wait_for("the file");
+    interruption.check()?;
     writer.finish()
 }
 
 /// Saves the keys of all keyspaces with commands that any server has.
-fn scan(connection: &mut Connection, writer: &mut Writer, progress: &Progress) -> io::Result<()> {
+fn scan(
+    connection: &mut Connection,
+    writer: &mut Writer,
+    progress: &Progress,
+    interruption: &Interruption,
+) -> io::Result<()> {
     let mut largest = 0;
     for keyspace in 0..KEYSPACES {
         refused(connection.call(&["SELECT", &keyspace.to_string()])?)?;
@@ -108,6 +128,7 @@ fn scan(connection: &mut Connection, writer: &mut Writer, progress: &Progress) -
             let (next, keys) = page(connection, &cursor)?;
             let mut left = Left { keys, again: Vec::new(), tries: 0 };
             while let Some(keys) = left.next(largest)? {
+                interruption.check()?;
                 largest = 0;
                 for entry in look(connection, keys, &mut left.again)? {
                     writer.key(keyspace, &entry.key, &entry.payload()?, entry.ends_at)?;

@@ -11,7 +11,7 @@ use super::source::{Slots, Source};
 use crate::app::resp::{Answer, Connection};
 
 /// Its name, in keyspace 0.
-pub(super) const KEY: &str = "driftless:follow";
+pub(in crate::app) const KEY: &str = "driftless:follow";
 /// Pause between two looks at a follower that catches up.
 const LOOK: Duration = Duration::from_millis(20);
 /// The time in which a follower that scans usually copies a changed key.
@@ -54,6 +54,11 @@ pub(super) struct Skipped {
     count: u64,
     /// The first ones, with their keys.
     named: Vec<String>,
+}
+
+/// Whether a cluster has the keys of a migration that lacks its cutover.
+pub(in crate::app) fn is_unfinished(cluster: &mut Connection) -> bool {
+    Checkpoint::read(cluster).is_ok_and(|found| found.is_some_and(|it| !it.is_complete))
 }
 
 impl Skipped {

@@ -50,7 +50,7 @@ pub(crate) fn run(wanted: &Compare) -> Result<(), Failure> {
     if !is_following && checkpoint.as_ref().is_some_and(|it| !it.is_finished) {
         eprintln!("Warning: the follower is not running, or has not copied all keys yet");
     }
-    let is_postponed = checkpoint.is_some_and(|it| !it.is_complete);
+    let is_postponed = checkpoint.is_some_and(|it| !it.is_complete && !it.is_scan);
     let mut comparison = Comparison {
         source: &source,
         target: Side::new(connection, is_postponed).map_err(at_target)?,

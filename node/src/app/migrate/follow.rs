@@ -13,7 +13,7 @@
 //! 5. Only the source expires or evicts keys: TTLs are [postponed](crate::app::replay) until the
 //!    cutover, and the target must not evict.
 //! 6. Without `--resync`, a flush or a snapshot deletes keys only while the [`marker`] shows that
-//!    no other client has written.
+//!    no other client has written. The exception is a target that cannot keep a marker.
 //!
 //! For each shard, a [`feed`] thread receives into a [`spool`] on disk, so that the source need
 //! not buffer for a slow target. One thread [applies](applier) all spools to the [`target`]. A
@@ -98,6 +98,9 @@ trait Copier {
 /// Follows until the cutover, or until a write cannot be applied.
 pub(crate) fn run(wanted: &Follow) -> Result<(), Failure> {
     wanted.target.check_flags()?;
+    if wanted.source.is_none() && wanted.flags.has_tls_flag() {
+        eprintln!("Warning: the TLS flags of the source are not used, because no source is given");
+    }
     let source =
         wanted.source.as_ref().map(|it| Source::discover(it, &wanted.flags)).transpose()?;
     let target = &mut Target::open(&wanted.target)?;

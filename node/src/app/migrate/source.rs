@@ -38,23 +38,29 @@ pub(super) struct SourceFlags {
     )]
     source_sentinel_password: Option<String>,
     /// Authorities (PEM) that may sign the certificate of the source [default: the system's]
-    #[arg(long, requires = "source", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     source_cacert: Option<PathBuf>,
     /// Client certificate (PEM) for the source
-    #[arg(long, requires_all = ["source", "source_key"], value_name = "FILE")]
+    #[arg(long, requires = "source_key", value_name = "FILE")]
     source_cert: Option<PathBuf>,
     /// Private key of --source-cert (PEM)
     #[arg(long, requires = "source_cert", value_name = "FILE")]
     source_key: Option<PathBuf>,
     /// Name in the certificate of the source [default: the host]
-    #[arg(long, requires = "source", value_name = "NAME")]
+    #[arg(long, value_name = "NAME")]
     source_sni: Option<String>,
     /// Accept any certificate from the source
-    #[arg(long, requires = "source", conflicts_with = "source_cacert")]
+    #[arg(long, conflicts_with = "source_cacert")]
     source_insecure: bool,
 }
 
 impl SourceFlags {
+    /// Whether one of the flags for TLS is given.
+    pub(super) fn has_tls_flag(&self) -> bool {
+        let has_file = self.source_cacert.is_some() || self.source_cert.is_some();
+        has_file || self.source_sni.is_some() || self.source_insecure
+    }
+
     /// The server at a URI, or at `host:port`. Errors do not repeat it, as it may hold a password.
     fn server(&self, address: &str) -> Result<Server, &'static str> {
         let scheme = if address.contains("://") { "" } else { "redis://" };

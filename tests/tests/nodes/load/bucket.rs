@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
 
 use driftless::{calendar, clock};
+use driftless_tests::cluster::until;
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(super) const ACCESS_KEY: &str = "the-key";
@@ -27,6 +28,8 @@ pub(super) struct State {
     pub(super) uploads: BTreeMap<String, BTreeMap<u16, Vec<u8>>>,
     /// The connection ends without an answer for this many further parts.
     pub(super) lost_parts: u32,
+    /// Whether parts wait for their answers.
+    pub(super) holds_parts: bool,
     /// Whether the completion of an upload fails, behind the status 200.
     pub(super) fails_late: bool,
     /// A download ends after this many bytes.
@@ -52,6 +55,8 @@ impl Bucket {
         thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
                 if let Ok(request) = Request::read(&stream) {
+                    let is_held = || request.method == "PUT" && shared.lock().unwrap().holds_parts;
+                    until("parts are taken", || (!is_held()).then_some(()));
                     let answer = shared.lock().unwrap().answer(request);
                     thread::spawn(move || stream.write_all(&answer));
                 }

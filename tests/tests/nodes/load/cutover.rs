@@ -88,6 +88,39 @@ fn only_resync_deletes_a_good_copy_or_the_keys_of_other_clients() {
 }
 
 #[test]
+fn the_postponed_ttls_of_a_migration_do_not_come_back_unnoticed() {
+    let (primary, node) = (Primary::start(), Node(Cluster::start(1, &["--retention-s=1h"])));
+    let _follower = Tool::start(&node, &["follow", &primary.address]);
+    let stream = arrays(&["SET a 1 PXAT 4000000000000"]);
+    let _link = primary.serve("PSYNC ? -1", &[EMPTY, &stream]);
+    wait_for(&node, "get a", "1");
+    let backup = node.0.log_path(0).with_extension("resp");
+    node.ask(&format!("--save {}", backup.display()));
+    let now = driftless::calendar::show(driftless::clock::wall());
+    Tool::start(&node, &["restore", "--until", &now]).ends(false, "a migration was unfinished");
+
+    let other = Node::start();
+    other.load(&backup, true, "run `driftless follow --finish`");
+    Tool::start(&other, &["follow", "--finish"]).ends(true, "");
+    assert_eq!(other.ask("pexpiretime a"), "4000000000000");
+}
+
+#[test]
+fn a_user_without_rights_on_the_ring_is_warned_and_follows_a_flush() {
+    let (primary, node) = (Primary::start(), Node::start());
+    node.ask("acl setuser copier on nopass +@all -ring -replconf -sentinel ~*");
+    let follow = ["follow", &primary.address, "--user=copier", "--password=any"];
+    let follower = Tool::start(&node, &follow);
+    let stream = arrays(&["SET a 1", "FLUSHALL", "SET b 1"]);
+    let _link = primary.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb"), &stream]);
+    wait_for(&node, "get b", "1");
+    assert_eq!(node.ask("exists a text"), "0");
+    follower.says("the target has no guard");
+    let finish = ["follow", "--finish", "--source-insecure"];
+    Tool::start(&node, &finish).ends(true, "flags of the source are not used");
+}
+
+#[test]
 fn all_nodes_are_read_only_until_the_cutover_and_any_of_them_may_fail() {
     let (primary, mut node) = (Primary::start(), Node(Cluster::start(3, &[])));
     let write = |node: &Node, at: usize| {
@@ -119,6 +152,7 @@ fn all_nodes_are_read_only_until_the_cutover_and_any_of_them_may_fail() {
     node.0.restart(0);
     assert_eq!(until("the node answers", || write(&node, 0)), "READONLY");
     Tool::start(&node, &["status"]).says("a migration is unfinished");
+    node.load(&file("dump.rdb"), false, "read-only during a migration; no key was changed");
     Tool::start(&node, &["follow", "--finish"]).ends(true, "without a source");
     follower.ends(true, "");
     for at in 0..3 {
@@ -146,6 +180,23 @@ fn the_cutover_refuses_a_stale_source_and_one_that_takes_writes() {
     primary.tells(&["master_replid:one", &offset, "cmdstat_get:calls=#"]);
     Tool::start(&node, &finish).ends(true, skipped);
     follower.ends(true, "");
+}
+
+#[test]
+fn a_second_cutover_repairs_the_writes_that_have_failed_the_first() {
+    let (source, node) = (Node::start(), Node::start());
+    source.ask("mset same 1 late 2");
+    let sealed = serde_json::json!({
+        "stamp": [1, 1],
+        "source": source.0.address(0).to_string(),
+        "shards": [[[[0, 16_383]], {"id": "one", "offset": 9, "keyspace": 0}]],
+        "is_finished": true,
+        "activity": [{"calls": 0}],
+    });
+    node.ask(&format!("mset same 1 deleted 1 driftless:follow {sealed}"));
+    node.ask("ring set migration read-only");
+    Tool::start(&node, &["follow", &source.0.url(0), "--finish"]).ends(true, "Repaired: 2");
+    assert_eq!(node.ask("exists deleted") + &node.ask("get late"), "02");
 }
 
 /// A node refuses PSYNC, so it can play a hosted Redis.

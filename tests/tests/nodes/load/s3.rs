@@ -1,20 +1,27 @@
 //! Backups at `s3://` addresses.
 
-use std::process::Command;
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
 
 use driftless_tests::cluster::{binary, until};
 use driftless_tests::http::get;
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::Node;
 use super::bucket::{ACCESS_KEY, Bucket};
 
-/// Runs the client with an access key. Returns its last line, as an error if it has failed.
-fn run(node: &Node, bucket: &Bucket, key: &str, words: [&str; 2]) -> Result<String, String> {
+/// The client, with an access key.
+fn client(node: &Node, bucket: &Bucket, key: &str, words: [&str; 2]) -> Command {
     let mut client = Command::new(binary());
     client.args(["cli", "-p", &node.0.address(0).port().to_string()]).args(words).env_clear();
     client.env("AWS_ENDPOINT_URL", &bucket.endpoint);
-    let output = client.env("AWS_ACCESS_KEY_ID", key).env("AWS_SECRET_ACCESS_KEY", "s").output();
-    let output = output.expect("the client starts and ends");
+    client.env("AWS_ACCESS_KEY_ID", key).env("AWS_SECRET_ACCESS_KEY", "s");
+    client
+}
+
+/// Runs it. Returns its last line, as an error if it has failed.
+fn run(node: &Node, bucket: &Bucket, key: &str, words: [&str; 2]) -> Result<String, String> {
+    let output = client(node, bucket, key, words).output().expect("the client starts and ends");
     let last = |text: &[u8]| String::from_utf8_lossy(text).lines().last().unwrap_or("").to_owned();
     if output.status.success() { Ok(last(&output.stdout)) } else { Err(last(&output.stderr)) }
 }
@@ -49,6 +56,23 @@ fn a_failed_upload_names_its_cause_and_leaves_nothing() {
     fails(ACCESS_KEY, "s3://b/x", "InternalError");
     bucket.state().lost_parts = u32::MAX;
     fails(ACCESS_KEY, "s3://b/x.gz", "the connection to 127.0.0.1:");
+}
+
+#[test]
+fn an_interrupted_upload_leaves_no_parts() {
+    let (node, bucket) = (Node::start(), Bucket::start());
+    node.ask("setrange large 18000000 end");
+    bucket.state().holds_parts = true;
+    let mut client = client(&node, &bucket, ACCESS_KEY, ["--save", "s3://b/x.rdb"]);
+    let mut client = client.stderr(Stdio::piped()).spawn().unwrap();
+    until("the upload begins", || bucket.state().uploads.keys().next().cloned());
+    kill_process(Pid::from_child(&client), Signal::INT).unwrap();
+    let mut said = BufReader::new(client.stderr.take().unwrap()).lines();
+    assert!(said.any(|line| line.unwrap().starts_with("Interrupted")));
+    bucket.state().holds_parts = false;
+    assert_eq!(client.wait().unwrap().code(), Some(130));
+    let state = bucket.state();
+    assert!(state.objects.is_empty() && state.uploads.is_empty());
 }
 
 #[test]

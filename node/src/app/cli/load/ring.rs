@@ -1,6 +1,7 @@
 //! Restores the settings of the ring. They come before the keys, because only an empty keyspace can
 //! become eventual.
 
+use std::io;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -13,6 +14,14 @@ use crate::app::ring::{ask, is_done};
 const SHOWN: [&str; 3] = ["factor", "partitions", "leaders-zone"];
 /// Pause between two looks at the ring.
 const LOOK: Duration = Duration::from_millis(100);
+
+/// Fails if the cluster would take the settings and users of a backup, but none of its keys.
+pub(super) fn check_writable(cli: &Cli) -> io::Result<()> {
+    if ask(&mut connect(cli)?, &["status"]).is_ok_and(|ring| ring["migration"] == "read-only") {
+        return Err(io::Error::other("the cluster is read-only during a migration"));
+    }
+    Ok(())
+}
 
 /// Changes a setting. The keys can be loaded without it, so a failure is only a warning.
 pub(super) fn restore(cli: &Cli, name: &str, value: &str, progress: &Progress) {
@@ -28,6 +37,7 @@ pub(super) fn restore(cli: &Cli, name: &str, value: &str, progress: &Progress) {
 }
 
 fn set(cli: &Cli, name: &str, value: &str) -> Result<(), Failure> {
+    check_writable(cli)?;
     let connection = &mut connect(cli)?;
     let epoch = ask(connection, &["set", name, value])?;
     if !name.starts_with("kind.") {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use driftless::answer::is_for_now;
 use driftless::backup::{Moment, Writer};
 
+use super::interruption::Interruption;
 use crate::app::cli::progress::Progress;
 use crate::app::resp::{Answer, Connection};
 
@@ -20,6 +21,7 @@ pub(super) fn save(
     eventual_only: bool,
     writer: &mut Writer,
     progress: &Progress,
+    interruption: &Interruption,
 ) -> io::Result<bool> {
     let begin: &[&str] = if eventual_only { &Moment::BEGIN_EVENTUAL } else { &Moment::BEGIN };
     let mut answer = connection.call(begin)?;
@@ -28,6 +30,7 @@ pub(super) fn save(
         if is_for_now(text) {
             progress.say(&format!("Note: trying again after: {text}"));
             sleep(PAUSE);
+            interruption.check()?;
             answer = connection.call(begin)?;
         }
     }
@@ -47,6 +50,7 @@ pub(super) fn save(
         progress.say(&format!("Note: {remark}"));
     }
     while moment.take(connection.call(&Moment::NEXT)?, writer)? {
+        interruption.check()?;
         progress.advance(writer.keys() - std::mem::replace(&mut keys, writer.keys()));
     }
     Ok(true)

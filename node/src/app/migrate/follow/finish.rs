@@ -2,7 +2,8 @@
 //!
 //! **Invariant: with a source, it succeeds only if no client wrote there from before the last
 //! copied write until all keys of the target were final.** The target stays as it is until the
-//! source has been quiet for a while, and stays read-only until the end.
+//! source has been quiet for a while, and stays read-only until the end. A write that comes after
+//! the follower has stopped fails this cutover, and the next one repairs the copy by a scan.
 
 use std::io;
 use std::thread::sleep;
@@ -14,6 +15,7 @@ use super::scan;
 use super::target::Target;
 use crate::app::migrate::activity::Activity;
 use crate::app::migrate::checkpoint::{Checkpoint, KEY};
+use crate::app::migrate::shard::Shard;
 use crate::app::migrate::source::Source;
 use crate::app::replay::Postponed;
 
@@ -38,7 +40,8 @@ pub(super) fn run(target: &mut Target, source: Option<&Source>) -> io::Result<()
         None => {
             check(&old).map_err(io::Error::other)?;
             seal(target, None)?;
-            complete(target)?;
+            restore_ttls(target)?;
+            mark_complete(target)?;
             eprintln!(
                 "Warning: without a source, nothing shows that the target has its last writes"
             );
@@ -59,28 +62,21 @@ fn with_source(target: &mut Target, source: &Source, old: &Checkpoint) -> io::Re
     check(old).and_then(|()| old.check_shards(source)).map_err(io::Error::other)?;
     let (begun, before) = (Instant::now(), activity(source)?);
     sleep(QUIET);
-    let still_writes = "stop its writers, and run --finish again";
-    check_quiet(source, &before, still_writes)?;
-    let too_late = if old.is_scan {
+    check_quiet(source, &before)?;
+    if !old.is_scan && !old.is_finished {
+        await_follower(target, source)?;
+        check_quiet(source, &before)?;
+        seal(target, Some(&before))?;
+        restore_ttls(target)?;
+    } else if old.is_scan || has_missed_writes(source, old)? {
         let repair = scan::Repair::prepare(source, target)?;
         seal(target, None)?;
-        repair.run(target)?;
-        still_writes.to_owned()
-    } else {
-        let too_late = format!("the target lacks the latest writes: {WITHOUT}; {RESYNC}");
-        if !old.is_finished {
-            await_follower(target, source)?;
-            check_quiet(source, &before, still_writes)?;
-            seal(target, Some(&before))?;
-        } else if let Some(at_seal) = &old.activity {
-            check_quiet(source, at_seal, &too_late)?;
-        } else {
-            return Err(io::Error::other("this cutover began without a source: leave it out"));
-        }
         restore_ttls(target)?;
-        too_late
-    };
-    check_quiet(source, &before, &too_late)?;
+        repair.run(target)?;
+    } else {
+        restore_ttls(target)?;
+    }
+    check_quiet(source, &before)?;
     mark_complete(target)?;
     say!("The source has taken no write for {} s.", begun.elapsed().as_secs());
     Ok(())
@@ -101,18 +97,39 @@ fn activity(source: &Source) -> io::Result<Vec<Activity>> {
     source.shards.iter().map(Activity::of).collect()
 }
 
-fn check_quiet(source: &Source, before: &[Activity], cure: &str) -> io::Result<()> {
+/// A shard that has taken a write since it had some counters.
+fn written_shard<'s>(source: &'s Source, before: &[Activity]) -> io::Result<Option<&'s Shard>> {
     for (shard, before) in source.shards.iter().zip(before) {
         if !before.is_same(&Activity::of(shard)?) {
-            return Err(shard.blame(&io::Error::other(format!("it still takes writes: {cure}"))));
+            return Ok(Some(shard));
         }
     }
-    Ok(())
+    Ok(None)
+}
+
+fn check_quiet(source: &Source, before: &[Activity]) -> io::Result<()> {
+    let why = "it still takes writes: stop its writers, and run --finish again";
+    written_shard(source, before)?.map_or(Ok(()), |it| Err(it.blame(&io::Error::other(why))))
+}
+
+/// Whether the source has taken a write since an earlier cutover stopped the follower.
+fn has_missed_writes(source: &Source, sealed: &Checkpoint) -> io::Result<bool> {
+    let Some(at_seal) = &sealed.activity else {
+        return Err(io::Error::other("this cutover began without a source: leave it out"));
+    };
+    Ok(written_shard(source, at_seal)?.is_some())
 }
 
 fn await_follower(target: &mut Target, source: &Source) -> io::Result<()> {
     if target.retry(|connection| Checkpoint::await_source(connection, source))? {
         return Ok(());
+    }
+    let (followed, given) = (&target.checkpoint().source, &source.address);
+    if followed != given {
+        return Err(io::Error::other(format!(
+            "the target follows {followed}, and lacks the writes of {given}: check the address, and \
+             that the follower runs"
+        )));
     }
     Err(io::Error::other(format!(
         "the target lacks writes of the source, and is not catching up: start the follower, or \
@@ -128,14 +145,11 @@ fn seal(target: &mut Target, activity: Option<&[Activity]>) -> io::Result<()> {
     })
 }
 
-fn complete(target: &mut Target) -> io::Result<()> {
-    if !target.checkpoint().is_scan {
-        restore_ttls(target)?;
-    }
-    mark_complete(target)
-}
-
+/// A scan has copied the true ones.
 fn restore_ttls(target: &mut Target) -> io::Result<()> {
+    if target.checkpoint().is_scan {
+        return Ok(());
+    }
     target.retry(|connection| Postponed::ALL.restore(connection))
 }
 

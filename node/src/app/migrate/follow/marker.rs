@@ -54,7 +54,8 @@ impl Marker {
     }
 
     /// Fails unless all keys that the target had before this call are copies. `cause` says why the
-    /// follower wants to delete keys.
+    /// follower wants to delete keys. Without a marker, the follower has warned at its start that
+    /// it takes all keys for copies.
     pub(super) fn check_only_copies(target: &mut Target, cause: &str) -> io::Result<()> {
         let mut marker = Self::read(target)?;
         if marker == Self::Open {
@@ -63,6 +64,7 @@ impl Marker {
         }
         let doubt = match marker {
             Self::Open | Self::ReadOnly => return Ok(()),
+            Self::None if !target.keeps_marker => return Ok(()),
             Self::Written => "other clients may have written to the target",
             Self::None => "the target does not record whether other clients have written to it",
         };

@@ -168,9 +168,11 @@ impl<'a> Start<'a> {
                 Err(io::Error::other(format!("cannot make the target read-only: {error}")))
             }
             Err(error) => {
+                target.keeps_marker = false;
                 eprintln!(
-                    "Warning: {error}; so `driftless status` cannot show this migration, and a \
-                     flush or a new snapshot stops the follower"
+                    "Warning: {error}; so the target has no guard, and `driftless status` cannot \
+                     show this migration. Let no other client write there: a flush or a new \
+                     snapshot of the source would delete its keys"
                 );
                 Ok(())
             }

@@ -29,6 +29,9 @@ pub(super) struct Target {
     stamp: (u64, u64),
     request_bytes: usize,
     has_begun: bool,
+    /// Whether it can record the writes of other clients. An older release cannot, nor a user
+    /// without the right to change the ring.
+    pub(super) keeps_marker: bool,
 }
 
 /// The fate of a transaction.
@@ -54,6 +57,7 @@ impl Target {
             stamp: (random()?, 0),
             request_bytes: usize::MAX,
             has_begun: false,
+            keeps_marker: true,
         })
     }
 
