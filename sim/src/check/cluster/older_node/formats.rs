@@ -239,7 +239,20 @@ const RING_ENDS: &[Variant] = &[
     ([12, 12], 12, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
     ([13, 13], 13, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
 ];
-const RING_FLAGS: Field = OneOf("ring flags", &[([0, 7], 12, &[]), ([8, 11], 12, &[Short])]);
+/// The bit 8 announces prefixes. The bits 16 and 32 are the marker of a migration.
+const RING_FLAGS: Field = OneOf(
+    "ring flags",
+    &[
+        ([0, 7], 12, &[]),
+        ([8, 11], 12, &[Short]),
+        ([16, 23], 13, &[]),
+        ([24, 27], 13, &[Short]),
+        ([32, 39], 13, &[]),
+        ([40, 43], 13, &[Short]),
+        ([48, 55], 13, &[]),
+        ([56, 59], 13, &[Short]),
+    ],
+);
 const EVENTUAL_ROWS: Field = IfSet(2, &[Fixed(10), Rows]);
 const CLOSING: Field = List(4, &[Fixed(10)]);
 const GIVEN_UP: Field = List(4, &[Fixed(8)]);
