@@ -8,7 +8,7 @@
     reason = "this code is generated"
 )]
 
-tonic::include_proto!("driftless.v1");
+include!("../proto/generated/node.rs");
 
 /// The encoded description of the protocol, for reflection.
-pub const DESCRIPTION: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/driftless.bin"));
+pub const DESCRIPTION: &[u8] = include_bytes!("../proto/generated/description.bin");

@@ -57,7 +57,7 @@ fn collect(directory: &Path, paths: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).expect("members are directories") {
         let path = entry.expect("directories can be read").path();
         if path.is_dir() {
-            if path.file_name().is_some_and(|name| name != "target") {
+            if path.file_name().is_some_and(|name| name != "target" && name != "generated") {
                 collect(&path, paths);
             }
         } else if path.extension().is_some_and(|extension| extension == "rs") {

@@ -8,4 +8,4 @@
     reason = "it is not written by hand"
 )]
 
-tonic::include_proto!("driftless.v1");
+include!("../proto/generated/client.rs");

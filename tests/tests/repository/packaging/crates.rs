@@ -23,6 +23,7 @@ fn each_package_holds_all_that_it_includes() {
     let _ = fs::remove_dir_all(&target);
     let mut package = cargo();
     package.args(["package", "--workspace", "--exclude", "driftless-tests", "--no-verify"]);
+    package.args(["--exclude", "driftless-proto"]);
     package.args(["--locked", "--offline", "--allow-dirty", "--target-dir"]).arg(&target);
     let output = package.output().expect("cargo starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
