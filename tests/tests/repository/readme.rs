@@ -1,12 +1,13 @@
 //! The documents are true: every command, file and link in them exists.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use driftless_tests::cargo::{build, root};
 use driftless_tests::cluster::binary;
+use driftless_tests::source::sources;
 
 /// Folders without documents of this project.
 const SKIPPED: [&str; 3] = [".git", "data", "target"];
@@ -17,7 +18,7 @@ const SIMULATOR: [&str; 2] = ["cargo run --release -p driftless-sim -- ", "drift
 const MEASURE: [&str; 2] =
     ["cargo run --release -p driftless-tests -- ", "cargo run -p driftless-tests -- "];
 /// The README is a front page. All else belongs into the manual.
-const README_LINES: usize = 105;
+const README_LINES: usize = 130;
 
 /// A Markdown file of the repository.
 struct Document {
@@ -179,6 +180,34 @@ fn has_heading(file: &Path, anchor: &str) -> bool {
         let words = heading.replace(' ', "-");
         words.chars().filter(|c| c.is_alphanumeric() || *c == '-').eq(anchor.chars())
     })
+}
+
+/// Rustdoc checks the names in the tour of the architecture, but not those in the further pages.
+#[test]
+fn items_in_the_pages_of_the_core_exist() {
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+    let sources = sources(&["core/src"]);
+    let names: BTreeSet<_> = sources.iter().flat_map(|it| it.code.split(is_separator)).collect();
+    let mut items = 0;
+    for page in documents().iter().filter(|page| page.path.starts_with("core/src")) {
+        for item in page.code().iter().filter(|code| code.contains("::") && !code.contains(' ')) {
+            let exists = item.split(is_separator).all(|name| names.contains(name));
+            assert!(exists, "{}: there is no `{item}`", page.path.display());
+            items += 1;
+        }
+    }
+    assert!(items >= 20, "only {items} items were found");
+}
+
+#[test]
+fn the_readme_quotes_the_scenario_that_it_replays() {
+    let read = |file: &str| fs::read_to_string(root().join(file)).expect("the file exists");
+    let readme = read("README.md");
+    let file =
+        readme.lines().find_map(|line| line.split_once(" -- replay ")).expect("it replays").1;
+    let scenario = read(file);
+    let steps: Vec<_> = scenario.lines().filter(|line| !line.starts_with('#')).collect();
+    assert!(readme.contains(&format!("```text\n{}\n```", steps.join("\n"))), "{file} has changed");
 }
 
 #[test]

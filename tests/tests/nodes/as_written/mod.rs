@@ -2,6 +2,7 @@
 
 mod files;
 mod one_node_down;
+mod pages;
 mod recipes;
 
 use std::fs;
