@@ -1,4 +1,4 @@
-//! Scripts and functions in Lua. `core/ARCHITECTURE.md` shows their path through a cluster.
+//! Scripts and functions in Lua. `README.md` shows their path through a cluster.
 //!
 //! * `envelope`: the argument that an engine adds to each command that runs a script.
 //! * `texts`, `functions`: the scripts and libraries that each partition keeps.
