@@ -31,6 +31,9 @@ const LOOK: Duration = Duration::from_millis(200);
 /// The wanted cluster.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Start {
+    /// Number of the one node to start again, in the background [default: all nodes]
+    #[arg(conflicts_with = "nodes")]
+    node: Option<u32>,
     /// Number of nodes; a higher one adds nodes to an existing cluster [default: 3]
     #[arg(long, value_name = "COUNT")]
     nodes: Option<u32>,
@@ -61,14 +64,39 @@ pub(crate) struct Start {
     detach: bool,
 }
 
-/// Starts a cluster, or those of its nodes that do not run.
+/// The nodes to stop.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Stop {
+    /// Number of the one node to stop [default: all nodes]
+    node: Option<u32>,
+    /// Simulate a crash: send SIGKILL, so that a leader cannot hand over first
+    #[arg(long)]
+    kill: bool,
+    #[command(flatten)]
+    at: DataDir,
+}
+
+/// The result of an attempt to start a node.
+enum Launch {
+    Started(Child),
+    RunsAlready,
+    Removed,
+}
+
+/// Starts a cluster, those of its nodes that do not run, or one of them.
 pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
     let dir = &older::folder(&wanted.at.data_dir);
+    match wanted.node {
+        Some(node) => start_one(node, wanted, dir),
+        None => start_all(wanted, dir),
+    }
+}
+
+fn start_all(wanted: &Start, dir: &Path) -> Result<(), Failure> {
     let mut cluster = plan::find_or_plan(wanted, dir)?;
     LocalCluster::warn_of_variables();
     let nodes = cluster.nodes.len() as u32;
     create_directory(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-    let secure = cluster.tls.secure();
     let output = Output::new();
     let bar = output.progress("of the nodes serve", nodes.into());
     let bar = bar.with_finish(ProgressFinish::AndClear);
@@ -81,35 +109,20 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
         return Ok(());
     }
     for node in 1..=nodes {
-        let started = match cluster.nodes[node as usize - 1].answers(&secure, START) {
-            Ok(true) => {
-                say("2", &format!("node {node} runs already"));
-                bar.inc(1);
-                continue;
-            }
-            Ok(false) if cluster.nodes[node as usize - 1].removed => Err(REMOVED.into()),
-            Ok(false) => cluster.start(node, dir, START),
-            Err(error) => Err(error),
-        };
-        match started {
-            Ok(child) => children.push((node, child)),
-            Err(error) if error.to_string().contains(REMOVED) => {
-                cluster.nodes[node as usize - 1].removed = true;
-                say("2", &format!("node {node} {REMOVED}; DRIFTLESS_REJOIN=true adds it again"));
-                continue;
-            }
-            Err(error) => {
-                stop_all(&cluster, &children);
-                return Err(error);
-            }
+        let launched = launch(&mut cluster, node, dir);
+        let launched = launched.inspect_err(|_| stop_all(&cluster, &children))?;
+        let text = launched.describe(cluster.node(node)?);
+        if let Launch::Started(child) = launched {
+            children.push((node, child));
+            cluster.write(dir)?;
+            say("32", &text);
+        } else {
+            say("2", &text);
         }
-        cluster.write(dir)?;
-        let this = &cluster.nodes[node as usize - 1];
-        say("32", &format!("node {node} is ready on port {} (process {})", this.port, this.pid));
         bar.inc(1);
     }
     bar.finish_and_clear();
-    await_leaders(&cluster, &secure);
+    await_leaders(&cluster, &cluster.tls.secure());
     note_removals(&mut cluster, dir);
     announce(&cluster);
     // Nodes that ran before belong to another terminal.
@@ -118,13 +131,64 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
         return Ok(());
     }
     say!("Ctrl-C stops it; with --detach it runs in the background");
+    let own: Vec<u32> = children.iter().map(|(node, _)| *node).collect();
     runtime.block_on(stay(&cluster, &mut children, stop))?;
     stop_all(&cluster, &children);
     for (node, mut child) in children {
         let status = child.wait()?;
         say!("node {node} is stopped: {status}");
     }
+    // A node that was started again meanwhile has another process, which the file names.
+    let now = LocalCluster::read(dir)?.unwrap_or_default();
+    let left = now.nodes.iter().filter(|it| own.contains(&it.node) && it.is_running());
+    end(&left.collect::<Vec<_>>(), LocalNode::ask_to_stop)
+}
+
+/// Starts one node of an existing cluster, and leaves it running in the background.
+fn start_one(node: u32, wanted: &Start, dir: &Path) -> Result<(), Failure> {
+    let Some(before) = LocalCluster::read(dir)? else {
+        let dir = dir.display();
+        let advice = "leave the number out, or give a count with --nodes";
+        return Err(format!("no cluster in {dir} has a node {node} to start: {advice}").into());
+    };
+    before.node(node)?;
+    let mut cluster = plan::find_or_plan(wanted, dir)?;
+    LocalCluster::warn_of_variables();
+    let launched = launch(&mut cluster, node, dir)?;
+    cluster.write(dir)?;
+    let text = launched.describe(cluster.node(node)?);
+    if matches!(launched, Launch::Removed) {
+        return Err(text.into());
+    }
+    say!("{text}");
     Ok(())
+}
+
+/// Starts a node, unless it runs or was removed.
+fn launch(cluster: &mut LocalCluster, node: u32, dir: &Path) -> Result<Launch, Failure> {
+    let this = cluster.node(node)?;
+    if this.answers(&cluster.tls.secure(), START)? {
+        return Ok(Launch::RunsAlready);
+    } else if this.removed {
+        return Ok(Launch::Removed);
+    }
+    match cluster.start(node, dir, START) {
+        Err(error) if error.to_string().contains(REMOVED) => {
+            cluster.nodes[node as usize - 1].removed = true;
+            Ok(Launch::Removed)
+        }
+        started => started.map(Launch::Started),
+    }
+}
+
+impl Launch {
+    fn describe(&self, LocalNode { node, port, pid, .. }: &LocalNode) -> String {
+        match self {
+            Self::Started(_) => format!("node {node} is ready on port {port} (process {pid})"),
+            Self::RunsAlready => format!("node {node} runs already"),
+            Self::Removed => format!("node {node} {REMOVED}; DRIFTLESS_REJOIN=true adds it again"),
+        }
+    }
 }
 
 /// Prints where clients reach the cluster.
@@ -161,14 +225,22 @@ fn await_leaders(cluster: &LocalCluster, secure: &Secure) {
     }
 }
 
-/// Stops all nodes.
-pub(crate) fn stop(dir: &Path) -> Result<(), Failure> {
+/// Stops all nodes, or one.
+pub(crate) fn stop(wanted: &Stop) -> Result<(), Failure> {
+    let dir = &older::folder(&wanted.at.data_dir);
     let mut cluster = LocalCluster::expect(dir)?;
     note_removals(&mut cluster, dir);
-    for node in &cluster.nodes {
-        node.ask_to_stop()?;
-    }
-    for node in &cluster.nodes {
+    let nodes = match wanted.node {
+        Some(node) => vec![cluster.node(node)?],
+        None => cluster.nodes.iter().collect(),
+    };
+    end(&nodes, if wanted.kill { LocalNode::kill } else { LocalNode::ask_to_stop })
+}
+
+/// Sends a signal to each node, and waits until all of them have ended.
+fn end(nodes: &[&LocalNode], signal: fn(&LocalNode) -> Result<(), Failure>) -> Result<(), Failure> {
+    nodes.iter().copied().try_for_each(signal)?;
+    for node in nodes {
         if !node.await_stopped(STOP) {
             return Err(format!("node {} (process {}) does not stop", node.node, node.pid).into());
         }

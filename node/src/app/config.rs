@@ -15,7 +15,8 @@ pub(crate) fn check(file: &Path) -> Result<(), NodeError> {
     let flags = Flags { config: Some(file.to_owned()), ..Flags::default() };
     let (flags, extra) = flags.with_file_and(ExtraFlags::default())?;
     let extras = Extras::check(&extra)?;
-    print(&Settings::check(&flags.with_address_of_name(&extras)?.with_recipe()?)?, &extras)
+    let flags = flags.with_address_of_name(&extras)?.with_recipe()?.with_first_port(&extras)?;
+    print(&Settings::check(&flags)?, &extras)
 }
 
 /// Checks settings as a node would, and prints each with its value.

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use driftless::settings::Flags;
+use driftless::settings::{ExtraFlags, Extras, Flags};
 
 use super::Failure;
 use super::login::Login;
@@ -19,11 +19,14 @@ const PATIENCE: Duration = Duration::from_secs(4);
 pub(crate) struct Health {
     #[command(flatten)]
     flags: Box<Flags>,
+    #[command(flatten)]
+    extra: ExtraFlags,
 }
 
 /// Logs in at the node, and sends PING.
-pub(super) fn check(Health { flags }: Health) -> Result<(), Failure> {
-    let flags = flags.with_file()?.with_recipe()?;
+pub(super) fn check(Health { flags, extra }: Health) -> Result<(), Failure> {
+    let (flags, extra) = flags.with_file_and(extra)?;
+    let flags = flags.with_recipe()?.with_first_port(&Extras::check(&extra)?)?;
     let host = flags.bind.filter(|it| !it.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into());
     let port = flags.port.unwrap_or(flags.node_num.unwrap_or(1).wrapping_add(6_378) as u16);
     let secure = Secure::of_own_node(&flags);

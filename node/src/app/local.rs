@@ -22,8 +22,9 @@ const LOOK: Duration = Duration::from_millis(20);
 /// Time limit for an answer of a running node.
 const ANSWER: Duration = Duration::from_secs(2);
 /// The settings whose variables cannot be meant for all nodes.
-const NOT_INHERITED: [&str; 10] = [
+const NOT_INHERITED: [&str; 11] = [
     "config",
+    "first-port",
     "advertise",
     "advertise-name",
     "zones",
@@ -147,6 +148,13 @@ impl LocalCluster {
             node.data_dir = dir.join(format!("node{}", node.node));
         }
         self
+    }
+
+    /// The node with a number that the user has given.
+    pub(crate) fn node(&self, number: u32) -> Result<&LocalNode, Failure> {
+        let last = self.nodes.len();
+        let found = self.nodes.iter().find(|node| node.node == number);
+        found.ok_or_else(|| format!("there is no node {number}: choose from 1 to {last}").into())
     }
 
     /// The nodes that were not removed.
@@ -343,6 +351,11 @@ impl LocalNode {
     /// Sends SIGTERM to the process, if it still holds the files of the node.
     pub(crate) fn ask_to_stop(&self) -> Result<(), Failure> {
         self.signal(Signal::TERM)
+    }
+
+    /// Sends SIGKILL in the same way.
+    pub(crate) fn kill(&self) -> Result<(), Failure> {
+        self.signal(Signal::KILL)
     }
 
     fn signal(&self, signal: Signal) -> Result<(), Failure> {

@@ -141,7 +141,7 @@ enum ConfigCommand {
 
 #[derive(Debug, Subcommand)]
 enum ClusterCommand {
-    /// Start the nodes, and stop them on Ctrl-C
+    /// Start the nodes, and stop them on Ctrl-C; or start one stopped node again
     Start(cluster::Start),
     /// Show the nodes in a table
     Status {
@@ -150,8 +150,8 @@ enum ClusterCommand {
         #[command(flatten)]
         login: login::Login,
     },
-    /// Stop the nodes
-    Stop(DataDir),
+    /// Stop all nodes, or one
+    Stop(cluster::Stop),
 }
 
 #[derive(Debug, clap::Args)]
@@ -205,7 +205,7 @@ pub(crate) fn main() -> ExitCode {
             ClusterCommand::Status { at, login } => {
                 status::print(&older::folder(&at.data_dir), &login)
             }
-            ClusterCommand::Stop(at) => cluster::stop(&older::folder(&at.data_dir)),
+            ClusterCommand::Stop(stop) => cluster::stop(&stop),
         },
         Command::Status(status) => overview::print(&status),
         Command::Health(health) => health::check(health),
@@ -229,10 +229,9 @@ fn serve(
 ) -> Result<(), NodeError> {
     let (flags, extra) = flags.with_file_and(extra)?;
     let mut extras = Extras::check(&extra)?;
-    let mut flags = flags.with_address_of_name(&extras)?.with_recipe()?;
-    if interactive {
-        flags = ask(flags).map_err(NodeError::system("asking"))?;
-    }
+    let flags = flags.with_address_of_name(&extras)?.with_recipe()?;
+    let flags = if interactive { ask(flags).map_err(NodeError::system("asking"))? } else { flags };
+    let mut flags = flags.with_first_port(&extras)?;
     refuse_beside_cluster(&flags)?;
     let unnamed = flags.asks_for_number() && flags.data_dir.is_none();
     let (number, lock) = unnamed.then(|| disk::vacant_directory(&flags)).flatten().unzip();
@@ -349,7 +348,7 @@ fn refuse_beside_cluster(flags: &Flags) -> Result<(), NodeError> {
     }
     let problem = format!(
         "a cluster has its data in {}: start it with `driftless cluster start`, or choose a \
-         directory for a new node",
+         directory for a new node; `--first-port 6400` starts a scratch node beside it",
         cluster.display()
     );
     Err(NodeError::Setting { name: "data-dir", problem })

@@ -5,6 +5,7 @@ mod effect;
 mod file;
 mod hints;
 mod host;
+mod layout;
 mod membership;
 mod recipe;
 mod row;
@@ -25,6 +26,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 pub use hints::nearest;
 pub use host::is_host_name;
+pub use layout::PortLayout;
 pub use membership::{Membership, RingSummary};
 pub use recipe::Recipe;
 pub use row::Row;

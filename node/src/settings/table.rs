@@ -16,7 +16,9 @@ use serde::{Deserialize, Serialize};
 
 use super::row::{self, Row, name_of, settings, with_default};
 use super::value::{Bytes, EventualKeyspaces, Keyspaces, Threshold, Value};
-use super::{ClientCertificates, Followers, Recipe, count_nodes, node_dir, other_nodes};
+use super::{
+    ClientCertificates, Followers, PortLayout, Recipe, count_nodes, node_dir, other_nodes,
+};
 use crate::error::NodeError;
 use crate::log::LogFormat;
 
@@ -25,6 +27,8 @@ pub const MOST_NODES: u32 = driftless_core::NodeId::MOST.0;
 /// Nodes, or the number of one.
 const NODES: RangeInclusive<u64> = 1..=MOST_NODES as u64;
 /// Ports of a node less its number.
+pub(super) const REDIS_PORT: u32 = 6_378;
+pub(super) const CLUSTER_PORT: u32 = 7_378;
 pub(super) const NODE_PORT: u32 = 16_378;
 pub(super) const LINES_PORT: u32 = 7_000;
 pub(super) const HTTP_PORT: u32 = 8_000;
@@ -169,13 +173,13 @@ Own {
         => "all other nodes, if bind is a loopback address",
         env "PEERS", value "HOST:PORT,..";
     /// Port for Redis clients
-    port: u16 = (6_378 + node_num) as u16 => "6378 + node-num",
+    port: u16 = (REDIS_PORT + node_num) as u16 => "6378 + node-num",
         env "DRIFTLESS_PORT", value "PORT", in PORT;
     /// Let port serve HTTP and lines too; an inline command of Redis then counts as a line
     mixed_port: bool = false,
         env "DRIFTLESS_MIXED_PORT", value "BOOL";
     /// Port for clients of Redis Cluster, which ask the leader of a key themselves; 0: none
-    cluster_port: u16 = (7_378 + node_num) as u16 => "7378 + node-num",
+    cluster_port: u16 = (CLUSTER_PORT + node_num) as u16 => "7378 + node-num",
         env "DRIFTLESS_CLUSTER_PORT", value "PORT", in PORT_OR_NONE;
     /// Port for other nodes: TCP, and UDP for gossip
     gossip_port: u16 = (NODE_PORT + node_num) as u16 => "16378 + node-num",
@@ -360,5 +364,8 @@ Extras {
     /// Server for s3:// addresses; without it, that in `AWS_ENDPOINT_URL`, or else Amazon S3
     s3_endpoint: String,
         env "DRIFTLESS_S3_ENDPOINT", value "URL";
+    /// Port for Redis clients; all other ports move along with it, and data-dir is ./data/portPORT
+    first_port: u16,
+        env "DRIFTLESS_FIRST_PORT", value "PORT", in 1..=u64::from(PortLayout::HIGHEST_FIRST);
 }
 }

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use driftless::settings::{Flags, Settings, Value as _, find};
+use driftless::settings::{Flags, PortLayout, Settings, Value as _, find};
 
 use super::{Start, note_removals};
 use crate::app::local::{LocalCluster, LocalNode};
@@ -61,8 +61,9 @@ fn plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
 
 /// The ports and directories of all nodes.
 fn plan_nodes(nodes: u32, first_port: u16, dir: &Path) -> Result<Vec<LocalNode>, Failure> {
-    let most = u32::from(u16::MAX) - 10_000 - u32::from(first_port.min(55_000));
-    if nodes == 0 || nodes > most || first_port > 55_000 {
+    let highest = PortLayout::HIGHEST_FIRST;
+    let most = u32::from(u16::MAX - PortLayout::starting_at(first_port.min(highest)).gossip);
+    if nodes == 0 || nodes > most || first_port > highest {
         let text =
             format!("setting nodes: {nodes} nodes do not fit into the ports from {first_port}");
         return Err(text.into());
@@ -70,18 +71,17 @@ fn plan_nodes(nodes: u32, first_port: u16, dir: &Path) -> Result<Vec<LocalNode>,
     // Later commands find the nodes from any folder.
     let dir = std::path::absolute(dir)?;
     let nodes = (1..=nodes).map(|node| {
-        let port = first_port + (node - 1) as u16;
+        let ports = PortLayout::starting_at(first_port + (node - 1) as u16);
         let data_dir = dir.join(format!("node{node}"));
-        // The same distances as between the default ports. The port for gRPC may not exist.
         LocalNode {
             node,
             pid: 0,
-            port,
-            gossip_port: port + 10_000,
-            cluster_port: port + 1_000,
-            lines_port: port + 622,
-            http_port: port + 1_622,
-            grpc_port: port.checked_add(43_672).unwrap_or(0),
+            port: ports.redis,
+            gossip_port: ports.gossip,
+            cluster_port: ports.cluster,
+            lines_port: ports.lines,
+            http_port: ports.http,
+            grpc_port: ports.grpc,
             data_dir,
             removed: false,
         }
