@@ -12,9 +12,9 @@ WORKDIR /src
 COPY . .
 # On Alpine, Rust links programs statically, so the image needs no libraries.
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    cargo build --locked --release -p driftless --bin driftless \
+    cargo build --locked --profile dist -p driftless --bin driftless \
     && mkdir -p /out/data \
-    && cp target/release/driftless /out/driftless
+    && cp target/dist/driftless /out/driftless
 
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /out/driftless /usr/local/bin/driftless
