@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs ruff, ESLint and ShellCheck on the programs that drive locks and queues, and ESLint and
-# TypeScript on the simulator's page, and ruff and mypy on its script for mutants and on the test of
-# failovers. Installs missing linters in target/tools.
+# TypeScript on the simulator's page, and ruff and mypy on its script for mutants and on the tests of
+# failovers and deployments. Installs missing linters in target/tools.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$PWD/target/tools/linters
@@ -29,14 +29,17 @@ if [[ ! -d $tools/node_modules/typescript ]]; then
     timeout 120 npm install --silent --ignore-scripts --prefix "$tools" \
         eslint@9.39.5 @eslint/js@9.39.5 typescript@5.9.3 || true
 fi
-if [[ ! -d $tools/typing/mypy || ! -d $tools/typing/redis ]]; then
+if [[ ! -d $tools/typing/mypy || ! -d $tools/typing/redis || ! -d $tools/typing/yaml-stubs ]]; then
     timeout 120 python3 -m pip install --quiet --disable-pip-version-check --root-user-action ignore \
-        --target "$tools/typing" --requirement sim/requirements.txt mypy==2.5.0 redis==8.2.1
+        --target "$tools/typing" --requirement sim/requirements.txt mypy==2.5.0 redis==8.2.1 \
+        types-PyYAML==6.0.12.20261229
 fi
 
 lint ruff check --no-cache sim/mutants.py
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null sim/mutants.py
-lint shellcheck sim/coverage.sh tests/lint.sh tests/ordinary_clients.sh
+lint ruff check --no-cache tests/deployments
+PYTHONPATH=$tools/typing python3 -m mypy --config-file tests/deployments/mypy.ini tests/deployments
+lint shellcheck sim/coverage.sh tests/deployments.sh tests/lint.sh tests/ordinary_clients.sh
 cd tests/ordinary_clients
 lint ruff check --no-cache {applications,busy,cached_models,celery_jobs,dramatiq_jobs}.py \
     {failovers,nodes,pipelines,queues,spread}.py

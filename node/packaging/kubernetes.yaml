@@ -1,44 +1,56 @@
-# Three nodes on Kubernetes 1.31 or newer. Versions from 1.28 on need the feature gates
-# StatefulSetStartOrdinal and PodIndexLabel. The pause before a node stops needs 1.30. First create
-# the password, the secret of the nodes, and the token for prometheus-kubernetes.yaml:
+# Three nodes on Kubernetes 1.31 or newer: see docs/containers.md. `tests/deployments.sh --update`
+# generates this file from the default values of the chart in helm/.
 #
 #   kubectl create secret generic driftless \
-#     --from-literal=password="$(head -c 24 /dev/urandom | base64)" \
-#     --from-literal=cluster-secret="$(head -c 32 /dev/urandom | base64)" \
-#     --from-literal=metrics-token="$(head -c 24 /dev/urandom | base64)"
+#     --from-literal=password="$(openssl rand -hex 16)" \
+#     --from-literal=cluster-secret="$(openssl rand -hex 32)" \
+#     --from-literal=metrics-token="$(openssl rand -hex 16)"
 #   kubectl apply -f node/packaging/kubernetes.yaml
-#
-# TOTAL_NODES is the number of founders, and never changes. For more than three nodes with keys, run
-# `driftless ring set partitions auto` once.
-#
-# Scale up. The new pods join by themselves:
-#
-#   kubectl scale statefulset driftless --replicas 5
-#
-# Scale down, from the last pod on. Run `driftless` with the password and with -h for the Service:
-#
-#   driftless ring drain 5 --wait
-#   kubectl scale statefulset driftless --replicas 4
-#   kubectl delete pvc data-driftless-5
-#   driftless ring remove 5
-#
-# Replace a pod and its disk. The other nodes fill the new one:
-#
-#   kubectl delete pvc/data-driftless-2 pod/driftless-2
-#
-# Nodes prove the cluster secret to each other. The NetworkPolicy at the end also closes their port
-# to other pods, if the network plugin supports policies.
-
+---
+# Only nodes may connect to the port for nodes. Clients use the other ports. This takes effect
+# if the network plugin supports policies.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: "driftless"
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: "driftless"}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: "driftless"}
+      ports:
+        - {port: nodes, protocol: TCP}
+        - {port: gossip, protocol: UDP}
+    - ports:
+        - {port: redis}
+        - {port: cluster}
+        - {port: lines}
+        - {port: http}
+        - {port: grpc}
+---
+# Kubernetes may stop one node at a time: two of three copies remain, which is a majority.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: "driftless"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: "driftless"}
+---
 # Names of the pods. Nodes need them before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: driftless-nodes
-  labels: {app.kubernetes.io/name: driftless}
+  labels: {app.kubernetes.io/name: "driftless"}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {app.kubernetes.io/name: driftless}
+  selector: {app.kubernetes.io/name: "driftless"}
   ports:
     - {name: nodes, port: 16379, protocol: TCP}
     - {name: gossip, port: 16379, protocol: UDP}
@@ -47,10 +59,10 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: driftless
-  labels: {app.kubernetes.io/name: driftless}
+  name: "driftless"
+  labels: {app.kubernetes.io/name: "driftless"}
 spec:
-  selector: {app.kubernetes.io/name: driftless}
+  selector: {app.kubernetes.io/name: "driftless"}
   ports:
     - {name: redis, port: 6379, targetPort: redis}
     - {name: cluster, port: 7379, targetPort: cluster}
@@ -58,21 +70,11 @@ spec:
     - {name: http, port: 8001, targetPort: http}
     - {name: grpc, port: 50051, targetPort: grpc}
 ---
-# Kubernetes may stop one node at a time: two of three copies remain, which is a majority.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: driftless
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app.kubernetes.io/name: driftless}
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: driftless
-  labels: {app.kubernetes.io/name: driftless}
+  name: "driftless"
+  labels: {app.kubernetes.io/name: "driftless"}
 spec:
   serviceName: driftless-nodes
   replicas: 3
@@ -82,12 +84,12 @@ spec:
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
-    matchLabels: {app.kubernetes.io/name: driftless}
+    matchLabels: {app.kubernetes.io/name: "driftless"}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: driftless}
+      labels: {app.kubernetes.io/name: "driftless"}
     spec:
-      # Otherwise Kubernetes sets DRIFTLESS_PORT to the address of the Service above.
+      # Otherwise Kubernetes sets DRIFTLESS_PORT to the address of the Service `driftless`.
       enableServiceLinks: false
       automountServiceAccountToken: false
       # The pause before the stop, 4 s to transfer leaderships and flush, and the time of the disk.
@@ -100,20 +102,20 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       affinity:
-        # Two copies on one machine fail together. To try this on fewer machines, use `preferred`
-        # instead of `required`.
+        # Two copies on one machine fail together.
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
-                matchLabels: {app.kubernetes.io/name: driftless}
+                matchLabels: {app.kubernetes.io/name: "driftless"}
       containers:
         - name: driftless
           # Built from node/packaging/Dockerfile, which also sets the ports.
-          image: driftless:0.4.0
+          image: "driftless:0.4.0"
           env:
             - name: NODE_NUM
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            # The number of founders, which never changes.
             - {name: TOTAL_NODES, value: "3"}
             # Nodes look names up repeatedly, so they find pods whose addresses have changed.
             - name: PEERS
@@ -126,15 +128,15 @@ spec:
             - name: DRIFTLESS_ADVERTISE_NAME
               value: driftless-$(NODE_NUM).driftless-nodes.$(POD_NAMESPACE).svc
             - name: DRIFTLESS_CLUSTER_SECRET
-              valueFrom: {secretKeyRef: {name: driftless, key: cluster-secret}}
+              valueFrom: {secretKeyRef: {name: "driftless", key: cluster-secret}}
             # Present only while the cluster secret changes.
             - name: DRIFTLESS_ACCEPTED_SECRET
-              valueFrom: {secretKeyRef: {name: driftless, key: accepted-secret, optional: true}}
+              valueFrom: {secretKeyRef: {name: "driftless", key: accepted-secret, optional: true}}
             - name: DRIFTLESS_PASSWORD
-              valueFrom: {secretKeyRef: {name: driftless, key: password}}
+              valueFrom: {secretKeyRef: {name: "driftless", key: password}}
             - name: DRIFTLESS_METRICS_TOKEN
-              valueFrom: {secretKeyRef: {name: driftless, key: metrics-token, optional: true}}
-            - {name: DRIFTLESS_LOG, value: json}
+              valueFrom: {secretKeyRef: {name: "driftless", key: metrics-token, optional: true}}
+            - {name: DRIFTLESS_LOG, value: "json"}
           ports:
             - {name: redis, containerPort: 6379}
             - {name: cluster, containerPort: 7379}
@@ -168,8 +170,11 @@ spec:
             capabilities: {drop: [ALL]}
           # Each node has all its keys in memory.
           resources:
-            requests: {cpu: 500m, memory: 1Gi}
-            limits: {memory: 2Gi}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
           volumeMounts:
             - {name: data, mountPath: /data}
   volumeClaimTemplates:
@@ -179,26 +184,3 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: {storage: 10Gi}
----
-# Only nodes may connect to the port for nodes. Clients use the other ports.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: driftless
-spec:
-  podSelector:
-    matchLabels: {app.kubernetes.io/name: driftless}
-  policyTypes: [Ingress]
-  ingress:
-    - from:
-        - podSelector:
-            matchLabels: {app.kubernetes.io/name: driftless}
-      ports:
-        - {port: nodes, protocol: TCP}
-        - {port: gossip, protocol: UDP}
-    - ports:
-        - {port: redis}
-        - {port: cluster}
-        - {port: lines}
-        - {port: http}
-        - {port: grpc}

@@ -348,6 +348,10 @@ fn alerts_and_dashboard_use_existing_metrics() {
 fn all_files_name_the_same_image() {
     let tag = format!("driftless:{}", driftless_core::VERSION);
     assert_eq!(stateful_set()["spec"]["template"]["spec"]["containers"][0]["image"], tag.as_str());
+    assert!(file("compose.yaml").contains(&format!("image: {tag}\n")));
+    assert!(
+        file("helm/Chart.yaml").contains(&format!("appVersion: {}\n", driftless_core::VERSION))
+    );
     let manual = fs::read_to_string(root().join("docs/containers.md")).expect("it is text");
     for text in [file("Dockerfile"), manual] {
         assert!(text.contains(&format!("docker build -f node/packaging/Dockerfile -t {tag} .")));

@@ -1,0 +1,42 @@
+{{/* Refuses values that do not fit together. values.schema.json checks each value by itself. */}}
+{{- define "driftless.check" -}}
+{{- $name := .Release.Name }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
+  {{- fail "the name of the release names a Service: begin it with a letter, and use no dots" }}
+{{- end }}
+{{- if gt (printf "%s-999.%s-nodes.%s.svc" $name $name .Release.Namespace | len) 110 }}
+  {{- fail "the host names of the pods would exceed 110 bytes: shorten the name of the release" }}
+{{- end }}
+
+{{- with .Values }}
+  {{- if and $.Release.IsInstall (lt (int .replicas) (int .founders)) }}
+    {{- fail "a new cluster waits for all its founders: lower founders, or raise replicas" }}
+  {{- end }}
+  {{- if and .tls.clientCertificates (not .tls.secretName) }}
+    {{- fail "tls.clientCertificates needs tls.secretName" }}
+  {{- end }}
+  {{- if and .tls.clientCertificates .monitoring.podMonitor (not .monitoring.clientSecretName) }}
+    {{- fail "with tls.clientCertificates, Prometheus needs monitoring.clientSecretName" }}
+  {{- end }}
+  {{- if and .backups.claimName .backups.s3.url }}
+    {{- fail "backups go to one place: set either backups.claimName or backups.s3.url" }}
+  {{- end }}
+  {{- if ne (empty .backups.s3.url) (empty .backups.s3.secretName) }}
+    {{- fail "backups to S3 need both backups.s3.url and backups.s3.secretName" }}
+  {{- end }}
+{{- end }}
+
+{{- $owners := dict
+  "^(password|(cluster|accepted)-secret|metrics-token)$" "put it into the Secret of secretName"
+  "^(total-nodes|node-num|peers)$" "use founders and replicas"
+  "^tls-(cert|key|ca|doors|nodes|clients)$" "use the values under tls"
+  "^(backup-.*|s3-endpoint)$" "use the values under backups"
+  "^((.*-)?port|bind|advertise(-name)?|data-dir)$" "the pods depend on its value" }}
+{{- range $setting, $_ := .Values.settings }}
+  {{- range $pattern, $advice := $owners }}
+    {{- if regexMatch $pattern $setting }}
+      {{- fail (printf "the chart sets settings.%s itself: %s" $setting $advice) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}

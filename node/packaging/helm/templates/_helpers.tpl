@@ -1,0 +1,41 @@
+{{/*
+The label of all objects, and the selector of the pods. It holds the name of the release, so that
+releases in one namespace select only their own pods. Kubernetes cannot change it later.
+*/}}
+{{- define "driftless.labels" -}}
+{app.kubernetes.io/name: {{ .Release.Name | quote }}}
+{{- end }}
+
+{{- define "driftless.secretName" -}}
+{{ .Values.secretName | default .Release.Name | quote }}
+{{- end }}
+
+{{/*
+The addresses at which a node looks for its cluster. They stay the same beyond three nodes, so that
+scaling restarts no pod. A single founder needs the others too, in case it loses its disk.
+*/}}
+{{- define "driftless.peers" -}}
+{{- $peers := list }}
+{{- range until (max .Values.founders (min .Values.replicas 3) | int) }}
+{{- $peers = printf "%s-%d.%s-nodes:16379" $.Release.Name (add1 .) $.Release.Name | append $peers }}
+{{- end }}
+{{- join "," $peers }}
+{{- end }}
+
+{{/* A value as the text of a variable. Kubernetes would expand $(NAME), and Helm print 1e+06. */}}
+{{- define "driftless.text" -}}
+{{ kindIs "string" . | ternary . (toJson .) | replace "$" "$$" | quote }}
+{{- end }}
+
+{{/* The action of a probe, from a list of the values and a path. */}}
+{{- define "driftless.probe" -}}
+{{- $tls := (first .).tls }}
+{{- $path := last . }}
+{{- if not $tls.clientCertificates -}}
+httpGet: {path: {{ $path }}, port: http{{ if $tls.secretName }}, scheme: HTTPS{{ end }}}
+{{- else if eq $path "/health/live" -}}
+tcpSocket: {port: http}
+{{- else -}}
+exec: {command: [/usr/local/bin/driftless, health]}
+{{- end }}
+{{- end }}

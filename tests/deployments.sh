@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+# Checks the Compose file and the Helm chart: see tests/deployments/check.py, which gets the
+# arguments. Installs missing tools in target/tools: libraries by pip, and programs by micromamba.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+tools=$PWD/target/tools/deployments
+export PATH=$PATH:$tools/programs/bin PYTHONPATH=$tools/python
+
+has() { command -v "$1" >/dev/null; }
+has_programs() { has helm && { has docker-compose || docker compose version &>/dev/null; }; }
+has_libraries() { python3 -c 'import kubernetes_validate, yaml' 2>/dev/null; }
+
+need() {
+    echo "This needs $1" >&2
+    exit 1
+}
+
+if ! has_programs && has micromamba; then
+    timeout 120 micromamba create --quiet --yes --prefix "$tools/programs" --channel conda-forge \
+        kubernetes-helm docker-compose || true
+fi
+has_programs || need "helm and Docker Compose, or micromamba to install them. No Docker engine has to run"
+has openssl || need "openssl. On Debian and Ubuntu: apt install openssl"
+if ! has_libraries; then
+    timeout 120 python3 -m pip install --quiet --disable-pip-version-check --root-user-action ignore \
+        --no-compile --target "$tools/python" --requirement tests/deployments/requirements.txt || true
+fi
+has_libraries || need "the libraries in tests/deployments/requirements.txt: install python3 with pip"
+
+exec python3 -B tests/deployments/check.py "$@"
