@@ -66,7 +66,9 @@ fn refused(name: &'static str, address: SocketAddr) -> impl Fn(io::Error) -> Nod
         let problem = match error.kind() {
             // The cause may be a listener or an outgoing connection.
             io::ErrorKind::AddrInUse => {
-                "the port is in use: stop the process that uses it, or choose another port".into()
+                "the port is in use: stop the process that uses it, or choose another port; \
+                 --first-port moves all of them"
+                    .into()
             }
             _ => error.to_string(),
         };

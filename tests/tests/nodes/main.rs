@@ -7,6 +7,7 @@
 mod answers;
 mod as_written;
 mod bounds;
+mod by_hand;
 mod channels;
 mod cli;
 mod client;
