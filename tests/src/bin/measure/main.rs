@@ -39,7 +39,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use driftless_tests::cluster::binary;
 
-use harness::{presets, routine};
+use harness::{presets, routine, versus};
 
 /// Measures real nodes of Driftless on this machine. A command fails on a wrong answer or count.
 /// It prints times beside their goals.
@@ -55,6 +55,9 @@ enum Command {
     /// Runs every workload under every routine event, in every configuration. No client of a
     /// running node may get an error or lose a key. A clock step needs libfaketime.
     Routine(routine::Routine),
+    /// Kills and cuts off the primary of Driftless, and that of Redis with Sentinel, under the same
+    /// writers. Compares lost writes and outages. It needs redis-server 7 or later.
+    VersusSentinel(versus::VersusSentinel),
     /// Cuts the leader off while the workers of four job queues use it. All jobs must complete.
     JobQueues(job_queues::JobQueues),
     /// Kills nodes under load, first the one with the most leaderships, then all at once, and
@@ -151,6 +154,7 @@ impl Command {
             | Self::Counters(presets::Counters { program, .. })
             | Self::Queue(presets::Queue { program, .. })
             | Self::Channels(presets::Channels { program, .. })
+            | Self::VersusSentinel(versus::VersusSentinel { program, .. })
             | Self::Elastic(elastic::Elastic { program, .. })
             | Self::Eviction(eviction::Eviction { program, .. }) => program.given.is_none(),
             Self::Routine(_)
@@ -193,6 +197,7 @@ fn run(command: Command) -> Result<(), Failure> {
     }
     match command {
         Command::Routine(arguments) => routine::run(&arguments),
+        Command::VersusSentinel(comparison) => comparison.run(),
         Command::JobQueues(arguments) => job_queues::run(&arguments),
         Command::Crashes(preset) => preset.run(),
         Command::Counters(preset) => preset.run(),

@@ -45,16 +45,28 @@ impl RedisServer {
         options: &[&str],
     ) -> Result<Self, Failure> {
         let port = free_port();
-        let process = Command::new(program)
+        let mut command = Command::new(program);
+        command
             .args(["--port", &port.to_string(), "--bind", "127.0.0.1"])
             .args(["--save", "", "--appendonly", "no", "--dir"])
             .arg(file.parent().ok_or("the RDB file has no folder")?)
             .arg("--dbfilename")
             .arg(file.file_name().unwrap_or_default())
-            .args(options)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .spawn()?;
+            .args(options);
+        Self::spawn(&mut command, port)
+    }
+
+    /// Starts a server or a Sentinel with only the settings of a file, which names this port.
+    pub(crate) fn start_configured(
+        file: &Path,
+        port: u16,
+        options: &[&str],
+    ) -> Result<Self, Failure> {
+        Self::spawn(Command::new("redis-server").arg(file).args(options), port)
+    }
+
+    fn spawn(command: &mut Command, port: u16) -> Result<Self, Failure> {
+        let process = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn()?;
         let redis = Self { process, port };
         until("redis-server takes connections", || TcpStream::connect(redis.address()).ok());
         Ok(redis)

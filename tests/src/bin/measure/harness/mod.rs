@@ -21,6 +21,7 @@ mod round;
 pub(crate) mod routine;
 mod run;
 mod tally;
+pub(crate) mod versus;
 pub(crate) mod workloads;
 
 pub(crate) use events::Event;

@@ -2,9 +2,12 @@
 //!
 //! A node listens on 127.0.0.1 and advertises [`HOST`], where relays listen on the same ports.
 //! A cut acts as lost packets do: datagrams vanish, and TCP delivers its bytes afterwards.
+//!
+//! A relay must know both ends of a connection. A node of Driftless names itself in its first
+//! message. Other programs and clients are known by the address of their machine, [`host_of`].
 
 use std::io::{self, Read as _, Write as _};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::spawn;
 
@@ -12,6 +15,11 @@ use super::lock;
 
 /// The address that nodes advertise.
 pub(super) const HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
+
+/// The address that stands for the machine of a node.
+pub(super) fn host_of(node: usize) -> Ipv4Addr {
+    Ipv4Addr::new(127, 0, 2, node as u8 + 1)
+}
 
 /// The relays of one cluster. Dropping it ends their threads.
 #[derive(Default)]
@@ -34,8 +42,18 @@ struct State {
     is_closed: bool,
 }
 
-/// The nodes at both ends of a connection. `None` if one end is a client.
+/// The nodes at both ends of a connection. `None` if one end is a client that no cut affects.
 type Ends = Option<[usize; 2]>;
+
+/// How a relay learns the ends of its connections.
+#[derive(Clone, Copy)]
+enum Route {
+    Known(Ends),
+    /// The caller sends a `Hello` to this node.
+    ByHello(usize),
+    /// The caller connects from the address of its machine to this node.
+    BySource(usize),
+}
 
 impl Network {
     /// Adds the next node, by its address for nodes and those for clients.
@@ -44,19 +62,41 @@ impl Network {
         let (links, mut state) = (self.links.clone(), lock(&self.links.state));
         let at = state.gossip.len();
         state.gossip.push((node, socket.clone()));
+        drop(state);
         spawn(move || links.pass_datagrams(&socket, at));
-        for &target in doors.iter().chain([&node]) {
-            let (listener, links) = (TcpListener::bind((HOST, target.port()))?, self.links.clone());
-            self.listening.push(listener.local_addr()?);
-            spawn(move || links.accept(&listener, target, (target == node).then_some(at)));
-        }
-        Ok(())
+        doors.iter().try_for_each(|door| self.relay(HOST, door.port(), Route::Known(None)))?;
+        self.relay(HOST, node.port(), Route::ByHello(at))
+    }
+
+    /// Adds the ports of a node that runs other programs. These must connect from [`host_of`].
+    pub(super) fn add_foreign(&mut self, node: usize, ports: &[u16]) -> io::Result<()> {
+        ports.iter().try_for_each(|port| self.relay(HOST, *port, Route::BySource(node)))
+    }
+
+    /// Opens a port of a node to clients that share the cuts of their machines. Such a client
+    /// connects to [`host_of`] its own machine.
+    pub(super) fn open_to_clients(
+        &mut self,
+        node: usize,
+        port: u16,
+        machines: usize,
+    ) -> io::Result<()> {
+        (0..machines)
+            .try_for_each(|from| self.relay(host_of(from), port, Route::Known(Some([from, node]))))
     }
 
     /// Cuts all links of one node, and restores all others.
     pub(super) fn isolate(&self, node: Option<usize>) {
         lock(&self.links.state).isolated = node;
         self.links.changed.notify_all();
+    }
+
+    /// Passes connections from a port of `host` to the same port of 127.0.0.1.
+    fn relay(&mut self, host: Ipv4Addr, port: u16, route: Route) -> io::Result<()> {
+        let (listener, links) = (TcpListener::bind((host, port))?, self.links.clone());
+        self.listening.push(listener.local_addr()?);
+        spawn(move || links.accept(&listener, (Ipv4Addr::LOCALHOST, port).into(), route));
+        Ok(())
     }
 }
 
@@ -88,24 +128,15 @@ impl Links {
         }
     }
 
-    fn accept(self: Arc<Self>, listener: &TcpListener, target: SocketAddr, to: Option<usize>) {
+    fn accept(self: Arc<Self>, listener: &TcpListener, target: SocketAddr, route: Route) {
         for caller in listener.incoming().flatten().take_while(|_| !lock(&self.state).is_closed) {
             let links = self.clone();
-            spawn(move || links.connect(&caller, target, to));
+            spawn(move || links.connect(&caller, target, route));
         }
     }
 
-    fn connect(
-        &self,
-        mut caller: &TcpStream,
-        target: SocketAddr,
-        to: Option<usize>,
-    ) -> io::Result<()> {
-        // A `Hello` has the number of its sender behind a head of eight bytes.
-        let mut head = vec![0; if to.is_some() { 12 } else { 0 }];
-        caller.read_exact(&mut head)?;
-        let from = head.last_chunk().map(|it| u32::from_le_bytes(*it).wrapping_sub(1) as usize);
-        let ends = from.zip(to).map(<[usize; 2]>::from);
+    fn connect(&self, caller: &TcpStream, target: SocketAddr, route: Route) -> io::Result<()> {
+        let (ends, head) = route.identify(caller)?;
         self.wait_for_link(ends);
         let mut node = TcpStream::connect(target)?;
         caller.set_nodelay(true)?;
@@ -135,8 +166,33 @@ impl Links {
     }
 }
 
+impl Route {
+    /// The ends of a new connection, and the bytes that were read to learn them.
+    fn identify(self, mut caller: &TcpStream) -> io::Result<(Ends, Vec<u8>)> {
+        match self {
+            Self::Known(ends) => Ok((ends, Vec::new())),
+            Self::ByHello(to) => {
+                // A `Hello` has the number of its sender behind a head of eight bytes.
+                let mut head = [0; 12];
+                caller.read_exact(&mut head)?;
+                let [_, _, _, _, _, _, _, _, number @ ..] = head;
+                let from = u32::from_le_bytes(number).wrapping_sub(1) as usize;
+                Ok((Some([from, to]), head.to_vec()))
+            }
+            Self::BySource(to) => {
+                let source = caller.peer_addr()?.ip();
+                let from = (0..u8::MAX.into()).find(|it| IpAddr::V4(host_of(*it)) == source);
+                // A connection that no cut could reach would falsify a run.
+                let from = from.ok_or(io::ErrorKind::AddrNotAvailable)?;
+                Ok((Some([from, to]), Vec::new()))
+            }
+        }
+    }
+}
+
 impl State {
+    /// The programs of one machine always reach each other.
     fn is_cut(&self, ends: Ends) -> bool {
-        ends.zip(self.isolated).is_some_and(|(ends, node)| ends.contains(&node))
+        ends.zip(self.isolated).is_some_and(|([from, to], node)| (from == node) != (to == node))
     }
 }

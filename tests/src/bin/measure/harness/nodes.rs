@@ -152,6 +152,11 @@ impl Nodes {
         network.isolate(None);
     }
 
+    /// The relays, for an event of the caller's own.
+    pub(super) fn relays(&mut self) -> &mut Network {
+        self.network.as_mut().expect("the launch has named a cut")
+    }
+
     /// Suspends a node until the others have taken over.
     pub(super) fn suspend(&self, at: usize) {
         self.record_failure();
