@@ -44,6 +44,7 @@ pub(super) struct Seat<'r> {
     pub(super) round: &'r Round,
     pub(super) tally: &'r Mutex<Tally>,
     pub(super) is_eventual: bool,
+    pub(super) is_slow: bool,
     pub(super) keyspace: u8,
     /// The mean pause between two operations.
     pub(super) pause: Duration,

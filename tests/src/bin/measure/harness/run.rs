@@ -132,6 +132,7 @@ impl Run {
             round,
             tally,
             is_eventual,
+            is_slow: self.workloads[workload].is_slow(),
             keyspace: self.workloads[workload].keyspace(),
             pause,
             attempts: AtomicU64::new(0),
@@ -174,7 +175,7 @@ pub(super) fn catch<T>(work: impl FnOnce() -> Result<T, Failure>) -> Result<T, F
 }
 
 /// Waits until each client of a running node has gone on, and each unharmed workload has completed
-/// further operations.
+/// further operations. A slow workload only has to have begun.
 fn await_progress(seats: &[Vec<Seat<'_>>], operations: u64) -> Result<(), Failure> {
     let counts =
         |seat: &Seat<'_>| (seat.attempts.load(Ordering::SeqCst), lock(seat.tally).operations);
@@ -182,6 +183,9 @@ fn await_progress(seats: &[Vec<Seat<'_>>], operations: u64) -> Result<(), Failur
     let missing = |(seat, before): &(&Seat<'_>, (u64, u64))| {
         let now = counts(seat);
         let matters = seat.server.incarnation().is_some() && !lock(seat.tally).is_harmed();
+        if seat.is_slow {
+            return u64::from(matters && now.0 == 0);
+        }
         let attempts = (before.0 + ATTEMPTS).saturating_sub(now.0);
         u64::from(matters) * (attempts + (before.1 + operations.max(1)).saturating_sub(now.1))
     };

@@ -45,6 +45,11 @@ pub(crate) trait Workload: Sync {
         false
     }
 
+    /// Whether one operation can outlast an event. Then a round waits only until one has begun.
+    fn is_slow(&self) -> bool {
+        false
+    }
+
     /// The keyspace of its clients.
     fn keyspace(&self) -> u8 {
         if self.is_eventual() { EVENTUAL_KEYSPACE } else { 0 }

@@ -89,6 +89,11 @@ impl Workload for Restores {
         vec![1]
     }
 
+    /// Each restore copies and reads the logs of all nodes, with the writes of all workloads.
+    fn is_slow(&self) -> bool {
+        true
+    }
+
     fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
         if self.time.is_some() {
             return Ok(());
