@@ -26,6 +26,8 @@ const MACHINES: usize = 3;
 const AWAY: Duration = Duration::from_secs(4);
 /// For this long, writers use the whole system before a failure, and after it.
 const CALM: Duration = Duration::from_millis(500);
+/// Redis and Sentinel act on timers with this period. Tries spread their failures over it.
+const TIMER_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct VersusSentinel {
@@ -73,7 +75,7 @@ impl VersusSentinel {
         println!("{}: {MACHINES} nodes with default settings", own.display());
         println!("{redis}:\n  {}", sentinels::SERVER_SETTINGS.join(", "));
         println!("Sentinel: {}", sentinels::describe());
-        println!("A row sums up {} tries.\n", self.tries);
+        println!("Tries in each row: {}\n", self.tries);
         let events = [Event::Kill, Event::Cut];
         let headings =
             ["event", "      system", "acknowledged", " lost", "median outage", "longest outage"];
@@ -82,8 +84,9 @@ impl VersusSentinel {
         for event in events {
             for contender in Contender::ALL {
                 let mut trials = Vec::new();
-                for _ in 0..self.tries.get() {
-                    trials.push(catch(|| contender.play(&self.program, event))?);
+                for number in 0..self.tries.get() {
+                    let delay = TIMER_PERIOD.mul_f64(number as f64 / self.tries.get() as f64);
+                    trials.push(catch(|| contender.play(&self.program, event, delay))?);
                     table.step();
                 }
                 table.row(&row(event, contender, &mut trials));
@@ -121,7 +124,7 @@ impl Contender {
     }
 
     /// Starts the servers, and lets the machine of the primary fail while the writers run.
-    fn play(self, program: &Program, event: Event) -> Result<Trial, Failure> {
+    fn play(self, program: &Program, event: Event, delay: Duration) -> Result<Trial, Failure> {
         let mut system = self.start(program)?;
         let ports = std::array::from_fn(|machine| system.ports(machine));
         for (machine, Ports { server, sentinel }) in ports.into_iter().enumerate() {
@@ -131,6 +134,7 @@ impl Contender {
             }
         }
         let mut writers = Writers::start(ports, self == Self::RedisWithWait);
+        pause(delay);
         let failed = await_calm(&writers);
         let begun = Instant::now();
         fail(&mut *system, event, failed, || {

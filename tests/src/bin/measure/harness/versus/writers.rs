@@ -173,3 +173,26 @@ impl Writer {
         connection.set_read_timeout(Some(timeout)).map(|()| connection)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_is_the_longest_gap_of_one_writer_on_a_sound_machine() {
+        let begun = Instant::now();
+        let at = |seconds: u64| begun + Duration::from_secs(seconds);
+        let writer = |(machine, times): (usize, [u64; 4])| Writer {
+            machine,
+            ports: [Ports { server: 0, sentinel: 0 }; MACHINES],
+            waits_for_replica: false,
+            written: Mutex::new(times.map(|time| (String::new(), at(time))).to_vec()),
+            is_stopped: AtomicBool::new(false),
+        };
+        let times = [[0, 9, 18, 19], [0, 9, 12, 13], [0, 9, 11, 13]];
+        let all = times.into_iter().enumerate().map(writer).map(Arc::new).collect();
+        let writers = Writers { all, threads: Vec::new() };
+        let outages = [0, 1].map(|failed| writers.longest_gap(at(10), failed).as_secs());
+        assert_eq!(outages, [3, 9]);
+    }
+}
