@@ -33,9 +33,9 @@ pub fn build(name: &str) -> PathBuf {
     let target = profile.parent().expect("a profile's directory stands in the target directory");
     let mut build = cargo();
     build.args(["build", "--quiet", "--bin", name, "--target-dir"]).arg(target);
-    if profile.ends_with("release") {
+    if let Some(optimized) = ["release", "dist"].into_iter().find(|it| profile.ends_with(it)) {
         // Measurements get the program as users build it, without the features of other packages.
-        build.args(["--release", "-p", name]);
+        build.args(["--profile", optimized, "-p", name]);
     } else {
         // With any test, the features are those of `cargo test --workspace`. Other features would
         // compile most dependencies a second time. This test is empty outside of `cargo madsim`.
