@@ -345,7 +345,7 @@ Extras {
     /// Compress what this node sends to other nodes
     compress_links: bool = false,
         env "DRIFTLESS_COMPRESS_LINKS", value "BOOL";
-    /// Seconds of history to keep for `driftless export --until`, such as 24h, as far as the disk
+    /// Seconds of history to keep for `restore` and `export --until`, such as 24h, as far as the disk
     /// has room; 0: none
     retention_s: u32 = 0,
         env "DRIFTLESS_RETENTION_S", value "SECONDS", in 0..=MOST_NUMBER;
