@@ -13,6 +13,8 @@ use super::health::named;
 #[derive(Debug)]
 pub(crate) struct Replication {
     pub(crate) under_replicated: Vec<PartitionId>,
+    /// How many of them are eventual.
+    eventual: usize,
     /// The members that should run, and do not.
     down: Vec<NodeId>,
 }
@@ -24,8 +26,10 @@ impl NodeStatus {
             .members()
             .iter()
             .filter(|(member, state)| !up.contains(&member.node) && *state != State::Out);
+        let under_replicated = ring.under_replicated(|node| up.contains(&node));
         Replication {
-            under_replicated: ring.under_replicated(|node| up.contains(&node)),
+            eventual: under_replicated.iter().filter(|id| ring.is_eventual(**id)).count(),
+            under_replicated,
             down: down.map(|(member, _)| member.node).collect(),
         }
     }
@@ -42,10 +46,15 @@ impl NodeStatus {
 impl Replication {
     /// The problem, with the remedy that loses nothing.
     pub(crate) fn problem(&self) -> Option<String> {
-        let subject = match self.under_replicated.len() {
-            0 => return None,
-            1 => "1 partition is".to_owned(),
-            count => format!("{count} partitions are"),
+        let subject = match (self.under_replicated.len() - self.eventual, self.eventual) {
+            (0, 0) => return None,
+            (1, 0) => "1 partition is".to_owned(),
+            (0, 1) => "1 eventual partition is".to_owned(),
+            (consensus, 0) => format!("{consensus} partitions are"),
+            (0, eventual) => format!("{eventual} eventual partitions are"),
+            (consensus, eventual) => {
+                format!("{consensus} consensus and {eventual} eventual partitions are")
+            }
         };
         let remedy = match self.down.as_slice() {
             [] => "`driftless ring status` shows the moves that add replicas".to_owned(),
