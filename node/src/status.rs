@@ -6,6 +6,7 @@ mod backups;
 mod crossings;
 mod eventual;
 mod flushes;
+mod footprints;
 mod health;
 mod names;
 mod progress;
@@ -35,6 +36,7 @@ pub use eventual::{
     eventual_replicas,
 };
 pub(crate) use flushes::Flushes;
+pub(crate) use footprints::Footprint;
 pub(crate) use health::named;
 pub use health::{Health, Obstacle};
 pub(crate) use names::announced_host;
@@ -61,6 +63,9 @@ pub struct NodeStatus {
     pub(crate) apart: apart::FoundedApart,
     pub(crate) crossings: crossings::Crossings,
     pub(crate) flushes: Flushes,
+    pub(crate) footprints: footprints::Footprints,
+    /// Held by the one thread that lists the data directory for a status.
+    pub(crate) listing: Arc<tokio::sync::Mutex<()>>,
     ring: Mutex<Arc<Ring>>,
     engines: Vec<Mutex<EngineFacts>>,
     /// See [`Engine::commands_by_partition`].
@@ -241,6 +246,8 @@ impl NodeStatus {
             apart: apart::FoundedApart::default(),
             crossings: crossings::Crossings::default(),
             flushes: Flushes::default(),
+            footprints: footprints::Footprints::default(),
+            listing: Arc::default(),
             ring: Mutex::new(Arc::new(ring)),
             engines,
             commands: Mutex::default(),

@@ -1,19 +1,23 @@
 //! The door for HTTP: keys and values as JSON, the state of the cluster, health checks, metrics,
-//! and a dashboard.
+//! and the status page.
 
 mod body;
 mod cluster;
 mod command;
+mod command_stats;
 mod data;
 mod eventual;
 mod files;
 mod gossip;
+mod history;
 mod key;
+mod largest;
 mod live;
 mod lost;
 mod metrics;
 mod names;
 mod openapi;
+mod page;
 mod pages;
 mod past;
 mod peers;
@@ -51,13 +55,15 @@ const HEAD_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
 /// All paths.
 pub(super) fn router(context: Arc<Context>) -> Router {
     Router::new()
-        .route("/", get(live::page))
+        .route("/", get(page::page))
+        .route("/page/{name}", get(page::file))
         .route("/live", get(live::live))
         .route("/put", post(data::put))
         .route("/command", post(command::run))
         .route("/get/{*key}", get(data::get))
         .route("/delete/{*key}", delete(data::delete))
         .route("/keys", get(data::keys))
+        .route("/keys/largest", get(largest::largest))
         .route("/membership", get(cluster::membership))
         .route("/nodes", get(cluster::nodes))
         .route("/nodes/{*key}", get(cluster::node_of_key))
@@ -69,7 +75,8 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/heartbeat", gossip::route())
         .route("/gossip", gossip::route())
         .route("/stats", get(cluster::stats))
-        .route("/history", get(cluster::history))
+        .route("/stats/commands", get(command_stats::command_stats))
+        .route("/history", get(history::history))
         .route("/status", get(status::status))
         .route("/files", get(files::list))
         .route("/files/{engine}/{name}", get(files::read))

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::{Query, State};
+use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use driftless_core::command::CommandId;
@@ -19,7 +19,6 @@ use serde_json::{Map, Value, json};
 use super::peers::MemberOrClient;
 use super::{Authenticated, eventual, key, names};
 use crate::doors::context::Context;
-use crate::history::Sample;
 use crate::status::{
     self, EngineFacts, Health, KEYSPACE_OF_DOORS, MemberFacts, PartitionFacts, ReplicaFacts,
 };
@@ -212,31 +211,15 @@ pub(super) fn partitions(context: &Context) -> Vec<Value> {
     partition_facts(&status.engines()).iter().map(shown).collect()
 }
 
-/// The query of `GET /history`.
-#[derive(Debug, serde::Deserialize)]
-pub(super) struct HistoryQuery {
-    /// In milliseconds since 1970.
-    #[serde(default)]
-    after: u64,
-}
-
-/// `GET /history`: ten-second samples of the last hour of this node.
-pub(super) async fn history(
-    State(context): State<Arc<Context>>,
-    _: MemberOrClient,
-    Query(HistoryQuery { after }): Query<HistoryQuery>,
-) -> Json<Vec<Sample>> {
-    Json(context.samples_after(after))
-}
-
 /// `GET /stats`: counters of this node since its start, and the size of its data.
 pub(super) async fn stats(State(context): State<Arc<Context>>, _: MemberOrClient) -> Json<Value> {
     context.local_clients.refresh_status().await;
-    Json(own_stats(&context))
+    Json(own_stats(&context).await)
 }
 
 /// The statistics of this node, from its status.
-pub(super) fn own_stats(context: &Context) -> Value {
+pub(super) async fn own_stats(context: &Context) -> Value {
+    let history_from_ms = super::past::of_node(context).await;
     let engines = context.status.engines();
     let sum = |count: fn(&EngineFacts) -> u64| engines.iter().map(count).sum::<u64>();
     let calls = |command| status::calls(&engines, command);
@@ -279,7 +262,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "log_bytes": sum(|engine| engine.log_bytes),
         "partitions_led": leads.len(),
         "backup": context.status.backups.facts(),
-        "history_from_ms": super::past::of_node(context),
+        "history_from_ms": history_from_ms,
         "flushes": context.status.flushes.latest(),
         "room": super::room::own_stats(context, &engines),
         "partitions_held": replicas().count(),

@@ -1,5 +1,4 @@
-//! The dashboard at `GET /`, and its server-sent events at `GET /live`: the state of the cluster,
-//! once a second.
+//! `GET /live`: the state of the cluster once a second, as server-sent events for the status page.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -13,39 +12,19 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use serde_json::{Value, json};
 
-use super::problem::Problem;
-use super::{Authenticated, status};
+use super::{Authenticated, command_stats, eventual, history, status};
+use crate::clock;
 use crate::doors::context::Context;
 use crate::doors::hang_up::HangUp;
 use crate::doors::session::Sessions;
 use crate::local_client::CommandError;
-use crate::{clock, history};
 
 /// Time between two events.
 const EVERY: Duration = Duration::from_secs(1);
 
 /// Duration of a sample in milliseconds, and the time until all nodes have ended theirs.
-const SPAN: u64 = history::SPAN.as_millis() as u64;
+const SPAN: u64 = crate::history::SPAN.as_millis() as u64;
 const SETTLED: u64 = 2_000;
-
-const PAGE: &str = include_str!("dashboard.html");
-
-/// The page loads nothing from other servers, and it shows data only as text.
-const POLICY: &str = "default-src 'none'; connect-src 'self'; script-src 'unsafe-inline'; \
-                      style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
-
-/// `GET /`
-pub(super) async fn page(allowed: Result<Authenticated, Problem>) -> Response {
-    if let Err(problem) = allowed {
-        return problem.page();
-    }
-    let head = [
-        (header::CONTENT_TYPE, "text/html; charset=utf-8"),
-        (header::CONTENT_SECURITY_POLICY, POLICY),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ];
-    (head, PAGE).into_response()
-}
 
 /// `GET /live`
 pub(super) async fn live(
@@ -99,6 +78,7 @@ impl Subscriber {
     /// The next message: the state of the cluster, with new events and samples.
     async fn state(&mut self) -> Value {
         let (mut state, _) = status::gather(&self.context, &self.headers).await;
+        state["eventual_layout"] = eventual::layout(&self.context.status.ring()).into();
         let events = self.context.status.events_after(self.last_event);
         self.last_event = events.last().map_or(self.last_event, |event| event.number);
         let events = events.iter().map(|event| json!({"at": event.at, "what": event.what}));
@@ -108,9 +88,11 @@ impl Subscriber {
         let ended = (clock::wall().0 - SETTLED) / SPAN * SPAN;
         let mut samples = Vec::new();
         if ended > self.last_sample {
-            samples = status::history(&self.context, &self.headers, self.last_sample).await;
-            samples.retain(|sample| sample.at <= ended);
+            samples = history::of_cluster(&self.context, &self.headers, self.last_sample).await;
+            samples.retain(|sample| sample.work.at <= ended);
             self.last_sample = ended;
+            state["commands"] =
+                command_stats::of_cluster(&self.context, &self.headers).await.into();
             state["slow_log"] = self.slow_log().await.into();
         }
         state["history"] = json!(samples);

@@ -95,7 +95,7 @@ pub(super) async fn metrics(
     page.single("partitions_under_replicated", "gauge", help, lacking);
     transaction_metrics(&mut page, &context);
     backup_metrics(&mut page, &context);
-    history_metrics(&mut page, &context);
+    history_metrics(&mut page, super::past::of_node(&context).await);
     process_metrics(&mut page, &context);
     ([(header::CONTENT_TYPE, TEXT)], page.0).into_response()
 }
@@ -135,10 +135,10 @@ fn backup_metrics(page: &mut Page, context: &Context) {
     }
 }
 
-fn history_metrics(page: &mut Page, context: &Context) {
+fn history_metrics(page: &mut Page, history_from_ms: Option<u64>) {
     let help = "How far back the files of this node can rebuild its consensus partitions.";
     page.family("history_seconds", "gauge", help);
-    if let Some(from) = super::past::of_node(context) {
+    if let Some(from) = history_from_ms {
         page.sample("history_seconds", &[], clock::wall().0.saturating_sub(from) / 1_000);
     }
 }

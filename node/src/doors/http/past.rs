@@ -10,8 +10,19 @@ use crate::overview::{FlushFacts, NodeDetails};
 use crate::status::Flushes;
 
 /// The earliest Unix time that the files of this node can rebuild, in milliseconds.
-pub(super) fn of_node(Context { settings, status, .. }: &Context) -> Option<u64> {
-    live::history_from(&settings.own.data_dir, settings.shared.engines, &status.ring())
+///
+/// This lists the data directory. Another thread does that, so that a slow disk holds up no other
+/// client of the doors. Requests take turns, so that many of them need only one thread.
+pub(super) async fn of_node(Context { settings, status, .. }: &Context) -> Option<u64> {
+    let turn = status.listing.clone().lock_owned().await;
+    let (path, engines) = (settings.own.data_dir.clone(), settings.shared.engines);
+    let ring = status.ring();
+    let list = move || {
+        let from = live::history_from(&path, engines, &ring);
+        drop(turn);
+        from
+    };
+    tokio::task::spawn_blocking(list).await.ok()?
 }
 
 /// The same for a majority of each partition's replicas. A single node would not do: its estimate

@@ -3,6 +3,7 @@
 //! Any process may listen at the address of a member that has just ended. So a request carries a
 //! signature that is good for one path of one node, and not the login of the client.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,16 +11,17 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, Request, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, Request, StatusCode, header};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use driftless_core::NodeId;
+use futures_util::future::join_all;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 
-use super::Authenticated;
 use super::problem::Problem;
+use super::{Authenticated, cluster};
 use crate::doors::context::Context;
 use crate::net;
 use crate::tls::Tls;
@@ -48,9 +50,27 @@ impl FromRequestParts<Arc<Context>> for MemberOrClient {
     }
 }
 
+/// Sends `GET path` to all other nodes that are up. `headers` are those of the client.
+pub(super) async fn get_all(
+    context: &Context,
+    headers: &HeaderMap,
+    path: &str,
+) -> BTreeMap<NodeId, Option<Value>> {
+    let members = context.status.members();
+    let others = members.iter().filter(|(node, member)| {
+        **node != context.node && member.ports.http > 0 && cluster::is_up(member.liveness)
+    });
+    let asked = others.map(|(node, member)| {
+        let address = (member.address.ip(), member.ports.http).into();
+        let login = headers.get(header::AUTHORIZATION).cloned();
+        async move { (*node, get(context, (*node, address), path, login).await) }
+    });
+    join_all(asked).await.into_iter().collect()
+}
+
 /// Sends `GET path` to the HTTP door of a node. Returns `None` if it does not answer in time.
 /// `login` is that of the client that caused the request.
-pub(super) async fn get(
+async fn get(
     context: &Context,
     (node, address): (NodeId, SocketAddr),
     path: &str,

@@ -5,17 +5,15 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::{HeaderMap, header};
+use axum::http::HeaderMap;
 use driftless_core::latency::Histogram;
 use driftless_core::ring::Ring;
 use driftless_core::{Liveness, NodeId};
-use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use super::{Authenticated, cluster, eventual, lost, past, peers, room};
 use crate::clock;
 use crate::doors::context::Context;
-use crate::history::Sample;
 use crate::overview::{EventualOverview, NodeDetails, NodeFacts, NodeOverview, Overview, Report};
 use crate::status::MemberFacts;
 
@@ -34,8 +32,8 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     context.local_clients.refresh_status().await;
     let status = &context.status;
     let members = status.members();
-    let mut stats = query_others(context, headers, "/stats").await;
-    stats.insert(context.node, Some(cluster::own_stats(context)));
+    let mut stats = peers::get_all(context, headers, "/stats").await;
+    stats.insert(context.node, Some(cluster::own_stats(context).await));
     let mut partitions = cluster::partitions(context);
     let leaders = merge_reports(&mut partitions, &stats);
     let nodes: Vec<_> = members
@@ -110,36 +108,6 @@ fn details(
         http_port: Some(member.ports.http).filter(|port| *port > 0),
         history_from_ms: stats.and_then(|stats| stats["history_from_ms"].as_u64()),
     }
-}
-
-/// Sends `GET path` to all other nodes that are up.
-async fn query_others(
-    context: &Context,
-    headers: &HeaderMap,
-    path: &str,
-) -> BTreeMap<NodeId, Option<Value>> {
-    let members = context.status.members();
-    let others = members.iter().filter(|(node, member)| {
-        **node != context.node && member.ports.http > 0 && cluster::is_up(member.liveness)
-    });
-    let asked = others.map(|(node, member)| {
-        let address = (member.address.ip(), member.ports.http).into();
-        let login = headers.get(header::AUTHORIZATION).cloned();
-        async move { (*node, peers::get(context, (*node, address), path, login).await) }
-    });
-    join_all(asked).await.into_iter().collect()
-}
-
-/// The sums over all nodes for each sample that ended after `after`.
-pub(super) async fn history(context: &Context, headers: &HeaderMap, after: u64) -> Vec<Sample> {
-    let others = query_others(context, headers, &format!("/history?after={after}")).await;
-    let others =
-        others.into_values().flatten().filter_map(|told| serde_json::from_value(told).ok());
-    let mut all: BTreeMap<u64, Sample> = BTreeMap::new();
-    for sample in others.chain([context.samples_after(after)]).flat_map(|it: Vec<Sample>| it) {
-        all.entry(sample.at).or_insert(Sample { at: sample.at, ..Sample::default() }).add(&sample);
-    }
-    all.into_values().collect()
 }
 
 /// The bounds of the histograms' buckets, in microseconds.

@@ -88,6 +88,17 @@ impl Browser {
         self.run(&script).as_str().unwrap_or_default().to_owned()
     }
 
+    /// The number of elements that match.
+    pub(crate) fn count(&self, selector: &str) -> u64 {
+        let script = format!("return document.querySelectorAll('{selector}').length");
+        self.run(&script).as_u64().expect("a number")
+    }
+
+    /// Clicks on an element.
+    pub(crate) fn click(&self, selector: &str) {
+        self.run(&format!("document.querySelector('{selector}').click()"));
+    }
+
     /// Waits until `wanted` accepts the text of an element.
     pub(crate) fn until_text(&self, selector: &str, wanted: impl Fn(&str) -> bool) -> String {
         until(selector, || Some(self.text(selector)).filter(|text| wanted(text)))

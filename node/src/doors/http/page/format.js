@@ -1,0 +1,72 @@
+// Numbers, times and users' bytes as text.
+
+/** @import { Bytes } from "./types.d.ts" */
+
+/** Stands for a value that is unknown, which 0 must never do. */
+export const UNKNOWN = "–";
+
+/** @param {number} number @param {string} noun @param {string} [plural] */
+export const several = (number, noun, plural = `${noun}s`) =>
+  `${number.toLocaleString("en")} ${number === 1 ? noun : plural}`;
+
+/** @param {number} number */
+export function count(number) {
+  if (number >= 1e6) return `${(number / 1e6).toFixed(1)} M`;
+  if (number >= 1e4) return `${(number / 1e3).toFixed(0)} k`;
+  return number.toLocaleString("en", { maximumFractionDigits: number < 1 ? 2 : 0 });
+}
+
+/** @param {number} number */
+export function bytes(number) {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  const power = Math.min(Math.floor(Math.log2(Math.max(number, 1)) / 10), units.length - 1);
+  const scaled = number / 1024 ** power;
+  return `${Number(scaled.toFixed(scaled < 100 ? 1 : 0))} ${units[power]}`;
+}
+
+/** Shows an estimate with two digits, since it has no more. @param {(number: number) => string} text */
+export const roughly = (text) => (/** @type {number} */ number) =>
+  `≈ ${text(number).replace(/[\d,.]+/, (digits) => Number(digits.replaceAll(",", "")).toLocaleString("en", { maximumSignificantDigits: 2 }))}`;
+
+/** @param {number | null} us */
+export function duration(us) {
+  if (us === null) return UNKNOWN;
+  if (us >= 1e6) return `${Number((us / 1e6).toFixed(1))} s`;
+  if (us >= 1e3) return `${Number((us / 1e3).toFixed(us < 1e4 ? 1 : 0))} ms`;
+  return `${Math.round(us)} µs`;
+}
+
+/** @param {number} share */
+export const percent = (share) => share > 0 && share < 0.005 ? "<1%" : `${Math.round(share * 100)}%`;
+
+/** @param {number} seconds */
+export function ago(seconds) {
+  if (seconds >= 172800) return `${Math.floor(seconds / 86400)} days ago`;
+  if (seconds >= 7200) return `${Math.floor(seconds / 3600)} h ago`;
+  return seconds >= 120 ? `${Math.floor(seconds / 60)} min ago` : `${seconds} s ago`;
+}
+
+/** @param {number} unixMs */
+export const clock = (unixMs) => new Date(unixMs).toLocaleTimeString([], { hourCycle: "h23" });
+
+/** @param {string} host @param {number} port */
+export const address = (host, port) => `${host.includes(":") ? `[${host}]` : host}:${port}`;
+
+/**
+ * Bytes as `redis-cli` shows them. Invisible characters are escaped too, because they could hide or
+ * reorder a part of a name.
+ * @param {Bytes} name
+ */
+export function readable(name) {
+  if (typeof name === "string") return name.replace(/[\p{Cc}\p{Cf}]/gu, (it) => escaped(encodeURIComponent(it)));
+  return escaped(name.percent);
+}
+
+/** @param {string} encoded */
+const escaped = (encoded) => encoded.replace(/%(..)/g, (_, hex) => {
+  const code = parseInt(hex, 16);
+  return code >= 0x20 && code < 0x7f ? String.fromCharCode(code) : `\\x${hex.toLowerCase()}`;
+});
+
+/** Bytes for a path or a query. @param {Bytes} name */
+export const encoded = (name) => typeof name === "string" ? encodeURIComponent(name) : name.percent;

@@ -1,0 +1,83 @@
+// The banner above every tab: whether the cluster is healthy, and what to do if it is not.
+
+import { element, fill, find, withSwatch } from "./dom.js";
+import { address, clock, several } from "./format.js";
+
+/** @import { Member, State } from "./types.d.ts" */
+
+const STATUS_COLOURS = { alive: "var(--good)", suspect: "var(--warn)", dead: "var(--bad)", left: "var(--bad)" };
+/** The verdict and the list of nodes already show these problems. */
+const SHOWN = /^node \d+ is dead$|^\d+ of \d+ partitions have no leader$/;
+
+/** @param {State} state */
+export function showHealth(state) {
+  showVerdict(...verdict(state));
+  const { nodes, partitions, eventual } = state;
+  const layout = eventual
+    ? `${partitions.length} consensus and ${eventual.partitions} eventual partitions`
+    : several(partitions.length, "partition");
+  const copies = several(state.replication_factor, "copy", "copies");
+  fill("#who", `${several(nodes.length, "node")} · ${layout} · ${copies} of each key · seen from ${state.node_id}, version ${state.version}`);
+  fill("#members", ...nodes.map((node) => element("li", "", chip(node, node.node_id === state.node_id))));
+  fill("#problems", ...state.problems.filter((problem) => !SHOWN.test(problem)).map(sentence));
+  fill("#notes", ...state.notes.map(sentence));
+}
+
+/** Offers the pages of the other nodes. @param {State | null} state The last message. */
+export function showLoss(state) {
+  showVerdict("lost", `No connection to ${state?.node_id ?? "this node"}`);
+  if (!state) return;
+  // A node that is cut off takes the others for dead, so their last status does not matter.
+  const others = state.nodes.filter((node) => node.node_id !== state.node_id && node.ports.http > 0);
+  const links = others.map((node) => Object.assign(element("a", "", node.node_id), { href: pageOf(node) }));
+  fill("#who", `The page shows the state at ${clock(state.at)}, and keeps trying.`);
+  fill("#problems", ...links.length ? ["The cluster may still serve. See it from ", ...links.flatMap((link) => [link, " "])] : []);
+  fill("#notes");
+}
+
+/** The partitions that serve no keys. @param {State} state */
+export function unserved({ partitions, eventual }) {
+  return {
+    consensus: partitions.filter((partition) => !partition.leader).length,
+    eventual: eventual ? eventual.partitions - eventual.served : 0,
+  };
+}
+
+/** @param {State} state @returns {[mood: string, text: string]} */
+function verdict(state) {
+  const { consensus, eventual } = unserved(state);
+  const leaderless = `${consensus} of ${several(state.partitions.length, "partition")} without a leader`;
+  const unreached = `${eventual} of ${several(state.eventual?.partitions ?? 0, "eventual partition")} without a replica`;
+  if (consensus && state.eventual) return ["bad", `${leaderless}; ${eventual ? unreached : "eventual keyspaces are served"}`];
+  if (consensus || eventual) return ["bad", consensus ? leaderless : unreached];
+  const down = state.nodes.filter((node) => node.status !== "alive");
+  if (down.length > 2) return ["warn", `Serving, but ${down.length} nodes are down`];
+  if (down.length) return ["warn", `Serving, but ${down.map((node) => `${node.node_id} ${plight(node)}`).join(" and ")}`];
+  return state.problems.length ? ["warn", `Serving, with ${several(state.problems.length, "problem")}`] : ["good", "Healthy"];
+}
+
+/** @param {string} mood @param {string} text */
+function showVerdict(mood, text) {
+  find("#health").dataset.mood = mood;
+  fill("#state", text);
+  document.title = mood === "good" ? "Driftless" : `${text} · Driftless`;
+}
+
+/** @param {Member} node */
+const plight = (node) => node.status === "left" ? "has left" : `is ${node.status}`;
+
+/** The same tab at another node. @param {Member} node */
+const pageOf = (node) => `${location.protocol}//${address(node.host, node.ports.http)}/${location.hash}`;
+
+/** @param {Member} node @param {boolean} isOwn */
+function chip(node, isOwn) {
+  const label = withSwatch(STATUS_COLOURS[node.status], node.status === "alive" ? node.node_id : `${node.node_id} ${plight(node)}`);
+  if (!isOwn && node.status === "alive" && node.ports.http > 0) return Object.assign(element("a", node.status, label), { href: pageOf(node) });
+  return Object.assign(element("span", node.status, label), { ariaCurrent: isOwn ? "true" : null });
+}
+
+/** A message of the node, which has its commands between backticks. @param {string} text */
+function sentence(text) {
+  const parts = text.replace(/^./, (first) => first.toUpperCase()).split("`");
+  return element("p", "", ...parts.map((part, at) => at % 2 ? element("code", "", part) : part));
+}

@@ -1,0 +1,60 @@
+//! The status page at `GET /`. The files beside this one are the page, and `GET /live` feeds it.
+
+use axum::extract::Path;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+
+use super::Authenticated;
+use super::problem::Problem;
+
+/// The page loads nothing from other servers, and runs no script but its own files.
+const POLICY: &str = "default-src 'none'; connect-src 'self'; script-src 'self'; style-src 'self'; \
+                      img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+/// The files that the page loads.
+const FILES: [(&str, &str); 14] = [
+    ("page.css", include_str!("page.css")),
+    ("chart.js", include_str!("chart.js")),
+    ("commands.js", include_str!("commands.js")),
+    ("dom.js", include_str!("dom.js")),
+    ("format.js", include_str!("format.js")),
+    ("health.js", include_str!("health.js")),
+    ("keys.js", include_str!("keys.js")),
+    ("largest.js", include_str!("largest.js")),
+    ("main.js", include_str!("main.js")),
+    ("measures.js", include_str!("measures.js")),
+    ("nodes.js", include_str!("nodes.js")),
+    ("overview.js", include_str!("overview.js")),
+    ("partitions.js", include_str!("partitions.js")),
+    ("timeline.js", include_str!("timeline.js")),
+];
+
+/// `GET /`
+pub(super) async fn page(allowed: Result<Authenticated, Problem>) -> Response {
+    match allowed {
+        Ok(Authenticated) => respond("text/html; charset=utf-8", include_str!("page.html")),
+        Err(problem) => problem.page(),
+    }
+}
+
+/// `GET /page/<name>`. The files are the same for every cluster, so they need no login.
+pub(super) async fn file(Path(name): Path<String>) -> Result<Response, Problem> {
+    let found = FILES.iter().find(|(known, _)| *known == name);
+    let (_, text) = found.ok_or_else(|| Problem::not_found("The status page has no such file"))?;
+    let kind = match name.rsplit_once('.') {
+        Some((_, "css")) => "text/css; charset=utf-8",
+        _ => "text/javascript; charset=utf-8",
+    };
+    Ok(respond(kind, text))
+}
+
+fn respond(kind: &'static str, text: &'static str) -> Response {
+    let head = [
+        (header::CONTENT_TYPE, kind),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // After an upgrade, a browser must not mix files of two releases.
+        (header::CACHE_CONTROL, "no-cache"),
+    ];
+    (head, text).into_response()
+}

@@ -1,0 +1,117 @@
+// The JSON that the page reads. Only the type checker uses this file.
+
+/** Text, or the percent-encoding of other bytes. */
+export type Bytes = string | { percent: string };
+
+/** A message of `GET /live`. The optional fields come every ten seconds. */
+export interface State {
+  at: number;
+  node_id: string;
+  version: string;
+  replication_factor: number;
+  nodes: Member[];
+  partitions: (Placement & { leader: string | null })[];
+  eventual: { keyspaces: number[]; partitions: number; served: number; equal: number } | null;
+  eventual_layout: { partitions: Placement[] } | null;
+  problems: string[];
+  notes: string[];
+  events: { at: number; what: string }[];
+  history: Sample[];
+  commands?: Record<string, Record<string, CommandStats>>;
+  slow_log?: [id: number, at: number, us: number, words: Bytes[], client: string][] | null;
+}
+
+export interface Placement {
+  partition: number;
+  replicas: string[];
+  moving_to: string[] | null;
+}
+
+export interface Member {
+  node_id: string;
+  host: string;
+  status: "alive" | "suspect" | "dead" | "left";
+  ports: { redis: number; http: number };
+  stats: Stats | null;
+}
+
+/** `GET /stats` of one node. Nodes of older releases lack the optional fields. */
+export interface Stats {
+  version: string;
+  total_requests: number;
+  errors: number;
+  clients: number;
+  cpu_ms?: number;
+  keys: number;
+  keys_held?: number;
+  keys_by_type?: Record<string, number>;
+  log_bytes: number;
+  partitions_led: number;
+  partitions_held: number;
+  leads: { partition: number; keys?: number; commands?: number }[];
+  followers_behind?: Record<string, number>;
+  cross_partition_transactions?: number;
+  lock_waits?: number;
+  latency: Record<"read" | "write" | "fsync", number[]>;
+  backup?: { age_seconds: number | null; last_bytes: number; in_progress: boolean; error: string | null } | null;
+  room?: Room | null;
+  eventual?: Eventual;
+}
+
+export interface Footprint {
+  memory_bytes: number;
+  disk_bytes: number;
+}
+
+export interface Room extends Footprint {
+  memory_limit: number;
+  disk_limit: number;
+  data_bytes: number;
+  data_limit: number;
+  full: "memory" | "disk" | null;
+  holders?: Record<string, { bytes: number; share: number }>;
+  evicted_clients?: number;
+}
+
+export interface Eventual {
+  replicas: { state: string; records: number; tombstones: number }[];
+  rounds: number;
+  mismatches: number;
+  records_added: number;
+  records_removed: number;
+  compared_bytes: number;
+  stand_ins: number;
+  handovers: number;
+  early_sweeps: number;
+}
+
+/** Ten seconds of the cluster. */
+export interface Sample {
+  at: number;
+  commands: number;
+  errors: number;
+  read: number[];
+  write: number[];
+  nodes: Record<string, Footprint>;
+}
+
+export interface CommandStats {
+  calls: number;
+  total_us: number;
+  failed: number;
+  rejected: number;
+  latency: number[];
+}
+
+/** `GET /keys/largest` */
+export interface Largest extends Estimate {
+  exact: boolean;
+  prefixes: (Estimate & { prefix: Bytes })[];
+  largest: { key: Bytes; key_length: number; type: string | null; bytes: number }[];
+}
+
+export interface Estimate {
+  keys: number;
+  bytes: number;
+  sampled: number;
+}
