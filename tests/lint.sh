@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs ruff, ESLint and ShellCheck on the programs that drive locks and queues, and ESLint and
-# TypeScript on the simulator's page, and ruff and mypy on its script for mutants and on the test of
+# TypeScript on the web pages, and ruff and mypy on its script for mutants and on the test of
 # failovers. Installs missing linters in target/tools.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -44,7 +44,9 @@ PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null {failove
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null --follow-imports skip busy.py
 lint "$tools/node_modules/.bin/eslint" {bullmq,eslint.config,locks,pipelines,sentinel}.cjs
 rules=$PWD/eslint.config.cjs
-cd ../../sim/src/trace/page
-# TypeScript knows the names that a browser defines, and checks them.
-lint "$tools/node_modules/.bin/eslint" --config "$rules" --rule 'no-undef: off' ./*.js
-lint "$tools/node_modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2023 --module es2022 ./*.js
+cd ../..
+for page in sim/src/trace/page node/src/doors/http/page; do
+    # TypeScript knows the names that a browser defines, and checks them.
+    lint "$tools/node_modules/.bin/eslint" --config "$rules" --rule 'no-undef: off' "$page"/*.js
+    lint "$tools/node_modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2023 --module es2022 "$page"/*.js
+done

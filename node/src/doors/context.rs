@@ -50,7 +50,9 @@ impl Context {
     /// Ends a sample of the history.
     pub(super) fn end_sample(&self) {
         let span = SPAN.as_millis() as u64;
-        self.history().note(clock::wall().0 / span * span, &self.status.engines());
+        let (at, engines) = (clock::wall().0 / span * span, self.status.engines());
+        self.status.footprints.note(at, &engines);
+        self.history().note(at, &engines);
     }
 
     /// The samples of the last hour that ended after `at`.

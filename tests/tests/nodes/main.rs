@@ -43,6 +43,7 @@ mod restore;
 mod room;
 mod routine;
 mod settings;
+mod status_page;
 mod tls;
 mod transfers;
 mod two_keyspaces;
