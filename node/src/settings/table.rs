@@ -345,8 +345,8 @@ Extras {
     /// Compress what this node sends to other nodes
     compress_links: bool = false,
         env "DRIFTLESS_COMPRESS_LINKS", value "BOOL";
-    /// Seconds of history to keep for `restore` and `export --until`, such as 24h, as far as the disk
-    /// has room; 0: none
+    /// Seconds of history to keep for `restore` and `export --until`, such as 24h, as far as the
+    /// disk has room; 0: none
     retention_s: u32 = 0,
         env "DRIFTLESS_RETENTION_S", value "SECONDS", in 0..=MOST_NUMBER;
     /// Number of days whose first backup stays in backup-dir, in addition to backup-keep
