@@ -39,20 +39,14 @@ impl Clock {
 }
 
 /// The start of a clock that includes time in suspension. [`Instant`] does not include it.
-#[cfg(all(target_os = "linux", not(madsim)))]
+#[cfg(not(madsim))]
 #[derive(Clone, Copy, Debug)]
 struct Origin(Duration);
 
-#[cfg(all(target_os = "linux", not(madsim)))]
+#[cfg(not(madsim))]
 impl Origin {
     fn now() -> Self {
-        use rustix::time::{ClockId, clock_gettime};
-        let since_boot = clock_gettime(ClockId::Boottime);
-        let nanoseconds = since_boot.tv_nsec.unsigned_abs();
-        Self(
-            Duration::from_secs(since_boot.tv_sec.unsigned_abs())
-                + Duration::from_nanos(nanoseconds),
-        )
+        Self(crate::system::time_since_boot())
     }
 
     fn elapsed(self) -> Duration {
@@ -60,8 +54,8 @@ impl Origin {
     }
 }
 
-/// A simulated machine is never suspended. On systems other than Linux, suspension is untested.
-#[cfg(not(all(target_os = "linux", not(madsim))))]
+/// A simulated machine is never suspended.
+#[cfg(madsim)]
 use Instant as Origin;
 
 impl Default for Clock {

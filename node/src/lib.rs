@@ -34,6 +34,8 @@ mod s3;
 pub mod saves;
 pub mod settings;
 pub mod status;
+#[doc(hidden)]
+pub mod system;
 mod throttle;
 pub mod tls;
 pub mod unicode;

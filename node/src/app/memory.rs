@@ -1,6 +1,6 @@
 //! Keeps the system's work on memory out of the turns of engines.
 
-use driftless::NodeError;
+use driftless::{NodeError, system};
 
 /// Lets a thread of its own return freed memory to the system. To take memory back costs the kernel
 /// a millisecond for about 10 MB. Call this before any other thread starts.
@@ -17,11 +17,9 @@ pub(super) fn check_build() {
     }
 }
 
-/// Keeps memory in small pages. The kernel clears a huge page at its first use, which may take
-/// milliseconds of a turn.
+/// See [`system::avoid_huge_pages`].
 pub(super) fn avoid_huge_pages() {
-    #[cfg(target_os = "linux")]
-    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
+    if let Err(error) = system::avoid_huge_pages() {
         tracing::debug!(%error, "the system may use huge pages");
     }
 }

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use driftless::net;
+use driftless::{net, system};
 use rustix::process::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -34,7 +34,7 @@ pub(super) fn of_node() -> io::Result<impl Future<Output = io::Result<()>>> {
 /// Returns after a signal to stop, or when the terminal closes. Nodes outlive their terminal, so
 /// the command that has started them must stop them.
 pub(super) async fn stop_or_hangup() -> io::Result<()> {
-    if runs_under_nohup() {
+    if system::ignores_hangups() {
         return net::stop_signal().await;
     }
     let mut hangups = net::Hangups::listen()?;
@@ -43,12 +43,4 @@ pub(super) async fn stop_or_hangup() -> io::Result<()> {
         asked = net::stop_signal() => asked,
         () = hangups.next() => Ok(()),
     }
-}
-
-/// Whether this process was started with SIGHUP ignored.
-fn runs_under_nohup() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & 1 << (Signal::HUP.as_raw() - 1) != 0)
 }

@@ -19,6 +19,7 @@ use super::names::{file_name, parse_name};
 use super::private::{create_directory, private_file};
 use super::retention::Retention;
 use super::sweeper::{Job, Sweeper};
+use crate::system;
 
 /// Files that are open at a time.
 const OPEN_FILES: usize = 16;
@@ -149,7 +150,7 @@ impl Disk for Directory {
             if let Err(error) = opened.sync_data() {
                 tracing::warn!(?file, %error, "writes of an earlier run did not reach the disk");
             }
-            drop_cache(&opened, 0, None)?;
+            system::drop_cache(&opened)?;
         }
         read_piece(&opened, file, from, most)
     }
@@ -318,24 +319,12 @@ fn read_blocks(
     FileContent { bytes: bytes.into(), unreadable }
 }
 
-/// Drops the clean pages of a range from the page cache, and starts to write the others. Without a
-/// length, the range goes to the end of the file.
-#[cfg(target_os = "linux")]
-pub(super) fn drop_cache(file: &File, from: u64, length: Option<NonZeroU64>) -> io::Result<()> {
-    Ok(rustix::fs::fadvise(file, from, length, rustix::fs::Advice::DontNeed)?)
-}
-
-/// Other systems have no such call.
-#[cfg(not(target_os = "linux"))]
-pub(super) fn drop_cache(_file: &File, _from: u64, _length: Option<NonZeroU64>) -> io::Result<()> {
-    Ok(())
-}
-
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 mod tests {
     use super::*;
 
     /// Bytes that this thread has caused to be read from disks.
+    #[cfg(target_os = "linux")]
     fn read_from_disks() -> u64 {
         let counts = fs::read_to_string("/proc/thread-self/io").expect("Linux counts them");
         let count = counts.lines().find_map(|line| line.strip_prefix("read_bytes: "));
@@ -399,11 +388,12 @@ mod tests {
     fn the_room_is_at_most_the_size_of_the_volume() {
         let path = std::env::temp_dir().join(format!("driftless-room-{}", std::process::id()));
         let room = Directory::open(&path).unwrap().room().unwrap();
-        let volume = rustix::fs::statvfs(&path).unwrap();
+        let volume = system::volume(&path).unwrap();
         fs::remove_dir_all(&path).unwrap();
-        assert!((1..=volume.f_blocks * volume.f_frsize).contains(&room), "{room} bytes");
+        assert!((1..=volume.size).contains(&room), "{room} bytes");
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn files_are_read_from_the_disk_and_not_from_the_page_cache() {
         // Directories for temporary files may be in memory. This program is on a disk.

@@ -8,7 +8,7 @@ use std::sync::Weak;
 use std::sync::mpsc::{Sender, channel};
 use std::{io, thread};
 
-use super::directory::drop_cache;
+use crate::system::start_writeback;
 
 /// The way to that thread, which ends with it.
 #[derive(Debug)]
@@ -56,9 +56,10 @@ impl Drop for Sweeper {
 
 fn run(job: Job) {
     match job {
-        // The next sync reports errors.
         Job::WriteBack(file, length) => {
-            _ = file.upgrade().map(|it| drop_cache(&it, 0, Some(length)));
+            if let Some(file) = file.upgrade() {
+                start_writeback(&file, length);
+            }
         }
         Job::Close(file) => drop(file),
         Job::Remove(path) => match fs::remove_file(&path) {

@@ -165,11 +165,11 @@ fn accept<F: Future<Output = ()> + Send + 'static>(
             let place = places.clone().acquire_owned().await;
             let Ok(place) = place else { return };
             let Ok(memory) = memory.clone().acquire_owned().await else { return };
-            let next = poll_fn(|task| listener.poll_accept(task)).await;
-            let keepalive = context.runtime_settings.keepalive();
-            match next.and_then(|stream| net::set_up_client(&stream, keepalive).map(|()| stream)) {
+            match poll_fn(|task| listener.poll_accept(task)).await {
                 Ok(stream) if !net::may_keep(claimant, &stream) => (),
                 Ok(stream) => {
+                    // If the connection is broken already, its first read shows that.
+                    let _ = net::set_up_client(&stream, context.runtime_settings.keepalive());
                     let (context, serve) = (context.clone(), serve.clone());
                     net::spawn(async move {
                         serve_accepted(&context, port, stream, place, &*serve).await;

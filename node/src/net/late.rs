@@ -13,6 +13,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::real::{BoundPort, bind};
+use crate::system::ephemeral_ports;
 
 /// Time that a start waits for a port. Most connections end sooner.
 const AT_START: Duration = Duration::from_secs(2);
@@ -76,10 +77,4 @@ async fn is_held_by_chance(mut address: SocketAddr) -> bool {
     }
     let answer = timeout(AT_START, dial(address)).await;
     matches!(answer, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
-}
-
-fn ephemeral_ports() -> Option<RangeInclusive<u16>> {
-    let text = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok()?;
-    let mut ends = text.split_whitespace().map(str::parse);
-    Some(ends.next()?.ok()?..=ends.next()?.ok()?)
 }

@@ -16,6 +16,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 
 use super::late::bind_when_free;
+use crate::system::BALANCES_SHARED_PORTS;
 
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 1_024;
@@ -60,15 +61,19 @@ pub(super) struct DetachedSocket(StdStream);
 pub struct Datagrams(UdpSocket);
 
 /// Binds an address `count` times, for as many threads. The system distributes connections over
-/// them.
+/// them. If it cannot, the threads share one socket, and the first to be ready gets a connection.
 pub async fn bind_ports(address: SocketAddr, count: u8) -> io::Result<Vec<Option<BoundPort>>> {
     // A shared port would bind even if an unrelated process uses it. So it is bound alone first.
     let alone = bind(address, false)?;
     if count == 1 {
         return Ok(vec![Some(BoundPort::now(alone))]);
     }
+    let port = |listener| Some(BoundPort::now(listener));
+    if !BALANCES_SHARED_PORTS {
+        return (0..count).map(|_| alone.try_clone().map(port)).collect();
+    }
     drop(alone);
-    (0..count).map(|_| bind(address, true).map(|listener| Some(BoundPort::now(listener)))).collect()
+    (0..count).map(|_| bind(address, true).map(port)).collect()
 }
 
 pub(super) fn bind(address: SocketAddr, shared: bool) -> io::Result<StdListener> {
@@ -108,9 +113,11 @@ impl Listener {
     pub fn poll_accept(&mut self, context: &mut Context<'_>) -> Poll<io::Result<TcpStream>> {
         loop {
             match &mut self.0 {
-                Port::Now(listener) => {
-                    return listener.poll_accept(context).map_ok(|(stream, _)| stream);
-                }
+                Port::Now(listener) => match ready!(listener.poll_accept(context)) {
+                    // On macOS, this is a client that has reset its connection in the backlog.
+                    Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => (),
+                    accepted => return Poll::Ready(accepted.map(|(stream, _)| stream)),
+                },
                 Port::Later(binding) => self.0 = Port::Now(ready!(binding.as_mut().poll(context))),
             }
         }

@@ -482,11 +482,12 @@ fn the_core_has_no_standard_library() {
     }
 }
 
-/// These files set up the allocator, which is written in C.
-const UNSAFE: [&str; 2] = ["node/src/app/allocator.rs", "sim/src/memory.rs"];
+/// These files call C: the allocator, and the functions of macOS that rustix lacks.
+const UNSAFE: [&str; 3] =
+    ["node/src/app/allocator.rs", "node/src/system/macos.rs", "sim/src/memory.rs"];
 
 #[test]
-fn only_the_allocator_needs_unsafe_code() {
+fn only_calls_of_c_need_unsafe_code() {
     let mut wrong = Vec::new();
     for source in sources(&ALL) {
         if !source.code.contains("unsafe") || UNSAFE.iter().any(|file| source.path.ends_with(file))

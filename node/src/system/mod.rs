@@ -1,0 +1,74 @@
+//! Everything that differs between Linux and macOS. Each system has one file, and both files have
+//! the same items. The program and the tests use some of them, but they are no stable interface.
+//!
+//! Syncs are deliberately absent. On macOS, `fsync` leaves bytes in the cache of the drive, and
+//! `File::sync_data` and `File::sync_all` already ask for `F_FULLFSYNC` instead.
+#![cfg_attr(madsim, allow(unused, reason = "the simulation has its own clock and network"))]
+
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(target_os = "macos")]
+mod macos;
+
+#[cfg(target_os = "linux")]
+use linux as native;
+#[cfg(target_os = "macos")]
+use macos as native;
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
+compile_error!("Driftless runs on Linux and macOS");
+
+pub(crate) use native::{
+    BALANCES_SHARED_PORTS, OPEN_FILES, drop_cache, ephemeral_ports, held, memory_limits,
+    start_writeback, time_since_boot, usage, volume,
+};
+pub use native::{avoid_huge_pages, ignores_hangups, memory_of, raise_file_limit};
+
+/// The physical memory of a process, in bytes.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Memory {
+    /// What the process has now.
+    pub resident: u64,
+    /// The most that it has had.
+    pub peak: u64,
+}
+
+/// The bytes of this process that count towards a limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Held {
+    pub(crate) total: usize,
+    /// The part that belongs to the allocator, whether in use or freed.
+    pub(crate) heap: usize,
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::*;
+    use crate::machine::{self, Counted};
+
+    #[test]
+    fn the_memory_limit_is_at_most_the_memory_of_the_machine() {
+        let limit = machine::memory().expect("a machine has a limit").bytes;
+        let machine = usage().expect("the system measures it").system_memory;
+        assert!((64 << 20..=machine).contains(&limit), "{limit} of {machine} bytes");
+    }
+
+    #[test]
+    fn the_memory_of_this_process_is_known() {
+        let used = std::hint::black_box(vec![1_u8; 8 << 20]);
+        // The counters of the system may lag.
+        let least = used.len() / 2;
+        let memory = memory_of(std::process::id()).expect("this process runs");
+        assert!(memory.resident.min(memory.peak) >= least as u64, "{memory:?}");
+        let held = held(Counted::Resident).expect("the system measures it");
+        assert!((least..=held.total).contains(&held.heap), "{held:?}");
+    }
+
+    #[test]
+    fn an_outgoing_connection_gets_an_ephemeral_port() {
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = std::net::TcpStream::connect(server.local_addr().unwrap()).unwrap();
+        let ports = ephemeral_ports().expect("the system names them");
+        assert!(ports.contains(&client.local_addr().unwrap().port()), "{ports:?}");
+    }
+}
