@@ -13,6 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::cargo::build;
 use crate::http::get;
+use crate::process::peak_bytes;
 
 /// The time limit of every wait. It is generous, because test machines are busy.
 pub const PATIENCE: Duration = Duration::from_mins(1);
@@ -99,6 +100,8 @@ impl Cluster {
     /// A cluster without nodes. `data`: an existing directory for their data directories.
     pub fn empty(data: Option<&Path>) -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
+        // Tests open thousands of connections, and a shell on macOS allows 256 files.
+        driftless::system::raise_file_limit().expect("a process may raise its own limit");
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("driftless-test-{}-{number}", std::process::id());
         let directory = std::env::temp_dir().join(name);
@@ -253,13 +256,7 @@ impl Cluster {
 
     /// Peak memory of a node's process, in bytes.
     pub fn most_memory(&self, at: usize) -> u64 {
-        let process = self.nodes[at].process.as_ref().expect("only a running node has memory");
-        let status = fs::read_to_string(format!("/proc/{}/status", process.id()));
-        let status = status.expect("the system describes its processes");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-        let kilobytes = line.and_then(|line| line.trim().strip_suffix(" kB"));
-        let number = kilobytes.and_then(|number| number.parse::<u64>().ok());
-        number.expect("the system measures it in kilobytes") << 10
+        peak_bytes(self.process(at))
     }
 
     /// The process id of a node.

@@ -1,9 +1,11 @@
-//! Processor time and memory of a process.
+//! Processor time and memory of a process. Only the memory is known on macOS.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
+
+use driftless::system::memory_of;
 
 /// Processor time that the present threads of a process have used, in user and system mode. The
 /// sum for the whole process has steps of 10 ms, too coarse for short measurements.
@@ -42,24 +44,15 @@ pub fn written_bytes(process: u32) -> u64 {
 
 /// Resident memory of a process, in bytes.
 pub fn resident_bytes(process: u32) -> u64 {
-    status(process, "VmRSS:")
+    memory_of(process).expect("the process runs").resident
 }
 
 /// Peak resident memory of a process, in bytes.
 pub fn peak_bytes(process: u32) -> u64 {
-    status(process, "VmHWM:")
+    memory_of(process).expect("the process runs").peak
 }
 
-/// A field of a process's status that is an amount of memory, in bytes.
-fn status(process: u32, field: &str) -> u64 {
-    let path = format!("/proc/{process}/status");
-    let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
-    let line = text.lines().find_map(|line| line.strip_prefix(field));
-    let kilobytes = line.and_then(|line| line.split_whitespace().next());
-    kilobytes.and_then(|text| text.parse::<u64>().ok()).expect("a process has memory") << 10
-}
-
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
 

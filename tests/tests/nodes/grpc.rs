@@ -235,8 +235,8 @@ fn invalid_bytes_end_only_their_connection() {
     let cluster = Cluster::start(1, &[]);
     let mut stream =
         std::net::TcpStream::connect(cluster.grpc_address(0)).expect("the door is open");
-    let _ = stream.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n\x00\xff\xff\xff no frames at all");
     stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    let _ = stream.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n\x00\xff\xff\xff no frames at all");
     let ended = stream.read_to_end(&mut Vec::new());
     let reset = |error: &std::io::Error| error.kind() == std::io::ErrorKind::ConnectionReset;
     assert!(

@@ -6,6 +6,8 @@
 
 mod answers;
 mod as_written;
+// macOS cannot cap the memory of a process.
+#[cfg(target_os = "linux")]
 mod bounds;
 mod channels;
 mod cli;
@@ -46,6 +48,7 @@ mod settings;
 mod tls;
 mod transfers;
 mod two_keyspaces;
+mod ulimit;
 mod until;
 mod users;
 mod watch;

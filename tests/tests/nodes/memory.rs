@@ -2,10 +2,9 @@
 
 use std::io::{BufReader, Read, Write};
 use std::net::TcpStream;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, binary, until};
+use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::process::resident_bytes;
 use redis::{Commands, Connection};
 
@@ -78,12 +77,14 @@ fn a_client_that_does_not_read_uses_bounded_memory() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn capped_nodes_serve_a_modest_client_among_greedy_ones() {
     let arguments =
         "greedy --seed 1 --seconds 1 --clients 100 --only slow-readers+writers,get+append:alone";
-    let mut measure = Command::new(env!("CARGO_BIN_EXE_measure"));
-    let run = measure.args(arguments.split(' ')).arg("--program").arg(binary()).output();
+    let mut measure = std::process::Command::new(env!("CARGO_BIN_EXE_measure"));
+    let program = driftless_tests::cluster::binary();
+    let run = measure.args(arguments.split(' ')).arg("--program").arg(program).output();
     let output = run.expect("the program starts");
     let text = [output.stdout, output.stderr].concat();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&text));

@@ -133,6 +133,7 @@ fn send(address: SocketAddr, bytes: &[u8]) -> Vec<TcpStream> {
     for _ in 0..AT_ONCE {
         let mut stream = TcpStream::connect(address).expect("the node takes connections");
         stream.set_write_timeout(Some(Duration::from_secs(5))).expect("a timeout can be set");
+        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
         // The node may close the connection before all bytes are sent.
         let _ = stream.write_all(bytes);
         streams.push(stream);
@@ -144,7 +145,6 @@ fn send(address: SocketAddr, bytes: &[u8]) -> Vec<TcpStream> {
 fn read_answer(mut stream: TcpStream) -> Vec<u8> {
     let mut answer = Vec::new();
     let _ = stream.shutdown(std::net::Shutdown::Write);
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
     if let Err(error) = stream.read_to_end(&mut answer) {
         let kind = error.kind();
         assert_eq!(kind, std::io::ErrorKind::ConnectionReset, "the node closes the connection");
@@ -196,8 +196,10 @@ fn invalid_datagrams_do_no_harm() {
     bystander.is_served();
     let before = peak_bytes(cluster.process(0));
     let socket = UdpSocket::bind("127.0.0.1:0").expect("there is a free port");
+    // By default, macOS sends no datagram of more than 9 KiB.
+    let longest = if cfg!(target_os = "macos") { 9_000 } else { 60_000 };
     for round in 0..200 {
-        for length in [0, 1, 7, 8, 40, 1_400, 60_000] {
+        for length in [0, 1, 7, 8, 40, 1_400, longest] {
             let bytes = noise(length, round);
             socket.send_to(&bytes, cluster.nodes_address(0)).expect("a datagram can be sent");
         }

@@ -12,6 +12,8 @@ fn routine(words: &str) -> (bool, String) {
     (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 
+/// A cut needs a second loopback address.
+#[cfg(target_os = "linux")]
 #[test]
 fn no_workload_notices_a_cut_or_a_kill() {
     let (passed, said) = routine("--partitions 2 --events cut,kill");

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use driftless::system::memory_of;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::info::connect;
 use redis::{Connection, Value};
@@ -131,13 +132,9 @@ fn compare(one: &mut Connection, other: &mut Connection, keys: usize) -> Result<
 fn client(port: u16, flag: &str, file: &Path) -> Result<u64, Failure> {
     let mut child =
         Command::new(binary()).args(["cli", "-p", &port.to_string(), flag]).arg(file).spawn()?;
-    let (status, mut peak) = (format!("/proc/{}/status", child.id()), 0);
+    let mut peak = 0;
     loop {
-        // A process that has ended has no such line.
-        let text = fs::read_to_string(&status)?;
-        let line = text.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-        let kilobytes = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
-        peak = kilobytes.map_or(peak, |kilobytes| kilobytes << 10);
+        peak = memory_of(child.id()).map_or(peak, |memory| memory.peak);
         match child.try_wait()? {
             Some(status) if status.success() => return Ok(peak),
             Some(_) => return Err(format!("cli {flag} has failed").into()),

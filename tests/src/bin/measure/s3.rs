@@ -4,9 +4,10 @@ mod seaweed;
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 
+use driftless::system::memory_of;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::http::get;
 use driftless_tests::info::connect;
@@ -162,11 +163,7 @@ fn client(server: &Seaweed, cluster: &Cluster, words: [&str; 2]) -> Command {
 fn finish(client: &mut Command) -> Result<Result<u64, String>, Failure> {
     let (mut child, mut peak) = (client.spawn()?, 0);
     while child.try_wait()?.is_none() {
-        // A process that has ended has no such line.
-        let status = fs::read_to_string(format!("/proc/{}/status", child.id()))?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-        let kilobytes = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
-        peak = kilobytes.map_or(peak, |kilobytes| kilobytes << 10);
+        peak = memory_of(child.id()).map_or(peak, |memory| memory.peak);
         thread::park_timeout(Duration::from_millis(10));
     }
     let output = child.wait_with_output()?;

@@ -13,12 +13,13 @@ mod transactions;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::OnceLock;
 
 use driftless::answer::{Answer, put_command};
 use driftless_core::resp::Extent;
 use driftless_tests::cluster::{Cluster, PATIENCE, binary, until};
+
+use crate::ulimit;
 
 /// The memory of a node, as `ulimit -d` counts it.
 const CAP: usize = 256 << 20;
@@ -37,18 +38,7 @@ fn capped() -> &'static Path {
 
 /// Writes a script of this name that runs a program within [`CAP`], by a flag of `ulimit`.
 fn limited(program: &Path, flag: &str, name: &str) -> PathBuf {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let text = format!(
-        "#!/bin/sh\nulimit -c 0 && ulimit {flag} {} && exec '{}' \"$@\"\n",
-        CAP >> 10,
-        program.display()
-    );
-    // A file that is open for writing cannot be run, and a process that another test starts would
-    // inherit it from this one.
-    let mut write = Command::new("sh");
-    write.args(["-c", r#"printf %s "$1" >"$0" && chmod +x "$0""#]).arg(&path).arg(text);
-    assert!(write.status().expect("there is a shell").success(), "the script is written");
-    path
+    ulimit::script(program, &format!("{flag} {}", CAP >> 10), name)
 }
 
 /// One node within [`CAP`] and [`BOUND`].

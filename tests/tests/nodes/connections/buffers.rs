@@ -1,7 +1,5 @@
 //! Clients that send more than they read, and clients that vanish.
 
-use std::net::SocketAddr;
-
 use driftless_tests::cluster::{Cluster, until};
 
 use crate::connections::client::{Client, encode};
@@ -71,8 +69,9 @@ fn a_waiting_client_that_hangs_up_behind_many_commands_takes_no_element() {
 }
 
 /// Whether the system has a keepalive timer for the node's end of a connection.
+#[cfg(target_os = "linux")]
 fn is_probed(client: &Client) -> bool {
-    let end = |address: std::io::Result<SocketAddr>| {
+    let end = |address: std::io::Result<std::net::SocketAddr>| {
         format!("0100007F:{:04X}", address.expect("it is connected").port())
     };
     let ends = [end(client.socket().peer_addr()), end(client.socket().local_addr())];
@@ -81,6 +80,7 @@ fn is_probed(client: &Client) -> bool {
     rows.any(|row| row[1..3] == ends && row[5].starts_with("02:"))
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn all_doors_probe_their_clients() {
     let cluster = Cluster::start(1, &[]);

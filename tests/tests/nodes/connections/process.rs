@@ -9,9 +9,10 @@ use std::process::{Child, Command, Stdio};
 
 use driftless_tests::cluster::{Cluster, binary, free_port, until};
 use driftless_tests::http::request;
-use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::connections::client::Client;
+use crate::ulimit;
 
 /// A lone node whose log goes where the test wants it.
 struct Node {
@@ -54,12 +55,9 @@ impl Drop for Node {
     }
 }
 
-fn pid(process: u32) -> Pid {
-    Pid::from_raw(process.cast_signed()).expect("a process has a number")
-}
-
 fn signal(process: u32, signal: Signal) {
-    kill_process(pid(process), signal).expect("a child can be signalled");
+    let process = Pid::from_raw(process.cast_signed()).expect("a process has a number");
+    kill_process(process, signal).expect("a child can be signalled");
 }
 
 fn metric(http: SocketAddr, headers: &[(&str, &str)], name: &str) -> u64 {
@@ -77,10 +75,16 @@ fn log_lines(node: &Node, count: usize) {
     assert_eq!([client.ask("AUTH right"), client.ask("SET k v")], ["OK", "OK"]);
 }
 
+/// A file that takes no bytes. macOS has no device that is always full.
+fn full_disk() -> Stdio {
+    let file =
+        if cfg!(target_os = "linux") { File::create("/dev/full") } else { File::open("/dev/null") };
+    file.expect("the system has this device").into()
+}
+
 #[test]
 fn a_node_serves_and_stops_whatever_happens_to_its_log() {
     let arguments = ["--password", "right"];
-    let full_disk = || File::create("/dev/full").expect("Linux has it").into();
     let mut closed_pipe = Node::start(&arguments, Stdio::piped);
     (closed_pipe.process.stdout, closed_pipe.process.stderr) = (None, None);
     for mut node in [Node::start(&arguments, full_disk), closed_pipe] {
@@ -106,9 +110,8 @@ fn a_node_serves_and_stops_whatever_happens_to_its_log() {
 #[test]
 fn clients_of_all_doors_leave_files_for_the_disk_and_for_other_nodes() {
     const FILES: u64 = 200;
-    let mut cluster = Cluster::start(1, &[]);
-    let limit = Rlimit { current: Some(FILES), maximum: Some(FILES) };
-    prlimit(Some(pid(cluster.process(0))), Resource::Nofile, limit).expect("it can be lowered");
+    let program = ulimit::script(binary(), &format!("-n {FILES}"), "few-files");
+    let mut cluster = Cluster::start_program(&program, 1, &[]);
     let mut writer = Client::connect(cluster.address(0));
     assert_eq!(writer.ask("SET k v"), "OK");
     let doors = [cluster.address(0), cluster.cluster_address(0), cluster.lines_address(0)];
