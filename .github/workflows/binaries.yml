@@ -1,0 +1,51 @@
+# Builds the shipped binaries with the profile `dist`, and runs a cluster with each. CI calls this
+# for every change, so that a release is never their first build.
+name: Binaries
+
+on: workflow_call
+
+permissions:
+  contents: read
+
+jobs:
+  build:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {runner: ubuntu-24.04, target: x86_64-unknown-linux-musl}
+          - {runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-musl}
+          - {runner: macos-15, target: aarch64-apple-darwin}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 45
+    env:
+      TARGET: ${{ matrix.target }}
+    steps:
+      - uses: actions/checkout@v4
+      # The image's first stage, so that the image and the archive hold the same binary.
+      - name: Build for Linux
+        if: runner.os == 'Linux'
+        run: |
+          docker build --file node/packaging/Dockerfile --target build --tag build .
+          docker cp "$(docker create build):/out/driftless" driftless
+      - name: Build for macOS
+        if: runner.os == 'macOS'
+        run: |
+          rustup toolchain install 1.95 --profile minimal
+          cargo +1.95 build --locked --profile dist -p driftless --bin driftless --target "$TARGET"
+          cp "target/$TARGET/dist/driftless" driftless
+      - name: Compare the version with the tag
+        if: github.ref_type == 'tag'
+        run: test "$(./driftless --version)" = "driftless ${GITHUB_REF_NAME#v}"
+      - name: Run a cluster
+        run: ./driftless demo
+      - name: Pack
+        env:
+          # Otherwise the tar of macOS adds a hidden file for the attributes of each file.
+          COPYFILE_DISABLE: "1"
+        run: tar -czf "driftless-$TARGET.tar.gz" driftless LICENSE CHANGELOG.md
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.target }}
+          path: driftless-*.tar.gz
+          retention-days: 7
