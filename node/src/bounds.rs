@@ -5,8 +5,8 @@ use driftless_core::budget::Budget;
 use driftless_core::config::Limits;
 use driftless_core::resp::Size;
 
-use crate::machine;
 use crate::settings::Settings;
+use crate::system;
 
 /// The bound on a machine with very little memory.
 const LEAST: u64 = 1 << 20;
@@ -30,7 +30,7 @@ impl Bounds {
     /// The bounds of a node with these settings.
     pub fn of(settings: &Settings) -> Self {
         match settings.own.max_result_bytes {
-            0 => machine::memory().map_or_else(Self::default, |it| Self::for_memory(it.bytes)),
+            0 => system::memory_limit().map_or_else(Self::default, |it| Self::for_memory(it.bytes)),
             bytes => Self::with_result(bytes),
         }
     }

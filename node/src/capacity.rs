@@ -6,8 +6,8 @@ use driftless_core::EngineId;
 use driftless_core::budget::{Budget, Holder};
 use driftless_core::room::{Capacity, Policy, Usage};
 
-use crate::machine::{self, Bound};
 use crate::settings::Settings;
+use crate::system::{self, Bound};
 
 /// The limits of a node, shared by its engines.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ impl Capacities {
         let own = &settings.own;
         let usages = vec![Usage::default(); settings.shared.engines.into()];
         let state = State { max_memory: own.maxmemory.0, policy: own.maxmemory_policy, usages };
-        Self { bound: machine::memory(), max_disk: own.max_disk.0, state: Mutex::new(state) }
+        Self { bound: system::memory_limit(), max_disk: own.max_disk.0, state: Mutex::new(state) }
     }
 
     /// Changes `maxmemory`, and logs the new limit.

@@ -19,7 +19,6 @@ pub mod link;
 pub mod local_client;
 pub mod log;
 pub mod long_commands;
-mod machine;
 mod memory;
 pub mod net;
 pub mod node;

@@ -53,7 +53,7 @@ pub fn start(format: LogFormat, level: &str) -> Result<(), NodeError> {
     started.map_err(|error| NodeError::setting("log", error.to_string()))?;
     let writer = thread::Builder::new()
         .name("log".to_owned())
-        .stack_size(crate::machine::SMALL_STACK)
+        .stack_size(crate::system::SMALL_STACK)
         .spawn(write_lines);
     writer.map_err(NodeError::system("starting a thread"))?;
     std::panic::set_hook(Box::new(report_panic));

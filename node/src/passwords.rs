@@ -231,7 +231,7 @@ fn hash(given: &str) -> Option<String> {
 fn matches(given: &str, hash: &str) -> bool {
     let Ok(hash) = PasswordHash::new(hash) else { return false };
     // A small node takes the hashes that nodes make, and those within an eighth of its memory.
-    let memory = crate::machine::memory().map_or(u64::MAX, |bound| bound.bytes);
+    let memory = crate::system::memory_limit().map_or(u64::MAX, |bound| bound.bytes);
     let most = ((memory / 8) >> 10).clamp(32 << 10, MOST_MEMORY.into());
     let modest = Params::try_from(&hash)
         .is_ok_and(|params| u64::from(params.m_cost()) <= most && params.t_cost() <= MOST_ROUNDS);

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use driftless_core::command::connection::Process;
 
-use crate::machine::Counted;
-use crate::system::{self, Held};
+#[doc(inline)]
+pub use crate::system::Volume;
+use crate::system::{self, Counted, Held};
 
 static ALLOCATOR: OnceLock<Box<dyn Fn() -> Option<usize> + Send + Sync>> = OnceLock::new();
 
@@ -61,15 +62,6 @@ pub fn open_files() -> Option<OpenFiles> {
     Some(OpenFiles { open, most })
 }
 
-/// Size of a file system, in bytes.
-#[derive(Clone, Copy, Debug)]
-pub struct Volume {
-    /// Space left for this process.
-    pub free: u64,
-    /// Total space.
-    pub size: u64,
-}
-
 /// The file system of a directory, if its size is known. Some report none, such as ramfs.
 pub fn volume(directory: &Path) -> Option<Volume> {
     system::volume(directory).filter(|volume| volume.size > 0)
@@ -77,13 +69,19 @@ pub fn volume(directory: &Path) -> Option<Volume> {
 
 #[cfg(all(test, not(madsim)))]
 mod tests {
-    use super::*;
+    use crate::usage::*;
 
     #[test]
     fn half_of_the_freed_memory_counts_as_held() {
         let held = Held { total: 100, heap: 80 };
         let counted = [None, Some(60), Some(90)].map(|in_use| without_freed(held, in_use));
         assert_eq!(counted, [100, 90, 100]);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_volume_without_a_size_is_not_full() {
+        assert!(volume("/proc".as_ref()).is_none());
     }
 
     #[test]

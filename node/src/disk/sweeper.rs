@@ -8,7 +8,7 @@ use std::sync::Weak;
 use std::sync::mpsc::{Sender, channel};
 use std::{io, thread};
 
-use crate::system::start_writeback;
+use crate::system::{SMALL_STACK, start_writeback};
 
 /// The way to that thread, which ends with it.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Sweeper {
         let (sender, jobs) = channel();
         thread::Builder::new()
             .name("sweeper".into())
-            .stack_size(crate::machine::SMALL_STACK)
+            .stack_size(SMALL_STACK)
             .spawn(|| jobs.into_iter().for_each(run))?;
         Ok(Self(sender))
     }

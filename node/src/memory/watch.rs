@@ -3,7 +3,7 @@
 use driftless_core::budget::{Heap, Held};
 use driftless_core::{Instant, Span};
 
-use crate::machine::Bound;
+use crate::system::Bound;
 use crate::throttle::Throttle;
 use crate::usage::held_bytes;
 

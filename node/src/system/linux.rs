@@ -13,9 +13,7 @@ use rustix::fs::{Advice, fadvise, statvfs};
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 
-use super::{Held, Memory};
-use crate::machine::{Bound, Counted};
-use crate::usage::Volume;
+use super::{Bound, Counted, Held, Memory, Volume};
 
 /// The directory that lists the open files of this process.
 pub(crate) const OPEN_FILES: &str = "/proc/self/fd";
@@ -26,7 +24,7 @@ pub(crate) const BALANCES_SHARED_PORTS: bool = true;
 const STACK_BYTES: usize = 2 << 20;
 
 /// The limits of the machine, the cgroup and the process.
-pub(crate) fn memory_limits() -> impl Iterator<Item = Bound> {
+pub(super) fn memory_limits() -> impl Iterator<Item = Bound> {
     let bounds = [
         (of_machine(read), "the machine", Counted::Resident),
         (of_cgroup(read), "the cgroup", Counted::Resident),
@@ -216,10 +214,5 @@ mod tests {
             let expected = Held { total: total << 20, heap: heap << 20 };
             assert_eq!(held_by_status(status, counted), Some(expected), "{counted:?}");
         }
-    }
-
-    #[test]
-    fn a_volume_without_a_size_is_not_full() {
-        assert!(crate::usage::volume("/proc".as_ref()).is_none());
     }
 }

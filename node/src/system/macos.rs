@@ -18,9 +18,7 @@ use driftless_core::Span;
 use driftless_core::command::connection::Process;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::{Held, Memory};
-use crate::machine::{Bound, Counted};
-use crate::usage::Volume;
+use super::{Bound, Counted, Held, Memory, Volume};
 
 pub(crate) const OPEN_FILES: &str = "/dev/fd";
 /// With `SO_REUSEPORT`, one socket would get all connections.
@@ -28,7 +26,7 @@ pub(crate) const BALANCES_SHARED_PORTS: bool = false;
 
 /// Only the machine has a limit. `ulimit` refuses any amount below the address space that a process
 /// starts with, which is hundreds of gigabytes.
-pub(crate) fn memory_limits() -> impl Iterator<Item = Bound> {
+pub(super) fn memory_limits() -> impl Iterator<Item = Bound> {
     let bound = |bytes| Bound { bytes, origin: "the machine", counts: Counted::Resident };
     sysctl(c"hw.memsize").map(bound).into_iter()
 }

@@ -18,10 +18,31 @@ use macos as native;
 compile_error!("Driftless runs on Linux and macOS");
 
 pub(crate) use native::{
-    BALANCES_SHARED_PORTS, OPEN_FILES, drop_cache, ephemeral_ports, held, memory_limits,
-    start_writeback, time_since_boot, usage, volume,
+    BALANCES_SHARED_PORTS, OPEN_FILES, drop_cache, ephemeral_ports, held, start_writeback,
+    time_since_boot, usage, volume,
 };
 pub use native::{avoid_huge_pages, ignores_hangups, memory_of, raise_file_limit};
+
+/// The stack of a thread that runs no commands. `ulimit -d` counts all of it.
+pub(crate) const SMALL_STACK: usize = 256 << 10;
+
+/// A limit of the system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Bound {
+    pub(crate) bytes: u64,
+    pub(crate) origin: &'static str,
+    pub(crate) counts: Counted,
+}
+
+/// The memory that counts towards a limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(target_os = "macos", expect(dead_code, reason = "macOS limits no mappings"))]
+pub(crate) enum Counted {
+    Resident,
+    /// Private mappings that can be written to.
+    Data,
+    Mapped,
+}
 
 /// The physical memory of a process, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -41,14 +62,30 @@ pub(crate) struct Held {
     pub(crate) heap: usize,
 }
 
+/// Size of a file system, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Volume {
+    /// Space left for this process.
+    pub free: u64,
+    /// Total space.
+    pub size: u64,
+}
+
+/// The least of the limits of memory. A simulated node has none.
+pub(crate) fn memory_limit() -> Option<Bound> {
+    if cfg!(madsim) {
+        return None;
+    }
+    native::memory_limits().min_by_key(|bound| bound.bytes)
+}
+
 #[cfg(all(test, not(madsim)))]
 mod tests {
     use super::*;
-    use crate::machine::{self, Counted};
 
     #[test]
     fn the_memory_limit_is_at_most_the_memory_of_the_machine() {
-        let limit = machine::memory().expect("a machine has a limit").bytes;
+        let limit = memory_limit().expect("a machine has a limit").bytes;
         let machine = usage().expect("the system measures it").system_memory;
         assert!((64 << 20..=machine).contains(&limit), "{limit} of {machine} bytes");
     }

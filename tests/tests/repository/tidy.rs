@@ -56,11 +56,12 @@ const NEIGHBOURS: [(&str, &str, &str); 4] = [
 ];
 
 /// The layers of the node. Its program, in `app`, uses the node as any other crate does.
-const NODE_LAYERS: [(&str, &[&str]); 8] = [
+const NODE_LAYERS: [(&str, &[&str]); 9] = [
+    ("system", &["system"]),
     (
         "leaf",
         &[
-            "answer", "calendar", "clock", "error", "machine", "net", "overview", "ports", "proto",
+            "answer", "calendar", "clock", "error", "net", "overview", "ports", "proto",
             "throttle", "unicode",
         ],
     ),
