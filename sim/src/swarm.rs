@@ -5,6 +5,8 @@ use std::ops::{ControlFlow, Range};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use cpu_time::ProcessTime;
+
 use crate::check::Searched;
 pub use crate::compat::swarm::*;
 use crate::coverage::Coverage;
@@ -161,16 +163,11 @@ fn scramble(seed: u64, hash: u64) -> u64 {
     (hash ^ seed.rotate_left(32)).wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(29) ^ hash
 }
 
-/// CPU seconds of this process, and its peak memory in MiB.
+/// CPU seconds of this process, and its peak memory in MiB. The memory is 0 except on Linux.
 pub fn usage() -> (f64, f64) {
-    let text = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The process name may contain anything, but ends with the last parenthesis.
-    let rest = text.rsplit(')').next().unwrap_or_default();
-    let ticks: u64 =
-        rest.split_whitespace().skip(11).take(2).filter_map(|word| word.parse::<u64>().ok()).sum();
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let peak = status.lines().find_map(|line| {
         line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse::<u64>().ok()
     });
-    (ticks as f64 / 100.0, peak.unwrap_or(0) as f64 / 1024.0)
+    (ProcessTime::now().as_duration().as_secs_f64(), peak.unwrap_or(0) as f64 / 1024.0)
 }

@@ -225,9 +225,10 @@ fn seed_range(text: &str) -> Result<Range<u64>, String> {
 fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
     let cpu = cpu.max(0.01);
     let virtual_seconds = sum.took as f64 / SECOND as f64;
+    let memory = if peak > 0.0 { format!("; peak memory {peak:.0} MiB") } else { String::new() };
     say!(
         "{} seeds, {virtual_seconds:.0} virtual s, {cpu:.1} CPU s: {:.1} seeds, {:.0} virtual s, {:.2} M \
-         events and {:.2} M turns a CPU second; peak memory {peak:.0} MiB",
+         events and {:.2} M turns a CPU second{memory}",
         sum.seeds,
         sum.seeds as f64 / cpu,
         virtual_seconds / cpu,

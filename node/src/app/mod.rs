@@ -52,7 +52,6 @@ use driftless::settings::{ExtraFlags, Extras, Flags, Recipe, RingSummary, Settin
 use driftless::{NodeError, log, node, offline};
 use driftless_core::Keyspace;
 use driftless_core::config::Bug;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// A replicated key-value store that speaks the Redis protocol and loses no acknowledged write.
 #[derive(Debug, Parser)]
@@ -357,8 +356,7 @@ fn refuse_beside_cluster(flags: &Flags) -> Result<(), NodeError> {
 
 /// Raises the limit of open files as far as the system allows. Each client is an open file.
 fn allow_files() {
-    let limit = getrlimit(Resource::Nofile);
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
+    if let Err(error) = driftless::system::raise_file_limit() {
         tracing::warn!(%error, "cannot raise the limit of open files");
     }
 }

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use driftless_tests::cluster::{Cluster, PATIENCE, until};
-use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, setrlimit};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 /// Number of concurrent clients.
@@ -31,9 +31,6 @@ fn client(cluster: &Cluster, at: usize) -> BufReader<TcpStream> {
 
 #[test]
 fn thousands_of_clients_are_served_at_the_same_time() {
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    setrlimit(Resource::Nofile, limit).expect("a limit can be raised up to the highest");
     let cluster = Cluster::start_steady(3, &[]);
     let mut clients: Vec<_> = (0..CLIENTS).map(|at| client(&cluster, at % 3)).collect();
     let key = |at: usize| format!("caller:{at}");

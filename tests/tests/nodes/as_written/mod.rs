@@ -1,7 +1,10 @@
 //! Command lines and files work as people write them.
 
 mod files;
+// Each cluster of these has a loopback address of its own, and macOS has only one.
+#[cfg(target_os = "linux")]
 mod one_node_down;
+#[cfg(target_os = "linux")]
 mod recipes;
 
 use std::fs;

@@ -1,4 +1,5 @@
 //! A node starts in the networks that containers have.
+#![cfg_attr(target_os = "macos", allow(unused, reason = "the first test is for Linux"))]
 
 use std::fs;
 use std::io::Read as _;
@@ -45,6 +46,8 @@ impl Drop for Node {
     }
 }
 
+/// On macOS, a connection keeps no listener from its port.
+#[cfg(target_os = "linux")]
 #[test]
 fn a_door_opens_once_another_program_has_freed_its_port() {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
