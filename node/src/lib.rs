@@ -19,7 +19,6 @@ pub mod link;
 pub mod local_client;
 pub mod log;
 pub mod long_commands;
-mod machine;
 mod memory;
 pub mod net;
 pub mod node;
@@ -34,6 +33,8 @@ mod s3;
 pub mod saves;
 pub mod settings;
 pub mod status;
+#[doc(hidden)]
+pub mod system;
 mod throttle;
 pub mod tls;
 pub mod unicode;

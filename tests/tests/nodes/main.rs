@@ -6,6 +6,8 @@
 
 mod answers;
 mod as_written;
+// macOS cannot cap the memory of a process.
+#[cfg(target_os = "linux")]
 mod bounds;
 mod by_hand;
 mod channels;
@@ -48,6 +50,7 @@ mod status_page;
 mod tls;
 mod transfers;
 mod two_keyspaces;
+mod ulimit;
 mod until;
 mod users;
 mod watch;
