@@ -4,6 +4,7 @@ mod files;
 // Each cluster of these has a loopback address of its own, and macOS has only one.
 #[cfg(target_os = "linux")]
 mod one_node_down;
+#[cfg(target_os = "linux")]
 mod pages;
 #[cfg(target_os = "linux")]
 mod recipes;
