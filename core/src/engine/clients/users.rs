@@ -70,8 +70,8 @@ pub(in crate::engine) struct Users {
     on_disk: bool,
     /// When the open question was first asked.
     asked_at: Option<Instant>,
-    /// The leader to which the open question was sent.
-    asked_of: Option<NodeId>,
+    /// The partition to which the last question was sent, and its leader.
+    asked_of: Option<(PartitionId, NodeId)>,
     /// When to ask the next question, or to repeat the open one.
     ask_at: Instant,
     /// When the question was asked that was answered last, until its news are used.
@@ -298,9 +298,12 @@ impl Users {
         let now = context.now.mono;
         let keeper = context.partitioning.first();
         let leader = partitions.get(keeper).map_or(router.leader(keeper), Partition::leader);
+        // After a resharding, the same node may lead the new partition.
+        let leader = leader.map(|leader| (keeper, leader));
+        let is_new = leader.is_some() && leader != self.asked_of;
         let due = match self.asked_at {
-            Some(_) => self.ask_at <= now || (leader.is_some() && leader != self.asked_of),
-            None => awaited || (self.ask_at <= now && self.polls),
+            Some(_) => self.ask_at <= now || is_new,
+            None => awaited || (self.ask_at <= now && self.polls) || (is_new && !self.known),
         };
         if !due {
             return;
