@@ -81,7 +81,8 @@ crate::tally::counted! {
         FloorBeforeUpgrade,
         /// A record has the same time as a string that lost to another type.
         TiedWithFloor,
-        /// A refused write is committed between the locks of a transaction and their end.
+        /// Between the locks of a transaction and their end, a refused write is committed, or an
+        /// eviction has fewer keys to choose from.
         Locked,
         /// No replica has ended a turn with the last entry of an export applied.
         ExportedStateUnseen,

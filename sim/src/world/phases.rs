@@ -25,7 +25,7 @@ use crate::world::final_checks::journals::check_journals;
 use crate::world::final_checks::locks::check_locks;
 use crate::world::final_checks::logs::await_truncation;
 use crate::world::final_checks::memory::check_memory;
-use crate::world::final_checks::migration::end_migration;
+use crate::world::final_checks::migration::{end_migration, migrator};
 use crate::world::final_checks::queues::check_queues;
 use crate::world::final_checks::subscribers::check_subscribers;
 use crate::world::process::Stop;
@@ -188,9 +188,17 @@ impl World {
             self.options.phases.settle,
             self.machines.now + self.machines.all_detected(&self.options),
         );
-        self.run_while(self.machines.now + most, |world| {
-            world.unsettled().is_none() && world.checkers.members_apart().is_none()
-        });
+        loop {
+            self.run_while(self.machines.now + most, |world| {
+                let is_settled =
+                    || world.unsettled().is_none() && world.checkers.members_apart().is_none();
+                migrator(world).is_some() || is_settled()
+            });
+            if self.violation().is_some() || migrator(self).is_none() {
+                break;
+            }
+            end_migration(self);
+        }
         if self.unsettled().is_none() && self.checkers.members_apart().is_some() {
             self.run_while(detected, |world| world.checkers.members_apart().is_none());
             // Expired keys are removed by one more entry.

@@ -166,7 +166,10 @@ impl Leader {
                 }
             });
         }
-        if Excuse::EvictedFromSample.count_if(keys.len() > SAMPLE) {
+        // A locked key cannot be evicted, however cold it is.
+        if Excuse::EvictedFromSample.count_if(keys.len() > SAMPLE)
+            || Excuse::Locked.count_if(view.store().has_locks())
+        {
             return Ok(());
         }
         let (gone, kept): (Vec<_>, Vec<_>) = keys.iter().partition(|it| victims.contains(&it.1));

@@ -12,6 +12,7 @@ use crate::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party, tell};
 use crate::workload::eventual::commands::unique_value;
 use crate::world::faults::effects::Effect;
+use crate::world::final_checks::migration::end_migration;
 use crate::world::process::Stop;
 use crate::world::{EVENTUAL_KEYSPACES, World};
 
@@ -34,6 +35,7 @@ pub(in crate::world) fn split_for_long(world: &mut World) {
         world.heal_node(node);
     }
     world.run_until(world.machines.now + CALM);
+    end_migration(world);
     let mut probed: Vec<usize> =
         world.machines.core().filter(|node| knows_users(world, *node)).collect();
     // A node stores the users only once it has an eventual keyspace, and that takes a sync.
