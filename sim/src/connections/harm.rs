@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::Engine;
 use driftless_core::config::Fsync;
 use driftless_core::room::Capacity;
-use driftless_core::{PartitionId, Role};
+use driftless_core::{Engine, PartitionId, Role};
 
 use crate::check::sizes::Sizes;
 use crate::check::stays_connected::{self, NOTICES, StaysConnected, Surroundings};
