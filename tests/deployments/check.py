@@ -41,6 +41,10 @@ WRONG_VALUES = {
     "backups.s3.url=s3://a": "need both",
     "backups.s3.url=s3://a,backups.s3.secretName=b,backups.claimName=c": "one place",
     "monitoring.alerts=alerts.yaml": "--set-file",
+    "image.repository=example.org:5000/driftless:0.4.0": "image.tag",
+    "resources.limits.memory=512Mi": "lower resources.requests.memory",
+    "backups.claimName=a,backups.every=daily": "every",
+    "backups.every=30m": "need a place",
     "settings.password=swordfish": "put it into the Secret",
     "settings.http-port=80": "the pods depend on its value",
 }

@@ -94,7 +94,7 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
 
 fn start_all(wanted: &Start, dir: &Path) -> Result<(), Failure> {
     let mut cluster = plan::find_or_plan(wanted, dir)?;
-    LocalCluster::warn_of_variables();
+    cluster.warn_of_variables();
     let nodes = cluster.nodes.len() as u32;
     create_directory(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let output = Output::new();
@@ -127,7 +127,7 @@ fn start_all(wanted: &Start, dir: &Path) -> Result<(), Failure> {
     announce(&cluster);
     // Nodes that ran before belong to another terminal.
     if wanted.detach || children.is_empty() {
-        say!("stop it with: driftless cluster stop --data-dir {}", dir.display());
+        say!("stop it with: driftless cluster stop --data-dir {}", quoted(dir));
         return Ok(());
     }
     say!("Ctrl-C stops it; with --detach it runs in the background");
@@ -152,8 +152,18 @@ fn start_one(node: u32, wanted: &Start, dir: &Path) -> Result<(), Failure> {
         return Err(format!("no cluster in {dir} has a node {node} to start: {advice}").into());
     };
     before.node(node)?;
+    // Nodes prove themselves to each other by their password.
+    let secure = before.tls.secure();
+    if let Some(other) = before.nodes.iter().find(|it| status::rejects_password(&secure, it)) {
+        return Err(format!(
+            "node {} rejects DRIFTLESS_PASSWORD, so node {node} could not join it. If the password \
+             has changed since its start, leave the number out",
+            other.node
+        )
+        .into());
+    }
     let mut cluster = plan::find_or_plan(wanted, dir)?;
-    LocalCluster::warn_of_variables();
+    cluster.warn_of_variables();
     let launched = launch(&mut cluster, node, dir)?;
     cluster.write(dir)?;
     let text = launched.describe(cluster.node(node)?);
@@ -191,6 +201,13 @@ impl Launch {
     }
 }
 
+/// A path as a shell reads it.
+fn quoted(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    let is_plain = text.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it));
+    if is_plain { text.into_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
 /// Prints where clients reach the cluster.
 fn announce(cluster: &LocalCluster) {
     let ports: Vec<_> = cluster.members().map(|node| node.port.to_string()).collect();
@@ -203,7 +220,7 @@ fn announce(cluster: &LocalCluster) {
 
 /// Stores which nodes were removed, so that later starts leave them out.
 fn note_removals(cluster: &mut LocalCluster, dir: &Path) {
-    if removed::refresh(cluster, &Login::default())
+    if removed::refresh(cluster, &Login::inherited())
         && let Err(error) = cluster.write(dir)
     {
         eprintln!("cannot note the removed nodes: {error}");
@@ -214,11 +231,11 @@ fn note_removals(cluster: &mut LocalCluster, dir: &Path) {
 fn await_leaders(cluster: &LocalCluster, secure: &Secure) {
     let led = || -> u32 { cluster.nodes.iter().filter_map(|node| status::led(secure, node)).sum() };
     let until = Instant::now() + LEADERS;
-    let all = status::partitions(cluster, secure, &Login::default());
+    let all = status::partitions(cluster, secure, &Login::inherited());
     while led() < all && Instant::now() < until {
         std::thread::sleep(LOOK);
     }
-    // Nodes with a password do not tell.
+    // Nodes with another password do not tell.
     let told: Option<u32> = cluster.members().map(|node| status::led(secure, node)).sum();
     if let Some(led) = told.filter(|led| *led < all) {
         eprintln!("{} of {all} partitions have no leader yet: see `driftless status`", all - led);

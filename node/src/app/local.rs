@@ -73,6 +73,9 @@ pub(crate) struct LocalCluster {
     /// Whether the nodes follow the recipe `primary`, with node 1 as the primary.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) primary: bool,
+    /// The names of the variables that the running nodes have inherited.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) variables: Vec<String>,
     /// Files for TLS, if the nodes use it.
     #[serde(flatten)]
     pub(crate) tls: LocalFiles,
@@ -185,11 +188,21 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Names the variables that are set, but reach no node.
-    pub(crate) fn warn_of_variables() {
+    /// Names the variables that reach no node, and those that only the running nodes have.
+    pub(crate) fn warn_of_variables(&mut self) {
         let variables = NOT_INHERITED.iter().chain(&GIVEN).map(|name| find(name).variable);
         for variable in variables.filter_map(variable_in_use) {
             eprintln!("ignores {variable}: see `driftless cluster start --help` for its settings");
+        }
+        let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        let mut given: Vec<_> = names.filter(|name| name.starts_with("DRIFTLESS_")).collect();
+        given.sort();
+        if self.nodes.iter().any(LocalNode::is_running) {
+            for name in self.variables.iter().filter(|name| !given.contains(name)) {
+                eprintln!("{name} is not set here, but it was for the nodes that run");
+            }
+        } else {
+            self.variables = given;
         }
     }
 

@@ -16,6 +16,12 @@ pub(crate) struct Login {
 }
 
 impl Login {
+    /// The password that the nodes of a local cluster inherit from this process.
+    pub(crate) fn inherited() -> Self {
+        let password = std::env::var("DRIFTLESS_PASSWORD").ok().filter(|it| !it.is_empty());
+        Self { user: None, password }
+    }
+
     /// Logs in, if a user or password is given.
     pub(crate) fn greet(&self, connection: &mut Connection) -> io::Result<()> {
         let command = match (&self.user, &self.password) {

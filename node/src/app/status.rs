@@ -100,8 +100,12 @@ pub(crate) fn partitions(cluster: &LocalCluster, secure: &Secure, login: &Login)
 
 /// The number of partitions that a node leads, if it says so.
 pub(crate) fn led(secure: &Secure, node: &LocalNode) -> Option<u32> {
-    let login = Login::default();
-    ask(secure, node, &login).info()?.get("driftless_partitions_led")?.parse().ok()
+    ask(secure, node, &Login::inherited()).info()?.get("driftless_partitions_led")?.parse().ok()
+}
+
+/// Whether a running node rejects the password that another would inherit.
+pub(crate) fn rejects_password(secure: &Secure, node: &LocalNode) -> bool {
+    matches!(ask(secure, node, &Login::inherited()), Said::Refused(why) if why.starts_with("WRONGPASS"))
 }
 
 pub(crate) fn parse(text: &str) -> Info {

@@ -102,6 +102,27 @@ fn one_node_stops_and_starts_while_the_others_stay_as_they_are() {
 }
 
 #[test]
+fn a_node_that_starts_with_other_variables_is_noticed() {
+    let (terminals, port) = (Terminals::new("variables"), ports_in_a_row(3));
+    let run = |line: &str, variables: &[(&str, &str)]| {
+        let output = terminals.command(line).envs(variables.iter().copied()).output().unwrap();
+        (
+            output.status.success(),
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+        )
+    };
+    let first = [("DRIFTLESS_PASSWORD", "right"), ("DRIFTLESS_MAXMEMORY", "50mb")];
+    assert!(run(&format!("cluster start --detach --first-port {port}"), &first).0);
+    assert!(run("cluster stop 1", &first).0);
+    let errors = run(&format!("cli -p {} info errorstats", port + 1), &first).1;
+    assert!(errors.contains("Errorstats") && !errors.contains("NOAUTH"), "{errors}");
+    let (is_started, said) = run("cluster start 1", &[("DRIFTLESS_PASSWORD", "typo")]);
+    assert!(!is_started && said.contains("rejects DRIFTLESS_PASSWORD"), "{said}");
+    let (is_started, said) = run("cluster start 1", &first[..1]);
+    assert!(is_started && said.contains("DRIFTLESS_MAXMEMORY is not set here"), "{said}");
+}
+
+#[test]
 fn a_wrong_number_starts_and_stops_nothing() {
     let (terminals, port) = (Terminals::new("numbers"), ports_in_a_row(1));
     let start = format!("cluster start --first-port {port}");

@@ -18,6 +18,18 @@
   {{- if and .tls.clientCertificates .monitoring.podMonitor (not .monitoring.clientSecretName) }}
     {{- fail "with tls.clientCertificates, Prometheus needs monitoring.clientSecretName" }}
   {{- end }}
+  {{- if regexMatch "[:@][^/]*$" .image.repository }}
+    {{- fail "image.repository has a tag or a digest: put that into image.tag, as 0.4.0@sha256:..." }}
+  {{- end }}
+  {{- $least := dig "requests" "memory" "" (.resources | default dict) | include "driftless.bytes" | float64 }}
+  {{- $most := dig "limits" "memory" "" (.resources | default dict) | include "driftless.bytes" | float64 }}
+  {{- if and $most (gt $least $most) }}
+    {{- fail "Kubernetes refuses a request above its limit: lower resources.requests.memory too" }}
+  {{- end }}
+  {{- $schedule := printf "%v %v %v" .backups.every .backups.keep .backups.keepDaily }}
+  {{- if and (ne $schedule "1h 24 0") (not (or .backups.claimName .backups.s3.url)) }}
+    {{- fail "backups need a place: set backups.claimName or backups.s3.url" }}
+  {{- end }}
   {{- if and .backups.claimName .backups.s3.url }}
     {{- fail "backups go to one place: set either backups.claimName or backups.s3.url" }}
   {{- end }}
@@ -31,7 +43,7 @@
   "^(total-nodes|node-num|peers)$" "use founders and replicas"
   "^tls-(cert|key|ca|doors|nodes|clients)$" "use the values under tls"
   "^(backup-.*|s3-endpoint)$" "use the values under backups"
-  "^((.*-)?port|bind|advertise(-name)?|data-dir)$" "the pods depend on its value" }}
+  "^(((cluster|lines|http|grpc|gossip|raft|first|mixed)-)?port|bind|advertise(-name)?|data-dir)$" "the pods depend on its value" }}
 {{- range $setting, $_ := .Values.settings }}
   {{- range $pattern, $advice := $owners }}
     {{- if regexMatch $pattern $setting }}

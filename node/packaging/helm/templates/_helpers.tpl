@@ -39,3 +39,10 @@ tcpSocket: {port: http}
 exec: {command: [/usr/local/bin/driftless, health]}
 {{- end }}
 {{- end }}
+
+{{/* The bytes of a quantity of Kubernetes, such as 512Mi. Anything else gives 0. */}}
+{{- define "driftless.bytes" -}}
+{{- $units := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $text := toString . }}
+{{- mulf (regexFind "^[0-9.]+" $text | float64) (regexReplaceAll "^[0-9.]+" $text "" | get $units | float64) }}
+{{- end }}

@@ -21,3 +21,6 @@ spec:
         - {port: lines}
         - {port: http}
         - {port: grpc}
+        {{- with get .Values.settings "sentinel-port" }}
+        - {port: sentinel}
+        {{- end }}

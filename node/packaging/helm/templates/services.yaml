@@ -26,3 +26,6 @@ spec:
     - {name: lines, port: 7001, targetPort: lines}
     - {name: http, port: 8001, targetPort: http}
     - {name: grpc, port: 50051, targetPort: grpc}
+    {{- with get .Values.settings "sentinel-port" }}
+    - {name: sentinel, port: {{ int . }}, targetPort: sentinel}
+    {{- end }}

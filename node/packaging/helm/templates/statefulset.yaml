@@ -69,6 +69,9 @@ spec:
             - {name: lines, containerPort: 7001}
             - {name: http, containerPort: 8001}
             - {name: grpc, containerPort: 50051}
+            {{- with get .Values.settings "sentinel-port" }}
+            - {name: sentinel, containerPort: {{ int . }}}
+            {{- end }}
             - {name: nodes, containerPort: 16379, protocol: TCP}
             - {name: gossip, containerPort: 16379, protocol: UDP}
           # The node opens its ports after it has read the log. A large log takes a while.

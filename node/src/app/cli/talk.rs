@@ -45,7 +45,8 @@ impl Talk {
 
     /// Runs a command and shows its answer. Returns whether it succeeded.
     fn say(&mut self, command: &[Vec<u8>]) -> io::Result<bool> {
-        let answer = self.call(command)?;
+        let answer =
+            self.call(command).map_err(|it| if is_silence(&it) { silent() } else { it })?;
         self.show(command, &answer)?;
         Ok(!matches!(answer, Answer::Error(_)))
     }
@@ -63,8 +64,8 @@ impl Talk {
                     self.is_in_transaction = false;
                     return Err(io::Error::other(format!("{error}: EXEC may have run or not")));
                 }
-            } else if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) {
-                return Err(io::Error::other("the server is silent: the command may still run"));
+            } else if is_silence(&error) {
+                return Err(silent());
             }
             self.call(command)
         })?;
@@ -164,6 +165,14 @@ fn tells_text(command: &[Vec<u8>]) -> bool {
         b"cluster" => matches!(what.as_slice(), b"info" | b"nodes"),
         _ => false,
     }
+}
+
+fn is_silence(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
+}
+
+fn silent() -> io::Error {
+    io::Error::other("the server is silent: the command may still run")
 }
 
 #[cfg(test)]

@@ -55,6 +55,7 @@ fn plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
         tls: wanted.tls.absolute()?,
         founders: nodes,
         primary: wanted.primary,
+        variables: Vec::new(),
         nodes: planned,
     })
 }

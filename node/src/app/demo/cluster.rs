@@ -234,6 +234,7 @@ fn plan(dir: &Path) -> Result<LocalCluster, Failure> {
         });
     }
     Ok(LocalCluster {
+        variables: Vec::new(),
         primary: false,
         founders: NODES,
         replication_factor: COPIES,

@@ -66,6 +66,10 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     overview.problems.extend(state["way_out"].as_str().map(str::to_owned));
     let partitions_under_replicated = replication.under_replicated.len() as u64;
     let mut notes = status.ring().advice();
+    notes.extend(status.ring().reshard().map(|it| {
+        let (count, phase) = (it.to.partitions(), it.phase.name());
+        format!("a resharding to {count} partitions is under way: {phase}")
+    }));
     notes.extend(status.ring().advice_on_prefixes(stats.values().flatten().flat_map(crossings)));
     notes.extend(members.iter().filter_map(|(node, member)| unchecked(*node, member)));
     state["problems"] = json!(overview.problems);

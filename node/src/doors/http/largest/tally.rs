@@ -105,8 +105,16 @@ impl Tally {
         let prefixes = prefixes.into_iter().take(TOP).map(|(prefix, (Sum { keys, bytes }, sampled))| {
             json!({"prefix": bytes_to_json(prefix), "keys": keys, "bytes": bytes, "sampled": sampled})
         });
-        let total = self.estimated.values().copied().fold(Estimate::default(), Estimate::plus);
-        let (Sum { keys, bytes }, sampled) = extend(total);
+        // Rare prefixes are scaled together, except for the largest few.
+        let is_rare = |it: &Estimate| it.measured.keys < LEAST_TO_SCALE;
+        let (mut rare, mut parts): (Vec<_>, Vec<_>) =
+            self.estimated.values().copied().partition(is_rare);
+        rare.sort_by_key(|it| Reverse(it.measured.bytes));
+        let pooled = rare.split_off(rare.len().min(LEAST_TO_SCALE as usize));
+        parts.extend(rare.into_iter().chain(pooled.into_iter().reduce(Estimate::plus)));
+        let add = |(sum, count): (Sum, u64), (more, sampled)| (sum.plus(more), count + sampled);
+        let (Sum { keys, bytes }, sampled) =
+            parts.into_iter().map(extend).fold(Default::default(), add);
         json!({
             "keys": keys,
             "bytes": bytes,
@@ -187,8 +195,19 @@ mod tests {
             {"prefix": "a:", "keys": 1, "bytes": 100, "sampled": 1},
         ]);
         let all =
-            json!({"keys": 102, "bytes": 800, "sampled": 6, "exact": false, "prefixes": prefixes});
+            json!({"keys": 101, "bytes": 700, "sampled": 6, "exact": false, "prefixes": prefixes});
         assert_eq!(tally.estimates(4), all);
+    }
+
+    #[test]
+    fn the_total_scales_many_rare_prefixes_but_no_single_large_key() {
+        let mut tally = Tally::new(0);
+        tally.add(b"large:1", 1_000_000);
+        for number in 0..24 {
+            tally.add(&[b'a' + number, b':'], 1);
+        }
+        tally.end_partition(Coverage::Part { visited: 1, of: 10 });
+        assert_eq!(tally.estimates(1)["bytes"], 1_000_000 + 4 + 200);
     }
 
     #[test]

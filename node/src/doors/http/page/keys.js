@@ -1,6 +1,6 @@
 // Lists keys by prefix, and shows the value of one.
 
-import { element, failure, fill, find, get, remark, table } from "./dom.js";
+import { element, failure, fill, find, get, remark, table, urlOf } from "./dom.js";
 import { count, encoded, readable, several } from "./format.js";
 
 /** @import { Bytes, State } from "./types.d.ts" */
@@ -54,13 +54,32 @@ export class KeyBrowser {
 async function showValue(key) {
   const title = element("b", "name", readable(key));
   try {
-    const [{ type = "string", value, ttl }, place] = await Promise.all([get(`get/${encoded(key)}`), get(`nodes/${encoded(key)}`)]);
+    if (key === "." || key === "..") throw new Error("A browser cannot put this name into an address: use driftless cli");
+    const [{ type = "string", value, ttl }, place] = await Promise.all([read(key), get(`nodes/${encoded(key)}`)]);
     const server = place.kind === "eventual" ? "eventual" : `led by ${place.node.node_id}`;
-    const expiry = ttl ? `expires in ${Math.ceil(ttl)} s` : "does not expire";
+    const expiry = ttl ? `expires in ${Math.ceil(ttl)} s` : ttl === null ? "does not expire" : "binary";
     const content = type === "stream" ? stream(value) : element("pre", "", typeof value === "string" ? value : JSON.stringify(value, null, 2));
     fill("#value", title, element("p", "lead", `${type} · ${server}, on ${place.replicas.join(", ")} · ${expiry}`), content);
   } catch (error) {
     fill("#value", title, failure(error));
+  }
+}
+
+/** The most bytes of a binary value that are shown. */
+const SHOWN_BYTES = 4096;
+
+/** A key as JSON. A binary value is escaped, and lacks its TTL. @param {Bytes} key @returns {Promise<any>} */
+async function read(key) {
+  const path = `get/${encoded(key)}`;
+  try {
+    return await get(path);
+  } catch (error) {
+    if (!(error instanceof Error && error.message.includes("octet-stream"))) throw error;
+    const response = await fetch(urlOf(path), { headers: { accept: "application/octet-stream" } });
+    if (!response.ok) throw error;
+    const all = new Uint8Array(await response.arrayBuffer());
+    const percent = [...all.subarray(0, SHOWN_BYTES)].map((byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");
+    return { value: readable({ percent }) + (all.length > SHOWN_BYTES ? "…" : "") };
   }
 }
 
