@@ -234,7 +234,6 @@ fn plan(dir: &Path) -> Result<LocalCluster, Failure> {
         });
     }
     Ok(LocalCluster {
-        variables: Vec::new(),
         primary: false,
         founders: NODES,
         replication_factor: COPIES,
@@ -242,6 +241,7 @@ fn plan(dir: &Path) -> Result<LocalCluster, Failure> {
         engines: 1,
         eventual: EventualKeyspaces(KeyspaceSet::default().with(EVENTUAL)),
         fsync: "always".to_owned(),
+        variables: Vec::new(),
         tls: LocalFiles::default(),
         nodes,
     })
