@@ -65,17 +65,17 @@ impl Guarded {
 
 #[cfg(test)]
 mod tests {
-    use driftless_core::command::CommandId;
+    use driftless_core::command::lookup;
 
     use super::*;
     use Migration::{Open, ReadOnly, Written};
 
     const REFUSED: &str = "-READONLY You can't write during a migration";
 
-    fn passes(replies: &[(&'static str, &str)], markers: &[Migration]) -> bool {
+    fn passes(replies: &[(&str, &str)], markers: &[Migration]) -> bool {
         let mut guarded = Guarded::default();
         replies.iter().all(|(name, reply)| {
-            let spec = CommandId::named(name).spec();
+            let spec = lookup(name.as_bytes()).expect("the command exists");
             guarded.answered(spec, reply.as_bytes(), markers.iter().copied()).is_none()
         })
     }
