@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use driftless_core::config::Fsync;
+use driftless_core::ring::Level;
 use driftless_core::room::Capacity;
-use driftless_core::{Engine, PartitionId, Role};
+use driftless_core::{PartitionId, Role};
 
 use crate::check::sizes::Sizes;
 use crate::check::stays_connected::{self, NOTICES, StaysConnected, Surroundings};
 use crate::check::{Moment, evicts_by_policy, within_budget};
 use crate::connections::Clients;
 use crate::machines::Machines;
-use crate::options::Options;
 use crate::queue::{MS, Time};
 
 /// How old the sizes in a report may be while nothing delays it, and how long a report counts.
@@ -31,16 +31,6 @@ pub(crate) struct Harm {
     evicted: BTreeMap<(usize, usize), u64>,
 }
 
-impl Harm {
-    /// Looks for changes that an engine cannot list to the clients which track by broadcast.
-    fn note_gaps(&mut self, now: Time, engine: (usize, &Engine), options: &Options) {
-        if self.closes.has_broadcast() {
-            let all_sync = options.fsync == Fsync::Always && !options.settings_differ;
-            self.closes.after_turn(now, engine, all_sync);
-        }
-    }
-}
-
 impl Clients<'_> {
     /// An engine with these limits has finished a turn.
     pub(crate) fn follow_harm(
@@ -55,7 +45,10 @@ impl Clients<'_> {
         if harm.firsts.insert((node, thread), first).is_some_and(|before| before != first) {
             self.connections.serializable.switched(Moment(now));
         }
-        harm.note_gaps(now, (node, engine), self.options);
+        if harm.closes.has_broadcast() {
+            let all_sync = self.options.fsync == Fsync::Always && !self.options.settings_differ;
+            harm.closes.after_turn(now, (node, engine), all_sync);
+        }
         let Some(limits) = limits else { return };
         harm.sizes.measure((now, machines.nodes[node].boot), (node, thread), engine, &limits);
         let excess = |limit| {
@@ -94,10 +87,6 @@ impl Clients<'_> {
 
     /// A node closes a connection. A dialog states by itself when that must happen.
     pub(crate) fn check_close(&mut self, (node, client): (usize, usize)) {
-        // The cause may lie in the very turn that closes it.
-        for engine in self.machines.nodes[node].threads.iter().filter_map(|it| it.engine.as_ref()) {
-            self.connections.harm.note_gaps(self.machines.now, (node, engine), self.options);
-        }
         let (state, machines) = (&self.connections[client], &*self.machines);
         if !state.connected || state.node != node || state.inbox.is_some() {
             return;
@@ -105,8 +94,11 @@ impl Clients<'_> {
         let since = machines.now.saturating_sub(NOTICES);
         let is_disturbed =
             (0..machines.nodes.len()).any(|other| !is_calm(node, other, since, machines));
-        let around =
-            Surroundings { is_disturbed, is_crowded: within_budget::applies(&self.options.limits) };
+        let around = Surroundings {
+            is_disturbed,
+            is_crowded: within_budget::applies(&self.options.limits),
+            announces_flushes: machines.rings.newest().level() >= Level::RELEASE_0_3,
+        };
         if let Some(kind) = self.connections.harm.closes.closed(machines.now, client, around) {
             let what = format!("node {} closes {kind}, number {client}, without a cause", node + 1);
             self.report_violation(stays_connected::NAME, what);

@@ -27,6 +27,7 @@ pub(crate) struct StaysConnected {
     /// Whether any client has changed users, killed clients or set a timeout for them.
     has_changed_users: bool,
     has_killed: bool,
+    has_flushed: bool,
     leaders: BTreeMap<PartitionId, Leader>,
     /// When some changes of keys could last not be listed in time.
     gap_at: Option<Time>,
@@ -59,6 +60,8 @@ pub(crate) struct Surroundings {
     pub(crate) is_disturbed: bool,
     /// Greedy clients compete for a small share of memory.
     pub(crate) is_crowded: bool,
+    /// Before release 0.3.0, a leader cannot tell a flush from a gap in its changes.
+    pub(crate) announces_flushes: bool,
 }
 
 impl StaysConnected {
@@ -68,6 +71,7 @@ impl StaysConnected {
         let asked = self.clients.entry(client).or_default();
         match spec.name {
             "quit" => asked.end = true,
+            "flushall" | "flushdb" | "swapdb" => self.has_flushed = true,
             "auth" | "hello" => asked.login |= has("auth"),
             "client|tracking" => asked.broadcast |= has("bcast"),
             "acl|setuser" | "acl|deluser" => self.has_changed_users = true,
@@ -155,6 +159,7 @@ impl StaysConnected {
             || asked.login && self.has_changed_users
             || asked.messages && around.is_disturbed
             || asked.broadcast && around.is_disturbed
+            || asked.broadcast && self.has_flushed && !around.announces_flushes
             || self.may_miss_changes(now, client);
         (!has_cause).then_some(match asked {
             Asked { broadcast: true, .. } => "a tracking client",
