@@ -12,7 +12,7 @@ import { minus, percentile, plus, sum } from "./measures.js";
 /** Readings come every ten seconds, so this many span a minute. */
 const READINGS = 7;
 /** The page itself causes these commands, so the overview leaves them out. */
-const OWN = new Set(["echo", "getttl", "info", "latency|histogram", "memory|usage", "scan", "slowlog|get", "type"]);
+const OWN = new Set(["echo", "info", "latency|histogram", "memory|usage", "scan", "slowlog|get", "type"]);
 /** @type {CommandStats} */
 const NONE = { calls: 0, total_us: 0, failed: 0, rejected: 0, latency: [] };
 
