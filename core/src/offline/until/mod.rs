@@ -200,25 +200,19 @@ impl History {
     }
 
     fn cut(&self, partition: PartitionId) -> Option<Cut> {
-        self.cuts(partition).next()
+        self.cuts(partition).find_map(|(cut, reaches)| reaches.then_some(cut))
     }
 
-    /// Only the newest log counts beyond its commit index: the end of another may be outdated.
-    fn cuts(&self, partition: PartitionId) -> impl Iterator<Item = Cut> {
+    /// The cuts of the logs that begin early enough, and whether each reaches the time. Only the
+    /// newest log counts beyond its commit index: the end of another may be outdated.
+    fn cuts(&self, partition: PartitionId) -> impl Iterator<Item = (Cut, bool)> {
         let cleared = self.cleared(partition);
         self.logs_of(partition).into_iter().filter_map(move |(log, timeline, is_newest)| {
             let Timeline { begins, base, cut: last, avoids_flush, .. } = *timeline;
-            let is_certain = last < self.logs[log].stretch.committed;
-            let covers = begins? <= self.until && base <= cleared && (is_certain || is_newest);
-            covers.then_some(Cut {
-                partition,
-                source: self.logs[log].source,
-                is_certain,
-                avoids_flush,
-                log,
-                last,
-                limit: None,
-            })
+            let Log { source, ref stretch, .. } = self.logs[log];
+            let is_certain = last < stretch.committed;
+            let cut = Cut { partition, source, is_certain, avoids_flush, log, last, limit: None };
+            (begins? <= self.until && base <= cleared).then_some((cut, is_certain || is_newest))
         })
     }
 
@@ -249,10 +243,19 @@ impl History {
                 self.batches(it).limit().is_none_or(|own| own >= limit)
                     && (it.log == cut.log || !Flaw::UntilUsesNewestLog.active(self.flaw))
             };
-            let moved = self.cuts(cut.partition).filter(agrees).find_map(|it| {
-                let last = self.batches(&it).cut_before(limit, it.last)?;
-                Some(Cut { last, limit: Some(limit), ..it })
-            });
+            let moved =
+                self.cuts(cut.partition).filter(|(it, _)| agrees(it)).find_map(|(it, reaches)| {
+                    let last = self.batches(&it).cut_before(limit, it.last)?;
+                    // A log that ends before the time still serves if it has the limit.
+                    let has_limit = last < it.last.min(self.logs[it.log].stretch.committed);
+                    let is_certain = it.is_certain || !reaches;
+                    (reaches || has_limit).then_some(Cut {
+                        last,
+                        is_certain,
+                        limit: Some(limit),
+                        ..it
+                    })
+                });
             *cut = moved.ok_or(OutOfReach { partition: cut.partition, earliest })?;
         }
         Ok(cuts)
