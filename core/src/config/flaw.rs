@@ -194,6 +194,16 @@ pub enum Flaw {
     WritePassesMarker,
     /// The guard of a migration misses the commands that were queued before it began.
     QueuedWritePassesGuard,
+    /// New zeros ahead of the log begin at the end of the old ones, which records have passed.
+    ZerosOverRecords,
+    /// Recovery takes the zeros of a lost write for the end of the log.
+    ZerosEndTheLog,
+    /// A new leader does not wait for the lease of one whose port refuses connections.
+    CrashEndsLease,
+    /// A leader uses a longer lease before the entry with that length is committed.
+    LongerLeaseUncommitted,
+    /// Each attempt of a transaction gives up a participant whose answers take long.
+    SlowParticipantFails,
 }
 
 impl Flaw {

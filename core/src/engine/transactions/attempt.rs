@@ -108,16 +108,21 @@ impl Attempt {
         (!self.awaited.is_empty()).then_some(self.resend_at)
     }
 
-    /// When to look again, if a round is on its way and nothing has failed.
+    /// When to look again, if a round is on its way and nothing has failed. A silent participant
+    /// fails early, so that the others can go on. The `slow` ones would then fail in each attempt.
     pub(super) fn await_round(
         &mut self,
+        slow: &BTreeMap<PartitionId, Instant>,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Option<Instant> {
         let (now, timing) = (context.now.mono, &context.config.timing);
         let is_late = now >= self.begun.plus(self.way).plus(timing.patience);
         let silence = Span(timing.election_timeout.0 + 2 * self.way.0);
-        let silent = self.awaited.iter().filter(|(_, at)| is_late || now.since(**at) >= silence);
+        let waits_for =
+            |id| slow.contains_key(id) && !Flaw::SlowParticipantFails.active(context.flaw);
+        let is_silent = |id, heard_at| now.since(heard_at) >= silence && !waits_for(id);
+        let silent = self.awaited.iter().filter(|(id, at)| is_late || is_silent(*id, **at));
         self.failed.extend(silent.map(|(id, _)| *id));
         if self.awaited.is_empty() || !self.failed.is_empty() || self.error.is_some() {
             return None;

@@ -22,7 +22,7 @@ use crate::ids::{BatchId, PartitionId, Term};
 use crate::message::{Order, Query, Question, Report};
 use crate::replica::{Replica, submissions};
 use crate::ring::Level;
-use crate::time::{Instant, Stamp, WallTime};
+use crate::time::{Instant, Span, Stamp, WallTime};
 use attempt::Attempt;
 use pace::Pace;
 
@@ -35,6 +35,9 @@ const BATCH_BYTES: Size = Size::new(1 << 20, 256);
 const BATCH_DEPENDENT: Size = Size::new(128, 1);
 /// The rounds that may end without a message in one turn.
 const LOCAL_ROUNDS: Size = Size::new(512, 2);
+
+/// A participant that has answered late counts as slow for this many times the patience.
+const SLOW_FOR: u64 = 2;
 
 /// The times of batches rise, unless a clock was set back by more than this.
 const CLOCK_STEP_MS: i64 = 10_000;
@@ -61,6 +64,8 @@ struct Coordinator {
     published: Vec<Publication>,
     /// The participants that have failed. Their transactions fail too, until they answer a probe.
     suspects: BTreeSet<PartitionId>,
+    /// When participants have answered an attempt that had given them up. They are slow, not gone.
+    answered_late: BTreeMap<PartitionId, Instant>,
     /// The last piece that each participant has got, and until when it may be on its way.
     sent: BTreeMap<PartitionId, (BatchId, Instant)>,
     /// By participant, the batch up to which its piece can be dropped.
@@ -106,6 +111,8 @@ impl Transactions {
         if context.ring.level() >= Level::RELEASE_0_4 {
             submissions::reassure(leader(partitions), context);
         }
+        let remembered = Span(SLOW_FOR * context.config.timing.patience.0);
+        coordinator.answered_late.retain(|_, at| context.now.mono.since(*at) < remembered);
         coordinator.suspects.retain(|id| context.partitioning.has(*id));
         coordinator.suspects.iter().for_each(|id| send(*id, Order::Probe, partitions, context));
         let mut has_work = false;
@@ -161,6 +168,9 @@ impl Coordinator {
                 self.finished.insert(from, finished);
             }
             Report::Refused { last, .. } => self.heard = self.heard.max(last),
+            Report::Results { .. } | Report::Working { .. } if self.suspects.contains(&from) => {
+                self.answered_late.insert(from, now);
+            }
             _ => {}
         }
         if let Some(attempt) = &mut self.running {
@@ -256,7 +266,7 @@ impl Coordinator {
     /// Takes the running batch one step further. Returns when the next one is due.
     fn run(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
         let (attempt, now) = (self.running.as_mut()?, context.now);
-        if let Some(due) = attempt.await_round(partitions, context) {
+        if let Some(due) = attempt.await_round(&self.answered_late, partitions, context) {
             return Some(due);
         }
         self.script_time = self.script_time.follow(Micros::of(Stamp::at(now.wall)));
