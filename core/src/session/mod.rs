@@ -146,6 +146,8 @@ pub(crate) struct Client {
     pub(crate) closing: bool,
     /// It is closed without its unread answers.
     killed: bool,
+    /// Its connection is broken, so its replies are dropped.
+    pub(crate) is_unreachable: bool,
     /// The driver keeps a command of it, and offers that again after the next answer.
     refused: bool,
     /// It does not count as silent until then, although it begins no command.
@@ -230,6 +232,7 @@ impl Sessions {
             keeping: Keeping::default(),
             closing: false,
             killed: false,
+            is_unreachable: false,
             refused: false,
             active_until: Instant::default(),
         });

@@ -8,7 +8,7 @@ use crate::config::Size;
 use crate::context::read_queue::refuse_where;
 use crate::context::{Context, Origin};
 use crate::engine::partitions::Partitions;
-use crate::ids::{EngineId, NodeId, PartitionId};
+use crate::ids::{ClientId, EngineId, NodeId, PartitionId};
 use crate::message::{self, Message};
 use crate::ring::Level;
 use crate::session::ENGINE;
@@ -29,6 +29,14 @@ impl Departed {
         self.add(None, generation);
         for to in (0..context.config.engines).filter(|to| *to != context.config.engine.0) {
             message::send(&mut context.out.handoffs, to.into(), &Message::Departed(generation));
+        }
+    }
+
+    /// A client of this engine gets no more replies, but its commands are still taken.
+    pub(in crate::engine) fn add_unreachable(&mut self, id: ClientId, context: &mut Context<'_>) {
+        let Some(client) = context.sessions.client_mut(id) else { return };
+        if !core::mem::replace(&mut client.is_unreachable, true) && client.awaits_partition() {
+            self.add_own(client.generation(), context);
         }
     }
 

@@ -207,6 +207,9 @@ impl Clients {
                 return Admission::Taken;
             }
         };
+        if state.is_unreachable && command.only_replies() {
+            return Admission::Taken;
+        }
         let Self { checks, users, resharding, tracking, scripts, .. } = self;
         let judges = Judges { users, resharding, tracking, scripts };
         match checks.admit(&command, judges, partitions, context) {

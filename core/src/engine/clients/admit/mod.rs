@@ -12,6 +12,7 @@ mod refusal;
 pub(super) mod removal;
 
 use crate::command::connection::Settings;
+use crate::command::spec::flag;
 use crate::command::{self, Scope, Spec, Unresolved};
 use crate::context::Context;
 use crate::engine::clients::reshard::Resharding;
@@ -75,6 +76,11 @@ pub(super) struct Offered<'a> {
 }
 
 impl<'a> Offered<'a> {
+    /// Whether it has no effect but its reply. One that blocks holds later commands back.
+    pub(super) fn only_replies(&self) -> bool {
+        self.spec.has(flag::READONLY) && !self.spec.has(flag::BLOCKING) && !self.queues
+    }
+
     /// Finds the row of a command, and where it would run.
     #[inline(always)]
     pub(super) fn resolve(
