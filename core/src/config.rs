@@ -290,7 +290,7 @@ pub struct Timing {
     pub election_timeout: Span,
     /// The largest random addition to `election_timeout`, drawn for each election.
     pub election_spread: Span,
-    /// The duration of a leader lease, which each committed entry renews. At most
+    /// The longest leader lease, which each committed entry renews. At most
     /// `election_timeout`.
     pub lease: Span,
     /// The greatest drift between two monotonic clocks, in parts per million.

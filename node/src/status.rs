@@ -43,6 +43,7 @@ pub(crate) use names::announced_host;
 pub use progress::Progress;
 
 use crate::clock;
+use crate::disk::LogEnd;
 
 /// Greatest age of an engine's facts while the engine takes turns.
 pub const UPDATE_EVERY: Span = Span::millis(200);
@@ -66,6 +67,8 @@ pub struct NodeStatus {
     pub(crate) footprints: footprints::Footprints,
     /// Held by the one thread that lists the data directory for a status.
     pub(crate) listing: Arc<tokio::sync::Mutex<()>>,
+    /// By engine.
+    pub(crate) log_ends: Vec<Arc<LogEnd>>,
     ring: Mutex<Arc<Ring>>,
     engines: Vec<Mutex<EngineFacts>>,
     /// See [`Engine::commands_by_partition`].
@@ -239,7 +242,6 @@ impl DoorPorts {
 impl NodeStatus {
     /// The status at the start of a node.
     pub fn new(node: NodeId, ring: Ring, engines: u8) -> Self {
-        let engines = (0..engines).map(|_| Mutex::default()).collect();
         Self {
             node,
             backups: Backups::default(),
@@ -248,8 +250,9 @@ impl NodeStatus {
             flushes: Flushes::default(),
             footprints: footprints::Footprints::default(),
             listing: Arc::default(),
+            log_ends: (0..engines).map(|_| Arc::default()).collect(),
             ring: Mutex::new(Arc::new(ring)),
-            engines,
+            engines: (0..engines).map(|_| Mutex::default()).collect(),
             commands: Mutex::default(),
             across: Mutex::default(),
             members: Mutex::default(),

@@ -6,6 +6,7 @@ mod page_cache;
 mod retained;
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use driftless_core::rng::Chance;
 use driftless_core::{FileContent, FileId};
@@ -50,7 +51,7 @@ struct File {
     cached: Option<Vec<u8>>,
     /// Offset and length of the newest durable writes.
     placed: VecDeque<(usize, usize)>,
-    /// Durable length as of the last sync.
+    /// Durable length as of the last sync, without padding.
     synced: usize,
     /// The value of `synced` at the last write. The next write records it.
     known: usize,
@@ -69,6 +70,8 @@ struct Pending {
     bytes: Vec<u8>,
     /// The synced length that this write records.
     known_synced: usize,
+    /// Whether it consists of zeros ahead of the log.
+    is_padding: bool,
 }
 
 /// How a disk damages acknowledged bytes.
@@ -138,7 +141,15 @@ impl Disk {
 
     /// Takes a write, which is not durable yet. For `known_synced`, see [`Disk::known_synced`].
     pub fn write(&mut self, id: FileId, offset: u64, bytes: Vec<u8>, known_synced: usize) {
-        self.file_or_new(id).pending.push_back(Pending { offset, bytes, known_synced });
+        let write = Pending { offset, bytes, known_synced, is_padding: false };
+        self.file_or_new(id).pending.push_back(write);
+    }
+
+    /// Takes zeros ahead of the log. A power cut tears them like any other write.
+    pub(crate) fn pad(&mut self, id: FileId, zeros: Range<u64>) {
+        let (offset, bytes) = (zeros.start, vec![0; (zeros.end - zeros.start) as usize]);
+        let write = Pending { offset, bytes, known_synced: 0, is_padding: true };
+        self.file_or_new(id).pending.push_back(write);
     }
 
     /// Completes a sync of all writes to a file.
@@ -155,6 +166,10 @@ impl Disk {
         let file = self.file_or_new(id);
         for write in file.pending.drain(..writes.min(file.pending.len())) {
             put(&mut file.durable, write.offset as usize, &write.bytes);
+            if write.is_padding {
+                continue;
+            }
+            file.synced = file.synced.max(write.offset as usize + write.bytes.len());
             if file.placed.len() == PLACED {
                 file.placed.pop_front();
             }
@@ -162,7 +177,6 @@ impl Disk {
             file.provable = file.provable.max(write.known_synced);
             pool.give(write.bytes);
         }
-        file.synced = file.durable.len();
         if !file.named {
             // The first sync of a file syncs its directory too, which makes earlier removals
             // durable.

@@ -115,6 +115,8 @@ pub enum ExtraInput {
     MemoryReport(Box<Report>),
     SharedSent(ClientId, usize),
     Heap(Box<Heap>),
+    PeerRefused(NodeId),
+    ClientUnreachable(ClientId),
 }
 
 impl ExtraInput {
@@ -125,6 +127,8 @@ impl ExtraInput {
             Self::MemoryReport(ref report) => turn.memory_report(report),
             Self::SharedSent(client, count) => turn.shared_sent(client, count),
             Self::Heap(ref heap) => turn.heap(**heap),
+            Self::PeerRefused(node) => turn.peer_refused(node),
+            Self::ClientUnreachable(client) => turn.client_unreachable(client),
         }
     }
 }

@@ -60,6 +60,8 @@ pub(crate) struct Context<'a> {
     pub(crate) begun: bool,
     pub(crate) config: &'a EngineConfig,
     pub(crate) flaw: Flaw,
+    /// See [`crate::extra::ExtraConfig::shortest_lease`].
+    pub(crate) shortest_lease: Span,
     pub(crate) books: &'a Books,
     pub(crate) partitioning: &'a Partitioning,
     pub(crate) ring: &'a Arc<Ring>,
@@ -187,6 +189,7 @@ impl Context<'_> {
             now: self.now.mono,
             life: self.life,
             config: self.config,
+            flaw: self.flaw,
             peers: self.peers,
             chance: self.chance,
             journal: self.wal,

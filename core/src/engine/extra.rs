@@ -2,10 +2,12 @@
 
 use alloc::vec::Vec;
 
+use crate::config::Fsync;
 use crate::engine::{Engine, Turn};
 use crate::extra::{ExtraEvent, ExtraOutputs, Flush, Rise};
 use crate::ids::ClientId;
 use crate::outputs::Outputs;
+use crate::wal::Padding;
 
 /// Flushes that wait for [`Engine::take_flushes`]. The driver need not take any.
 const MOST_FLUSHES: usize = 64;
@@ -22,6 +24,13 @@ impl Engine {
     #[inline]
     pub fn extra_outputs(&self) -> &ExtraOutputs {
         &self.shared.extra
+    }
+
+    /// Where the driver may write zeros ahead of the log. That pays only if each entry is synced.
+    pub fn padding(&self) -> Padding {
+        let config = &self.shared.config;
+        let limit = if config.fsync == Fsync::Always { config.limits.segment_bytes } else { 0 };
+        Padding::up_to(limit, self.shared.flaw)
     }
 
     /// The [`ExtraEvent::Flush`] events since the last call.
@@ -53,6 +62,13 @@ impl Turn<'_> {
     /// replies. Until then they count as memory of clients.
     pub fn shared_sent(&mut self, client: ClientId, count: usize) {
         self.engine.shared.sessions.note_shared_sent(client, count);
+    }
+
+    /// The connection of a client is broken, but some of its commands are left. Its writes still
+    /// run. Its reads are dropped, since their replies would only crowd out those of others.
+    pub fn client_unreachable(&mut self, client: ClientId) {
+        let Engine { shared, clients, .. } = &mut *self.engine;
+        clients.departed.add_unreachable(client, &mut shared.context(self.out));
     }
 }
 

@@ -41,7 +41,7 @@ use crate::peers::Peers;
 use crate::ring::Ring;
 use crate::rng::Chance;
 use crate::session::Sessions;
-use crate::time::{Instant, Now};
+use crate::time::{Instant, Now, Span};
 use crate::wal::Wal;
 
 use clients::notices;
@@ -94,6 +94,7 @@ pub struct Engine {
 struct Shared {
     config: EngineConfig,
     flaw: Flaw,
+    shortest_lease: Span,
     books: Books,
     ring: Arc<Ring>,
     life: Life,
@@ -135,6 +136,7 @@ impl Shared {
             begun: self.begun,
             config: &self.config,
             flaw: self.flaw,
+            shortest_lease: self.shortest_lease,
             books: &self.books,
             partitioning: self.ring.partitioning(),
             ring: &self.ring,

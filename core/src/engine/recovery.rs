@@ -36,10 +36,10 @@ use crate::replica::{Loss, Replica};
 use crate::ring::{Member, Ring};
 use crate::rng::{Chance, Seed};
 use crate::session::Sessions;
-use crate::time::Now;
+use crate::time::{Now, Span};
 use crate::wal::{
-    Beginning, FileContent, Identity, Outline, Recovered, RecoveredPartition, Scans, Wal, WalError,
-    WalRecovery,
+    Beginning, FileContent, Identity, MARK_DELAY, Outline, Recovered, RecoveredPartition, Scans,
+    Wal, WalError, WalRecovery,
 };
 
 /// Turns files into an engine; an empty listing makes one that has never run. It builds the keys
@@ -99,7 +99,8 @@ impl Recovery {
 
     /// Takes the configuration that [`EngineConfig`] has no field for.
     #[must_use]
-    pub fn with_extra(self, extra: ExtraConfig) -> Self {
+    pub fn with_extra(mut self, extra: ExtraConfig) -> Self {
+        self.wal.flaw = extra.flaw;
         Self { extra, ..self }
     }
 
@@ -227,6 +228,7 @@ impl Recovery {
         };
         let (mut found, mut wal) = wal.finish(begin);
         wal.set_overlap(extra.syncs_overlap);
+        wal.delay_marks(MARK_DELAY);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
         let users = UsersCopy::recover(&mut found);
@@ -302,7 +304,8 @@ fn assemble(
     wal: Wal,
     now: Now,
 ) -> Engine {
-    let ExtraConfig { budget, flaw, shares_from, .. } = extra;
+    let ExtraConfig { budget, flaw, shares_from, shortest_lease, .. } = extra;
+    let longest_lease = config.timing.lease;
     let settings = settings(&config, extra.clients);
     // Other rings choose the neighbours in the first turn.
     let peers =
@@ -346,6 +349,8 @@ fn assemble(
             read_queue: <_>::default(),
             extra: <_>::default(),
             flaw,
+            shortest_lease: shortest_lease
+                .map_or(longest_lease, |it| it.max(Span(1)).min(longest_lease)),
             books: Books::new(budget),
             config,
         },

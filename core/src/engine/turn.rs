@@ -120,8 +120,17 @@ impl Turn<'_> {
         let Engine { shared, partitions, heartbeats, .. } = &mut *self.engine;
         let context = &mut shared.context(self.out);
         heartbeats.doubt(node, context);
-        context.peers.hasten(node);
+        // Without a connection, this heartbeat makes the driver try a new one.
+        context.peers.heartbeat_now(node);
         partitions.lose_sent(node, context);
+    }
+
+    /// There is no connection to a node, and its port has refused a new one. Its process has
+    /// probably ended, so its partitions elect new leaders at once. A firewall may refuse too, so
+    /// this is a hint: no safety rests on it.
+    pub fn peer_refused(&mut self, node: NodeId) {
+        let Engine { shared, partitions, heartbeats, .. } = &mut *self.engine;
+        heartbeats.on_refusal(node, partitions, &mut shared.context(self.out));
     }
 
     /// Takes bytes from the same engine of another node, at least one of them new. Returns how many
@@ -509,6 +518,7 @@ impl<'t> Turn<'t> {
         let Engine { shared, partitions, strays, clients, .. } = &mut *self.engine;
         clients.router.send_clients_away(&mut shared.context(self.out));
         strays.retire();
+        shared.wal.delay_marks(Span(0));
         partitions.each(&mut shared.context(self.out), Partition::retire);
     }
 

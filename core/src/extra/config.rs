@@ -4,6 +4,7 @@ use alloc::string::{String, ToString as _};
 
 use crate::budget::Budget;
 use crate::config::Flaw;
+use crate::time::Span;
 
 /// The configuration that [`EngineConfig`](crate::config::EngineConfig) has no field for. With the
 /// default, an engine asks nothing further of its driver.
@@ -25,6 +26,10 @@ pub struct ExtraConfig {
     /// The settings that the engine begins with. `None`: it reads them from their texts in
     /// [`Server::settings`](crate::config::Server::settings).
     pub clients: Option<ClientSettings>,
+    /// While commits are quick, leaders shorten their leases down to this length. Writes then
+    /// wait less after a crash. `None`: each lease lasts for
+    /// [`Timing::lease`](crate::config::Timing::lease).
+    pub shortest_lease: Option<Span>,
     /// The active planted bug. Has no effect without the feature `planted`.
     #[cfg_attr(feature = "serde", serde(skip))]
     pub flaw: Flaw,

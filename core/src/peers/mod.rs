@@ -39,6 +39,8 @@ pub(crate) struct Peer {
     pub(crate) users: bool,
     /// The node may be gone, because its connection was lost: its next silence counts sooner.
     pub(crate) doubted: bool,
+    /// Its port has refused a connection, and it was not heard since.
+    crashed: bool,
     /// When it last appeared, fell silent, restarted, or changed a report above.
     pub(crate) changed_at: Instant,
     /// Its wall clock in the last heartbeat, minus the monotonic clock here at that time, in
@@ -142,6 +144,7 @@ impl Peers {
             hears: true,
             users: false,
             doubted: false,
+            crashed: false,
             changed_at: now,
             clock: None,
             lags_since: None,
@@ -188,7 +191,24 @@ impl Peers {
         self.peer(node).is_some_and(|peer| peer.alive && peer.linked())
     }
 
-    /// A node was silent for too long.
+    /// The port of a node has refused a connection. Returns whether it seems to have crashed just
+    /// now. A node behind a relay does not: its link was known to be broken.
+    pub(crate) fn note_refusal(&mut self, node: NodeId) -> bool {
+        let Some(peer) = self.peer_mut(node).filter(|peer| peer.alive && peer.near) else {
+            return false;
+        };
+        // If it is only the link, a relay soon proves that.
+        (peer.crashed, peer.near) = (true, false);
+        self.links_changed = true;
+        true
+    }
+
+    /// Whether a node counts as gone because its port has refused a connection.
+    pub(crate) fn has_crashed(&self, node: NodeId) -> bool {
+        self.peer(node).is_some_and(|peer| peer.crashed)
+    }
+
+    /// A node was silent for too long, or has crashed.
     pub(crate) fn lose(&mut self, node: NodeId, now: Instant) {
         let peer = self.peer_mut(node).expect("a node is met before it is heard");
         (peer.alive, peer.changed_at, peer.lags_since) = (false, now, None);
@@ -273,7 +293,7 @@ impl Peers {
         peer.heard = Some(now);
         let again = !core::mem::replace(&mut peer.alive, true);
         if again {
-            peer.changed_at = now;
+            (peer.changed_at, peer.crashed) = (now, false);
         }
         let mut repaired = false;
         if relay.is_none() {

@@ -2,13 +2,18 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, Message, RequestVote, RequestVoteReply};
 use crate::raft::{Context, Journal, Leading, Raft, Role};
-use crate::time::Span;
+use crate::time::{Instant, Span};
+
+/// After a crash, a voter's turn is this part of the election spread: enough for a pre-vote and a
+/// sync within a data centre.
+const TURNS_IN_SPREAD: u64 = 16;
 
 /// The state of a replica that asks for votes or owes one.
 #[derive(Debug, Default)]
@@ -28,9 +33,27 @@ pub(crate) struct Electing {
 impl Raft {
     /// The leader is not heard any more: the election timeout begins.
     pub(crate) fn leader_lost<J: Journal>(&mut self, context: &mut Context<'_, J>) {
-        if self.role == Role::Follower {
-            self.leader = None;
-            self.plan_campaign(Span(0), context);
+        if self.role != Role::Follower {
+            return;
+        }
+        let crashed = self.leader.take().filter(|leader| context.peers.has_crashed(*leader));
+        self.plan_campaign(Span(0), context);
+        if let Some(leader) = crashed {
+            self.hasten_campaign(leader, context);
+        }
+    }
+
+    /// All voters learn of a crash at about the same time. So they need no random spread, and take
+    /// short turns by rank.
+    fn hasten_campaign<J: Journal>(&mut self, crashed: NodeId, context: &Context<'_, J>) {
+        let others = self.config().voters.iter().filter(|node| **node != crashed);
+        let before = others.take_while(|node| **node != self.me).count() as u64;
+        let turn = context.config.timing.election_spread.0 / TURNS_IN_SPREAD;
+        if let Some(at) = self.campaign_at.as_mut().filter(|_| !self.barred) {
+            *at = context.now.plus(Span(turn * (before + 1)));
+        }
+        if Flaw::CrashEndsLease.active(context.flaw) {
+            self.foreign_at = Instant(0);
         }
     }
 
@@ -95,7 +118,7 @@ impl Raft {
             self.stand(false, context);
             return;
         }
-        self.request_votes(true, Term(self.term.0 + 1), context);
+        self.request_votes(true, context);
     }
 
     /// Stands for election in a new term. The requests leave once this node's own vote is on disk.
@@ -130,25 +153,28 @@ impl Raft {
         // longer after each lost election.
         let patience = context.config.timing.election_timeout.0 << self.electing.lost.min(4) >> 1;
         self.plan_campaign(Span(patience), context);
-        self.request_votes(false, self.term, context);
+        self.request_votes(false, context);
     }
 
-    fn request_votes<J: Journal>(&mut self, pre: bool, term: Term, context: &mut Context<'_, J>) {
+    fn request_votes<J: Journal>(&self, pre: bool, context: &mut Context<'_, J>) {
+        for node in self.config().members() {
+            if node != self.me && self.config().is_voter(node) {
+                self.request_vote(node, pre, context);
+            }
+        }
+    }
+
+    fn request_vote<J: Journal>(&self, to: NodeId, pre: bool, context: &mut Context<'_, J>) {
         let request = RequestVote {
             partition: self.partition,
-            term,
+            term: Term(self.term.0 + u64::from(pre)),
             last: self.log.last(),
             last_term: self.log.last_term(),
             pre,
             transfer: !pre && self.electing.transferred,
-            pair: false,
+            pair: self.config().is_in_pair(to),
         };
-        for node in self.config().members() {
-            if node != self.me && self.config().is_voter(node) {
-                let request = RequestVote { pair: self.config().is_in_pair(node), ..request };
-                message::send(context.sends, node.0, &Message::RequestVote(request));
-            }
-        }
+        message::send(context.sends, to.0, &Message::RequestVote(request));
     }
 
     /// A candidate asks for this replica's vote.
@@ -184,6 +210,9 @@ impl Raft {
             let possible = request.term > self.term;
             let term = if possible && up_to_date { request.term } else { self.term };
             self.send_vote(from, term, true, possible && up_to_date, context);
+            if self.role == Role::PreCandidate && possible && !is_unclean {
+                self.meet_rival(from, request, context);
+            }
             return;
         }
         if request.term > self.term {
@@ -204,6 +233,27 @@ impl Raft {
         self.electing.vote_due = Some(from);
         if planted!(self.hard_state_is_durable(), bug, VoteBeforeDurable => true) {
             self.grant_vote_due(context);
+        }
+    }
+
+    /// Another replica asks for pre-votes at the same time. Either case would cost both of them an
+    /// election timeout.
+    fn meet_rival<J: Journal>(
+        &mut self,
+        rival: NodeId,
+        request: &RequestVote,
+        context: &mut Context<'_, J>,
+    ) {
+        assert_eq!(self.role, Role::PreCandidate, "only a pre-vote can be given up or repeated");
+        let first = self.config().voters.iter().find(|node| [rival, self.me].contains(node));
+        match (request.last_term, request.last).cmp(&(self.log.last_term(), self.log.last())) {
+            // It has no leader now, but may have ignored the request while it still heard one.
+            Ordering::Less if !self.electing.votes.contains(&rival) => {
+                self.request_vote(rival, true, context);
+            }
+            // Each would get the pre-vote of the other, and then they would split the votes.
+            Ordering::Equal if first == Some(&rival) => self.role = Role::Follower,
+            Ordering::Less | Ordering::Equal | Ordering::Greater => {}
         }
     }
 
@@ -315,7 +365,7 @@ impl Raft {
     fn longest_lease(&self, config: &EngineConfig) -> Span {
         let logged = self.configs.longest_lease(self.commit);
         let is_known = planted!(logged > Span(0), config.bug, LeaseBySettings => false);
-        if is_known { logged } else { Self::lease_bound(config) }
+        if is_known { logged } else { Self::lease_bound(config.timing.lease, config) }
     }
 
     /// Becomes the leader of the current term.

@@ -1,8 +1,12 @@
 //! When a leader may answer reads. Either the log is its lease (`LeaseGuard`), or a majority
 //! confirms a round of messages (Ongaro's thesis, section 6.4).
+//!
+//! **Invariant: a leader uses no longer lease than any successor waits for.** A successor has the
+//! committed configuration, and may have the newest one. So the shorter of their leases counts.
 
-use crate::config::{Bug, planted};
+use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::ids::{Index, NodeId};
+use crate::quorum::Config;
 use crate::raft::{Context, Journal, Raft};
 use crate::time::{Instant, Span};
 
@@ -17,7 +21,40 @@ impl Raft {
             return leading.lease_from.is_some();
         }
         let stays = planted!(!leading.transferring(), bug, ReadsAfterOrder => true);
-        stays && self.lease_age(context.now).is_some_and(|age| age < context.config.timing.lease)
+        let is_young = |age: Span| {
+            age < context.config.timing.lease
+                && Self::lease_bound(age, context.config) <= self.logged_lease(context.flaw)
+        };
+        stays && self.lease_age(context.now).is_some_and(is_young)
+    }
+
+    /// How long each successor waits, at least.
+    pub(crate) fn logged_lease(&self, flaw: Flaw) -> Span {
+        let newest = self.config().lease;
+        if self.configs.last() <= self.commit || Flaw::LongerLeaseUncommitted.active(flaw) {
+            return newest;
+        }
+        newest.min(self.config_at(self.commit).lease)
+    }
+
+    /// How long a lease of this node may last by the clock of another one.
+    pub(crate) fn lease_bound(lease: Span, config: &EngineConfig) -> Span {
+        let drift = lease.0 / 1_000_000 * config.timing.drift_ppm * 2 + 1;
+        Span(lease.0 + planted!(drift, config.bug, LeaseForgetsDrift => 0))
+    }
+
+    /// The longest time that a commit of this leader has taken since the last call, if there was
+    /// any.
+    pub(crate) fn take_commit_time(&mut self) -> Option<Span> {
+        self.leading.as_mut()?.commit_time.take()
+    }
+
+    /// The configuration that gives leases another length, if it may be proposed now.
+    pub(crate) fn with_lease(&self, lease: Span, config: &EngineConfig) -> Option<Config> {
+        let (present, lease) = (self.config(), Self::lease_bound(lease, config));
+        let is_due =
+            present.lease != lease && !present.is_joint() && self.may_reconfigure(Bug::None);
+        is_due.then(|| Config { lease, ..present.clone() })
     }
 
     /// The age of the entry on which the lease rests.

@@ -22,8 +22,8 @@ use crate::ids::{Epoch, Index, NodeId};
 use crate::message::{self, Message};
 use crate::peers::Peers;
 use crate::quorum::{Config, same_nodes};
-use crate::raft::lead::Transfer;
 use crate::raft::progress::{Progress, State};
+use crate::raft::transfer::Transfer;
 use crate::raft::{Context, Journal, Raft};
 
 impl Raft {
@@ -84,7 +84,7 @@ impl Raft {
     }
 
     /// Without a commit in this term, the configuration of another leader might still win.
-    fn may_reconfigure(&self, bug: Bug) -> bool {
+    pub(super) fn may_reconfigure(&self, bug: Bug) -> bool {
         let committed = planted!(self.configs.last() <= self.commit, bug, ConfigsPileUp => true);
         committed && self.leading().is_some_and(|it| it.lease_from.is_some() && !it.transferring())
     }

@@ -20,19 +20,20 @@ mod sole;
 mod term_starts;
 #[cfg(test)]
 mod tests;
+mod transfer;
 mod unclean;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::config::{EngineConfig, planted};
+use crate::config::{EngineConfig, Flaw, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::{Epoch, Index, Life, NodeId, PartitionId, Term};
 use crate::outputs::Buffers;
 use crate::peers::Peers;
 use crate::rng::Chance;
-use crate::time::{Instant, Span};
+use crate::time::Instant;
 
 use crate::quorum::{Config, Configs};
 pub(crate) use lead::Leading;
@@ -85,6 +86,7 @@ pub(crate) struct Context<'a, J> {
     pub(crate) now: Instant,
     pub(crate) life: Life,
     pub(crate) config: &'a EngineConfig,
+    pub(crate) flaw: Flaw,
     pub(crate) peers: &'a Peers,
     pub(crate) chance: &'a mut Chance,
     pub(crate) journal: &'a mut J,
@@ -365,14 +367,6 @@ impl Raft {
             self.ask_if_blank(None, context);
         }
         self.resend(context);
-    }
-
-    /// How long a lease may last by the clock of another node, counted from the creation of its
-    /// entry.
-    pub(crate) fn lease_bound(config: &EngineConfig) -> Span {
-        let lease = config.timing.lease.0;
-        let drift = lease / 1_000_000 * config.timing.drift_ppm * 2 + 1;
-        Span(lease + planted!(drift, config.bug, LeaseForgetsDrift => 0))
     }
 
     /// Panics if an invariant is broken.

@@ -3,8 +3,8 @@
 use crate::config::EngineConfig;
 use crate::ids::NodeId;
 use crate::peers::Peers;
-use crate::raft::lead::Transfer;
 use crate::raft::progress::{Progress, State};
+use crate::raft::transfer::Transfer;
 use crate::raft::{Context, Journal, Raft};
 use crate::time::Instant;
 

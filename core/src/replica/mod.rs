@@ -19,6 +19,7 @@ mod freshness;
 mod held;
 mod hold;
 mod large_replies;
+mod lease;
 mod look;
 mod memory;
 mod moves;
@@ -103,6 +104,7 @@ pub(crate) struct Replica {
     /// Writes accepted in this turn: they become one entry, or several if they are large.
     batch: propose::Batch,
     backlog: backlog::Backlog,
+    lease_fit: lease::LeaseFit,
     /// The commands to answer when their entries are applied, in log order.
     waiters: VecDeque<Waiter>,
     /// Whether some of them wait only for the disk here.
@@ -168,6 +170,7 @@ impl Replica {
             applied_stamp: snapshot.stamp,
             batch: propose::Batch::default(),
             backlog: backlog::Backlog::default(),
+            lease_fit: lease::LeaseFit::default(),
             applying: Applying::default(),
             long_commands: LongCommands::default(),
             scripts: scripts::Scripts::default(),
@@ -366,6 +369,7 @@ impl Replica {
         self.serve_queries(context);
         if self.raft.leads() {
             self.follow_ring(context);
+            self.fit_lease(context);
             self.follow_reshard(context);
             self.follow_closing(context);
             self.note_offset(context);

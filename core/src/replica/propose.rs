@@ -327,22 +327,13 @@ impl Replica {
         // A log begins with its voters. From then on the log decides what a majority is, not
         // the settings. It also holds the length of leases.
         let first = self.raft.log.last() == Index(0);
-        let known = self.raft.config().lease == Raft::lease_bound(context.config);
+        let lease = Raft::lease_bound(self.wanted_lease(context), context.config);
+        let known = self.raft.config().lease == lease;
         let members = self.raft.members_after_loss();
         if first || !known || members.is_some() {
-            let lease = Raft::lease_bound(context.config);
             let config = Config { lease, ..members.unwrap_or(self.raft.config()).clone() };
             self.propose_entry(Kind::Config, |entry| config.put(entry), context);
         } else {
-            self.propose_plain(Kind::Open, context);
-        }
-    }
-
-    /// Appends an entry if the lease is old and reads go on.
-    pub(super) fn renew_lease(&mut self, context: &mut Context<'_>) {
-        let renew = self.reads.take_renewal();
-        let idle = self.raft.commit() == self.raft.log.last() && self.batch.is_empty();
-        if renew && idle && self.accepts() {
             self.propose_plain(Kind::Open, context);
         }
     }
@@ -373,7 +364,7 @@ impl Replica {
         self.propose_entry(Kind::Config, |entry| config.put(entry), context);
     }
 
-    fn propose_entry(
+    pub(super) fn propose_entry(
         &mut self,
         kind: Kind,
         put_body: impl FnOnce(&mut Vec<u8>),

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use crate::answer_budget::AnswerBudget;
 use crate::command::spec::flag;
 use crate::command::{self, LongCommand, LongResult, Scope, Spec};
-use crate::config::{self, Flaw, planted};
+use crate::config::{Flaw, planted};
 use crate::context::{Context, Origin, Request};
 use crate::entry::Forwarded;
 use crate::ids::{Index, Keyspace};
@@ -18,7 +18,7 @@ use crate::replica::read_order::{LatestReads, PASSED};
 use crate::replica::{Replica, recall};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::session::Holding;
-use crate::time::{Span, WallTime};
+use crate::time::WallTime;
 
 /// The expected size of the first reads, in bytes.
 const FIRST_FIND: usize = 4 << 10;
@@ -202,6 +202,10 @@ impl Reads {
         self.waiting.iter().filter(is_earlier).any(WaitingRead::needs_leader)
     }
 
+    pub(super) fn ask_for_renewal(&mut self) {
+        self.renew = true;
+    }
+
     /// Whether a read has asked for a new lease since the last call.
     pub(super) fn take_renewal(&mut self) -> bool {
         core::mem::take(&mut self.renew)
@@ -345,18 +349,6 @@ impl Replica {
             self.reads.unfinished.add(read.origin, read.spec);
         }
         self.reads.waiting.push(read);
-    }
-
-    /// Whether the lease holds. If it does not, or not for long, an entry will renew it: more reads
-    /// are likely, and a lease makes them free.
-    fn use_lease(&mut self, context: &mut Context<'_>) -> bool {
-        if context.config.reads != config::Reads::Lease {
-            return false;
-        }
-        let (lease, half) =
-            (self.raft.lease_holds(&context.raft()), context.config.timing.lease.0 / 2);
-        self.reads.renew |= !lease || self.raft.lease_age(context.now.mono) > Some(Span(half));
-        lease
     }
 
     /// The position after the last write that may change the keys of the read.

@@ -5,6 +5,7 @@
 mod clear;
 mod history;
 mod load;
+mod padding;
 mod partition;
 mod record;
 mod recover;
@@ -22,10 +23,12 @@ mod tests;
 
 pub(crate) use history::{Logged, NamedSnapshot, each_logged};
 pub(crate) use load::{Loader, LoggedEntry};
+pub use padding::Padding;
 pub use record::VERSION;
 pub use recover::WalRecovery;
 pub use regroup::{RegroupError, Regrouping, SnapshotMove};
 pub use scan::Scans;
+pub(crate) use sync::MARK_DELAY;
 pub use writer::Wal;
 
 use alloc::borrow::Cow;

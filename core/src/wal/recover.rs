@@ -12,7 +12,7 @@ use super::replay::{Known, PartitionReplay};
 use super::scan::{self, Content, Item, Scanned, Scans};
 use super::writer::Wal;
 use super::{Beginning, FileContent, Identity, Outline, Recovered, WalError};
-use crate::config::{Bug, planted};
+use crate::config::{Bug, Flaw, planted};
 use crate::event::Event;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
@@ -25,6 +25,7 @@ pub struct WalRecovery {
     version: u16,
     segment_bytes: u64,
     bug: Bug,
+    pub(crate) flaw: Flaw,
     mode: Mode,
     /// Whether to recover everything readable, even after gaps.
     salvage: bool,
@@ -96,6 +97,7 @@ impl WalRecovery {
             version: VERSION,
             segment_bytes,
             bug,
+            flaw: Flaw::None,
             mode: Mode::All,
             salvage: false,
             unsearched: segments.len(),
@@ -362,6 +364,9 @@ impl WalRecovery {
             Some(earlier) => earlier.read_on(&file.bytes, &self.listed_holes, chained)?,
             None => Scanned::new(number, &file.bytes, &self.listed_holes, chained)?,
         };
+        if Flaw::ZerosEndTheLog.active(self.flaw) {
+            scanned.end_at_zeros(&file.bytes);
+        }
         if let Some(end) = planted!(file.unreadable, self.bug, UnreadableIsTorn => None) {
             scanned.is_unreadable_until(end);
         }

@@ -24,6 +24,8 @@ pub(super) struct Scanned {
     synced: u64,
     /// Bytes scanned: the end of the last item.
     length: u64,
+    /// The size of the file, without and with the zeros at its end.
+    sizes: (u64, u64),
     /// Whether there are no holes.
     intact: bool,
     /// Whether known holes were skipped.
@@ -76,8 +78,8 @@ impl Scans {
         let scanned = self.0.remove(&number)?;
         let length = file.len() as u64;
         debug_assert!(length >= scanned.length || scanned.length == u64::MAX, "a log only grows");
-        let as_it_was = length == scanned.length && !scanned.skipped;
-        (as_it_was || scanned.intact).then_some(scanned)
+        let is_as_it_was = || sizes(file) == scanned.sizes && !scanned.skipped;
+        (scanned.intact || is_as_it_was()).then_some(scanned)
     }
 
     pub(super) fn insert(&mut self, scanned: Scanned) {
@@ -104,8 +106,8 @@ impl Scanned {
             return Ok(Self::unreadable(number));
         }
         let (items, others) = (Vec::with_capacity(file.len() / USUAL), Vec::new());
-        let (synced, length, intact, skipped) = (0, 0, true, false);
-        let empty = Self { number, items, others, synced, length, intact, skipped };
+        let (synced, length, sizes, intact, skipped) = (0, 0, (0, 0), true, false);
+        let empty = Self { number, items, others, synced, length, sizes, intact, skipped };
         empty.read_on(file, known, chained)
     }
 
@@ -118,7 +120,8 @@ impl Scanned {
     ) -> Result<Self, WalError> {
         let number = self.number;
         let known_at = |at| known.iter().find(|hole| hole.contains(number, at));
-        let length = file.len() as u64;
+        self.sizes = sizes(file);
+        let (filled, length) = self.sizes;
         let (mut at, mut chain, mut holes) = (self.length, None, 0);
         if let Some(&Item::Record { crc, .. }) = self.items.last() {
             chain = Some(crc);
@@ -131,6 +134,11 @@ impl Scanned {
                 self.skipped = true;
                 (at, chain) = (to.next_multiple_of(ALIGN as u64), None);
                 continue;
+            }
+            if at >= filled {
+                // Only padding follows. A mark would show that anything was lost there.
+                self.length = at;
+                break;
             }
             let found = read(file, number, at, chained)?;
             let fits =
@@ -165,15 +173,33 @@ impl Scanned {
     /// Notes that a part before `end` cannot be read. It may hold acknowledged writes, so no torn
     /// tail begins before `end`.
     pub(super) fn is_unreadable_until(&mut self, end: u64) {
+        let (_, size) = self.sizes;
+        if self.length < end.min(size) {
+            // These zeros are no padding.
+            self.push_hole(self.length, size);
+            self.length = size;
+        }
         self.synced = self.synced.max(end);
         self.skipped = true;
+    }
+
+    /// For a planted bug: forgets the marks behind the first hole that has a sector of zeros.
+    pub(super) fn end_at_zeros(&mut self, file: &[u8]) {
+        for item in &self.items {
+            if let Item::Hole { from, to } = *item
+                && let Some(bytes) = file.get(from as usize..to as usize)
+                && bytes.split(|byte| *byte != 0).any(|zeros| zeros.len() >= 512)
+            {
+                self.synced = self.synced.min(from);
+            }
+        }
     }
 
     /// A segment whose file cannot be read though it is not empty.
     pub(super) fn unreadable(number: u64) -> Self {
         let items = [Item::Hole { from: 0, to: u64::MAX }].into();
-        let (synced, length, intact, skipped) = (1, u64::MAX, false, true);
-        Self { number, items, others: Vec::new(), synced, length, intact, skipped }
+        let (synced, length, sizes, intact, skipped) = (1, u64::MAX, (0, 0), false, true);
+        Self { number, items, others: Vec::new(), synced, length, sizes, intact, skipped }
     }
 
     /// The end of the valid part, as far as this segment alone shows, and whether a torn tail
@@ -286,6 +312,12 @@ pub(super) fn first_header(
         Some(Record::Header(header)) => Ok(Some(header)),
         Some(_) | None => Ok(None),
     }
+}
+
+/// The size of a file, without and with the zeros at its end.
+fn sizes(file: &[u8]) -> (u64, u64) {
+    let filled = file.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    (filled as u64, file.len() as u64)
 }
 
 fn read(file: &[u8], number: u64, at: u64, chained: bool) -> Result<Option<Framed<'_>>, WalError> {

@@ -11,7 +11,11 @@ use super::writer::{Completion, Pending, Wal};
 use crate::config::{Fsync, planted};
 use crate::ids::PartitionId;
 use crate::outputs::{DiskBatch, DiskOp, FileId, SyncToken};
-use crate::time::Instant;
+use crate::time::{Instant, Span};
+
+/// How long a mark waits for a record. Under load one comes in time, and a write of its own would
+/// wake the thread of the disk once more for each sync.
+pub(crate) const MARK_DELAY: Span = Span::millis(5);
 
 /// The syncs and reports of a log.
 #[derive(Debug, Default)]
@@ -27,6 +31,9 @@ pub(super) struct Syncs {
     snapshot_was_last: bool,
     /// When to sync entries that were reported durable before a sync.
     deadline: Option<Instant>,
+    /// Since when only a mark is left to write, and how long it may wait.
+    unmarked_since: Option<Instant>,
+    mark_delay: Span,
     /// The ends of earlier segments that are not synced yet, oldest first.
     pub(super) full_segments: VecDeque<Position>,
     /// The unsynced bytes of the last of those.
@@ -94,6 +101,11 @@ impl Wal {
     /// Says whether the log may have early segments: see `FORMAT.md`.
     pub(crate) fn allow_early_segments(&mut self, allows: bool) {
         self.syncs.allows_early = allows;
+    }
+
+    /// Lets a mark wait this long for a record. At first, it does not wait.
+    pub(crate) fn delay_marks(&mut self, delay: Span) {
+        self.syncs.mark_delay = delay;
     }
 
     /// Writes this turn's records, and requests the syncs and reports that are due. Call it at
@@ -170,7 +182,9 @@ impl Wal {
             // A turn writes only a part of a long buffer.
             return Some(Instant(0));
         }
-        self.syncs.deadline.filter(|_| self.syncs.is_free(Queue::Log))
+        let sync = self.syncs.deadline.filter(|_| self.syncs.is_free(Queue::Log));
+        let mark = self.syncs.unmarked_since.map(|since| since.plus(self.syncs.mark_delay));
+        Instant::earlier(sync, mark)
     }
 
     /// The next segment is about to begin.
@@ -217,6 +231,7 @@ impl Wal {
     }
 
     fn write(&mut self, now: Instant, disk: &mut DiskBatch) {
+        let unmarked_since = self.syncs.unmarked_since.take().unwrap_or(now);
         if !self.syncs.may_write() {
             return;
         }
@@ -224,8 +239,10 @@ impl Wal {
         // written.
         let syncs = self.syncs.is_free(Queue::Log) && !self.pending.is_empty();
         let idle = self.buffer.is_empty() && self.pending.is_empty() && !self.is_full();
-        if syncs || idle {
+        if syncs || (idle && now.since(unmarked_since) >= self.syncs.mark_delay) {
             self.mark();
+        } else if idle && self.synced > self.marked {
+            self.syncs.unmarked_since = Some(unmarked_since);
         }
         if self.buffer.is_empty() {
             return;

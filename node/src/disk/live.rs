@@ -6,12 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read as _, Take};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use driftless_core::ring::Ring;
 use driftless_core::{EngineId, FileId, PartitionId};
 use serde::{Deserialize, Serialize};
 
+use super::LogEnd;
 use super::claim::IDENTITY;
 use super::names::{file_name, parse_name};
 use super::retention::RETAINED;
@@ -47,11 +49,11 @@ pub struct Listed {
 }
 
 impl Listing {
-    pub(crate) fn of(path: &Path, engines: u8) -> io::Result<Self> {
+    pub(crate) fn of(path: &Path, log_ends: &[Arc<LogEnd>]) -> io::Result<Self> {
         let mut files = Vec::new();
-        for engine in (0..engines).map(EngineId) {
+        for (log_end, engine) in log_ends.iter().zip((0..).map(EngineId)) {
             let [own, retained] = folders(path, engine);
-            let in_use = list_in_use(&own, engine)?;
+            let in_use = list_in_use(&own, engine, log_end)?;
             // The engine may have removed some of those meanwhile.
             let mut older = names_in(&retained)?;
             older.retain(|file| !in_use.contains_key(file));
@@ -116,16 +118,22 @@ fn history_of([own, retained]: &[PathBuf; 2], ring: &Ring) -> Option<u64> {
     Some(oldest.into_values().fold(begun, u64::max))
 }
 
-/// Segments only grow, and a snapshot is complete before a segment names it. So the sizes fit
+/// Records are only appended, and a snapshot is complete before a record names it. So the sizes fit
 /// together if the newest segment is measured first, and the names stay the same.
-fn list_in_use(folder: &Path, engine: EngineId) -> io::Result<BTreeMap<FileId, Listed>> {
+fn list_in_use(
+    folder: &Path,
+    engine: EngineId,
+    log_end: &LogEnd,
+) -> io::Result<BTreeMap<FileId, Listed>> {
+    let measure = |file| {
+        let listed = list(folder, engine, file, false)?;
+        Some((file, Listed { bytes: log_end.without_zeros(file, listed.bytes), ..listed }))
+    };
     for _ in 0..ATTEMPTS {
         let names = names_in(folder)?;
         let (segments, snapshots): (Vec<_>, Vec<_>) =
             names.iter().copied().partition(|file| segment_number(*file).is_some());
-        let ordered = segments.into_iter().rev().chain(snapshots);
-        let listed: Option<_> =
-            ordered.map(|file| Some((file, list(folder, engine, file, false)?))).collect();
+        let listed: Option<_> = segments.into_iter().rev().chain(snapshots).map(measure).collect();
         if let Some(listed) = listed
             && names_in(folder)? == names
         {

@@ -16,7 +16,7 @@ use driftless_core::ring::Level;
 use driftless_core::{DiskBatch, DiskOp, FileId, Span, SyncToken};
 use tokio::sync::Notify;
 
-use super::Disk;
+use super::{Disk, LogEnd};
 
 /// The most bytes that the thread of an engine writes by itself, while they are in its caches: all
 /// that a turn reads from its connections, in about half a millisecond.
@@ -39,6 +39,7 @@ const PAUSE_IF_FULL: Duration = Duration::from_millis(50);
 /// The disk of an engine, and the queue of requests to its worker.
 pub struct DiskQueue {
     disk: Mutex<Box<dyn Disk>>,
+    log_end: Arc<LogEnd>,
     state: Mutex<State>,
     work: Notify,
     /// Tells the engine that the worker has run out of work.
@@ -62,6 +63,8 @@ struct State {
     waiting: VecDeque<DiskBatch>,
     /// Whether the worker has unfinished requests.
     working: bool,
+    /// Whether the engine waits for the end of those.
+    is_awaited: bool,
     spare: Vec<DiskBatch>,
     stopping: bool,
     /// Duration of the syncs.
@@ -75,11 +78,21 @@ impl DiskQueue {
     }
 
     /// The queues for [`driftless_core::Recovery::with_overlapping_syncs`].
-    pub(crate) fn overlapping(disk: Box<dyn Disk>, fsync: Fsync) -> Arc<Self> {
-        let Some(second) = disk.second_handle() else { return Self::new(disk) };
-        let sibling = |disk| Self { has_sibling: true, ..Self::in_order(disk) };
-        let snapshots = Some(Arc::new(sibling(second)));
-        Arc::new(Self { snapshots, writes_at_once: fsync != Fsync::Always, ..sibling(disk) })
+    pub(crate) fn overlapping(
+        disk: Box<dyn Disk>,
+        fsync: Fsync,
+        log_end: Arc<LogEnd>,
+    ) -> Arc<Self> {
+        let second = disk.second_handle();
+        let log = Self { log_end, ..Self::in_order(disk) };
+        let Some(second) = second else { return Arc::new(log) };
+        let snapshots = Some(Arc::new(Self { has_sibling: true, ..Self::in_order(second) }));
+        Arc::new(Self {
+            snapshots,
+            has_sibling: true,
+            writes_at_once: fsync != Fsync::Always,
+            ..log
+        })
     }
 
     /// The queue of snapshot files, which needs a worker too.
@@ -88,11 +101,12 @@ impl DiskQueue {
     }
 
     fn in_order(mut disk: Box<dyn Disk>) -> Self {
-        let (state, work, idle, reports_unsynced, level) = Default::default();
+        let (log_end, state, work, idle, reports_unsynced, level) = Default::default();
         let room = AtomicU64::new(disk.room().unwrap_or(u64::MAX));
         let (disk, snapshots, writes_at_once) = (Mutex::new(disk), None, false);
         Self {
             disk,
+            log_end,
             state,
             work,
             idle,
@@ -170,7 +184,9 @@ impl DiskQueue {
     pub(crate) fn await_sync(&self, most: Duration) {
         if self.has_sibling && !self.writes_at_once {
             let is_busy = |state: &mut State| state.working || !state.waiting.is_empty();
-            drop(self.idle.wait_timeout_while(self.lock(), most, is_busy));
+            let mut state = self.lock();
+            state.is_awaited = is_busy(&mut state);
+            drop(self.idle.wait_timeout_while(state, most, is_busy));
         }
     }
 
@@ -188,7 +204,12 @@ impl DiskQueue {
                 Err(error) if tries > 1 && matches!(error.kind(), StorageFull | QuotaExceeded) => {
                     tries -= 1;
                 }
-                done => return done.map(|()| write_back(disk.as_mut(), file, range)),
+                Err(error) => return Err(error),
+                Ok(()) => {
+                    self.log_end.note_write(file, range.end);
+                    write_back(disk.as_mut(), file, range);
+                    return Ok(());
+                }
             }
             drop(disk);
             std::thread::sleep(PAUSE_IF_FULL);
@@ -202,7 +223,9 @@ impl DiskQueue {
             let job = self.disk()?.begin_sync(file)?;
             job()?;
         } else {
-            self.disk()?.sync(file)?;
+            let mut disk = self.disk()?;
+            self.log_end.pad(file, disk.as_mut());
+            disk.sync(file)?;
         }
         let took = u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX);
         self.lock().syncs.note(Span(took));
@@ -281,7 +304,6 @@ impl DiskQueue {
             }
             let (work, stopping) = self.take();
             if work.is_empty() {
-                self.idle.notify_one();
                 if stopping {
                     return self.disk()?.sync_all();
                 }
@@ -305,7 +327,14 @@ impl DiskQueue {
     fn take(&self) -> (VecDeque<DiskBatch>, bool) {
         let mut state = self.lock();
         state.working = !state.waiting.is_empty();
-        (std::mem::take(&mut state.waiting), state.stopping)
+        let wakes = !state.working && std::mem::take(&mut state.is_awaited);
+        let taken = (std::mem::take(&mut state.waiting), state.stopping);
+        drop(state);
+        // That is a system call, even if nobody waits.
+        if wakes {
+            self.idle.notify_one();
+        }
+        taken
     }
 
     fn recycle(&self, mut batch: DiskBatch) {
@@ -510,7 +539,7 @@ mod tests {
         let file = FileId::Snapshot { partition: PartitionId(1), index: Index(1), second: false };
         for (fsync, order) in [(Fsync::Always, [2, 3, 1]), (Fsync::Never, [3, 2, 1])] {
             let (notes, mut batch, mut done) = (Notes::default(), DiskBatch::default(), Vec::new());
-            let queue = DiskQueue::overlapping(Box::new(notes.clone()), fsync);
+            let queue = DiskQueue::overlapping(Box::new(notes.clone()), fsync, Arc::default());
             batch.write(file, 0, b"chunk");
             batch.ops.push(DiskOp::Sync { file, token: SyncToken(1) });
             batch.ops.push(DiskOp::Sync { file: LOG, token: SyncToken(2) });

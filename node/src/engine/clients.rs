@@ -407,6 +407,9 @@ impl Clients {
     /// Tells the engine of the clients that send no more, and of those that are gone.
     fn submit_ends(&mut self, turn: &mut RecordedTurn<'_>) {
         for id in std::mem::take(&mut self.ended) {
+            if self.open.get(id as usize).is_some_and(Client::is_broken) {
+                turn.give_extra(&ExtraInput::ClientUnreachable(ClientId(id)));
+            }
             match self.open.get(id as usize) {
                 // The engine puts back an element that it is taking for a client that is gone.
                 Some(client)

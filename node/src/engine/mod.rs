@@ -343,6 +343,7 @@ impl Driver {
 
     fn gather_notes(&mut self) -> bool {
         self.inbox.take(&mut self.notes);
+        self.peers.refused(self.inbox.take_refusals());
         for note in self.notes.drain(..) {
             match note {
                 Note::Synced(token) => self.inputs.synced.push(token),

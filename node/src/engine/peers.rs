@@ -1,12 +1,12 @@
 //! Connections of one engine to the same engine of other nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use driftless_core::NodeId;
 use driftless_core::bytes::Malformed;
 use driftless_core::engine::END_OF_FRAMES;
-use driftless_recording::{Input, RecordedTurn};
+use driftless_recording::{ExtraInput, Input, RecordedTurn};
 use tokio::sync::oneshot;
 
 use super::arena::Arena;
@@ -31,6 +31,7 @@ pub(super) struct Peers {
     by_node: BTreeMap<u32, Peer>,
     arrived: Vec<(u32, Source)>,
     resets: Vec<NodeId>,
+    refusals: Vec<NodeId>,
 }
 
 #[derive(Debug)]
@@ -53,12 +54,13 @@ enum Source {
 impl Peers {
     /// Connections whose buffers have `share` bytes.
     pub(super) fn new(share: usize, result_bytes: usize) -> Self {
-        let (by_node, arrived, resets) = Default::default();
+        let (by_node, arrived, resets, refusals) = Default::default();
         Self {
             most_unsent: share.saturating_add(result_bytes.max(BURST_BYTES)),
             by_node,
             arrived,
             resets,
+            refusals,
         }
     }
 
@@ -75,7 +77,7 @@ impl Peers {
 
     /// Whether the next turn has input from other nodes.
     pub(super) fn has_input(&self) -> bool {
-        !(self.arrived.is_empty() && self.resets.is_empty())
+        !(self.arrived.is_empty() && self.resets.is_empty() && self.refusals.is_empty())
     }
 
     /// Adds a connection to a node, and replaces an earlier one.
@@ -96,6 +98,11 @@ impl Peers {
         self.arrived.retain(|&(from, _)| from != node.0);
         self.resets.push(node);
         waker.notify();
+    }
+
+    /// Takes the nodes whose ports have refused a connection.
+    pub(super) fn refused(&mut self, nodes: BTreeSet<NodeId>) {
+        self.refusals.extend(nodes);
     }
 
     /// Sends waiting bytes to a node and reads its messages. Returns whether to call this again
@@ -127,6 +134,10 @@ impl Peers {
     pub(super) fn submit(&mut self, turn: &mut RecordedTurn<'_>, arena: &Arena) {
         for node in self.resets.drain(..) {
             turn.give(&Input::PeerReset(node));
+        }
+        // A node that has connected since has started again.
+        for node in self.refusals.drain(..).filter(|node| !self.by_node.contains_key(&node.0)) {
+            turn.give_extra(&ExtraInput::PeerRefused(node));
         }
         for (&node, peer) in &self.by_node {
             turn.give(&Input::PeerUnsent(NodeId(node), peer.connection.unsent_len()));

@@ -2,6 +2,7 @@
 
 mod ready;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -91,6 +92,8 @@ pub enum Note {
 #[derive(Debug)]
 pub struct Inbox {
     notes: Mutex<Vec<Note>>,
+    /// The nodes whose ports have refused a connection.
+    refusals: Mutex<BTreeSet<NodeId>>,
     waker: Arc<ReadyWaker>,
     ready_queue: Arc<ReadyQueue>,
     /// Datagrams of gossip so far. They do not wake the engine.
@@ -102,7 +105,8 @@ impl Inbox {
     pub fn new() -> Arc<Self> {
         let ready_queue = Arc::new(ReadyQueue::default());
         let waker = ready_queue.waker(Token::Inbox);
-        Arc::new(Self { notes: Mutex::default(), waker, ready_queue, datagrams: AtomicU64::new(0) })
+        let (notes, refusals, datagrams) = Default::default();
+        Arc::new(Self { notes, refusals, waker, ready_queue, datagrams })
     }
 
     /// Leaves a note.
@@ -115,6 +119,17 @@ impl Inbox {
     pub fn take(&self, notes: &mut Vec<Note>) {
         self.waker.reset();
         notes.append(&mut self.notes.lock().unwrap_or_else(PoisonError::into_inner));
+    }
+
+    /// Reports that the port of a node has refused or dropped a new connection.
+    pub(crate) fn push_refusal(&self, node: NodeId) {
+        self.refusals.lock().unwrap_or_else(PoisonError::into_inner).insert(node);
+        self.waker.notify();
+    }
+
+    /// Those nodes since the last call. Call it after [`Inbox::take`].
+    pub(crate) fn take_refusals(&self) -> BTreeSet<NodeId> {
+        std::mem::take(&mut self.refusals.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Counts a datagram of gossip.

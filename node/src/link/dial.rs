@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use driftless_core::{EngineId, NodeId};
 use tokio::sync::Notify;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
 
 use super::discovery::lock;
 use super::{HelloError, Links};
 
-/// First pause between two attempts to connect.
+/// First time between the starts of two attempts to connect.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 
 /// The connections that were asked for since the last look.
@@ -57,7 +57,13 @@ impl Links {
             wanted.notified().await;
             // Gossip forgets dead nodes after a while, but they may return.
             address = self.heard_at(node).unwrap_or(address);
-            match self.connect(node, engine, address).await.map_err(|error| error.to_string()) {
+            let begun = Instant::now();
+            let outcome = self.connect(node, engine, address).await;
+            // A proxy, or a process that is just ending, takes the connection and then drops it.
+            if matches!(outcome, Err(HelloError::Io(_))) {
+                self.engines[usize::from(engine.0)].push_refusal(node);
+            }
+            match outcome.map_err(|error| error.to_string()) {
                 Ok(()) => (pause, logged) = (FIRST_PAUSE, String::new()),
                 Err(error) if error != logged && node < self.node => {
                     tracing::info!(node = node.0, %address, %error, "cannot connect to a node yet");
@@ -65,7 +71,8 @@ impl Links {
                 }
                 Err(_) => {}
             }
-            sleep(pause).await;
+            // The attempt after a lasting connection comes at once: it tells of a crash.
+            sleep_until(begun + pause).await;
             pause = (pause * 2).min(self.reconnect);
         }
     }

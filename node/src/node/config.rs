@@ -10,7 +10,7 @@ use driftless_core::extra::{ClientSettings, ExtraConfig};
 use driftless_core::placement::{Colocation, Placement, Site};
 use driftless_core::ring::{self, Member, Ring};
 use driftless_core::rng::Seed;
-use driftless_core::{EngineId, NodeId};
+use driftless_core::{EngineId, NodeId, Span};
 
 use crate::bounds::Bounds;
 use crate::error::NodeError;
@@ -53,6 +53,7 @@ pub(super) fn extra(settings: &Settings, extras: &Extras, budget: Budget) -> Ext
     let mut extra = ExtraConfig::default();
     (extra.budget, extra.syncs_overlap, extra.clients) = (budget, true, Some(clients));
     extra.shares_from = Some(SHARES_FROM);
+    extra.shortest_lease = Some(Span::millis(extras.shortest_lease_ms));
     extra
 }
 

@@ -155,7 +155,9 @@ impl StartingEngine {
         status.update_ring(engine.ring());
         links.check_alone(engine.ring())?;
         links.check_member(id, engine.ring())?;
-        let disk = DiskQueue::overlapping(self.disk, settings.own.fsync);
+        let log_end = status.log_ends[usize::from(id.0)].clone();
+        log_end.begin(engine.padding());
+        let disk = DiskQueue::overlapping(self.disk, settings.own.fsync, log_end);
         start_disk(id, &disk, &inbox).map_err(NodeError::system("starting a thread"))?;
         let listener = self.port.map(BoundPort::listen).transpose();
         let listener = listener.map_err(NodeError::system("listening to clients"))?;

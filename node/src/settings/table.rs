@@ -284,8 +284,8 @@ Own {
     /// Largest random addition to election-timeout-ms, in milliseconds
     election_spread_ms: u64 = Timing::default().election_spread.as_millis(),
         env "DRIFTLESS_ELECTION_SPREAD_MS", value "MS", in MS;
-    /// Milliseconds for which a leader answers reads without asking other nodes; at most
-    /// election-timeout-ms
+    /// Longest lease: milliseconds for which a leader answers reads without asking other nodes; at
+    /// most election-timeout-ms
     lease_ms: u64 = (election_timeout_ms * 8 / 9).max(1) => "8/9 of election-timeout-ms",
         env "DRIFTLESS_LEASE_MS", value "MS", in MS;
     /// Milliseconds for which all replicas must be steady before the preferred leader leads again
@@ -361,6 +361,10 @@ Extras {
     /// Bytes of memory for the commands and replies of all clients; 0: by memory
     maxmemory_clients: Bytes = Bytes(0),
         env "DRIFTLESS_MAXMEMORY_CLIENTS", value "BYTES";
+    /// Milliseconds to which a leader shortens its lease while commits are quick. After a crash,
+    /// writes wait for the end of the lease
+    shortest_lease_ms: u64 = 100,
+        env "DRIFTLESS_SHORTEST_LEASE_MS", value "MS", in MS;
     /// Server for s3:// addresses; without it, that in `AWS_ENDPOINT_URL`, or else Amazon S3
     s3_endpoint: String,
         env "DRIFTLESS_S3_ENDPOINT", value "URL";

@@ -3,8 +3,10 @@
 
 use std::collections::VecDeque;
 use std::mem;
+use std::ops::Range;
 
 use driftless_core::config::{Bug, Fsync};
+use driftless_core::wal::Padding;
 use driftless_core::{DiskBatch, DiskOp, EngineId, FileId, NodeId, SyncToken};
 
 use crate::check::Moment;
@@ -28,6 +30,7 @@ const SNAPSHOTS: usize = 2;
 #[derive(Debug, Default)]
 pub(crate) struct Worker {
     queues: [Queue; 3],
+    pub(crate) padding: Padding,
     /// When the oldest entry was reported durable for which no sync has been requested yet.
     unsynced_since: Option<Time>,
 }
@@ -56,6 +59,7 @@ enum State {
 #[derive(Debug)]
 enum Work {
     Write { file: FileId, offset: u64, bytes: Vec<u8>, known_synced: usize },
+    Pad(FileId, Range<u64>),
     Sync { file: FileId, token: SyncToken },
     Report(SyncToken),
     Remove(FileId),
@@ -84,6 +88,7 @@ impl Context<'_> {
                 DiskOp::Write { file, offset, .. } => {
                     let (file, offset) = (*file, *offset);
                     self.hash.bytes(tag::WRITE, (file_number(file), offset as u32), bytes);
+                    place.worker.padding.note_write(file, offset + bytes.len() as u64);
                     let (bytes, known_synced) =
                         (self.machines.pool.copy(bytes), place.disk.known_synced(file));
                     Work::Write { file, offset, bytes, known_synced }
@@ -93,6 +98,8 @@ impl Context<'_> {
                     if let FileId::Segment(_) = file {
                         place.worker.unsynced_since = None;
                     }
+                    let zeros = place.worker.padding.before_sync(*file);
+                    place.worker.queues[LOG].waiting.extend(zeros.map(|it| Work::Pad(*file, it)));
                     Work::Sync { file: *file, token: *token }
                 }
                 DiskOp::Report { token } => {
@@ -178,6 +185,10 @@ impl Context<'_> {
                         bytes,
                         known_synced,
                     );
+                }
+                Work::Pad(file, zeros) => {
+                    queues[queue].unwritten += zeros.end - zeros.start;
+                    place.disk.pad(file, zeros);
                 }
                 Work::Sync { .. } if passes_syncs_on => {
                     queues[LOG_SYNCS].unwritten += mem::take(&mut queues[LOG].unwritten);

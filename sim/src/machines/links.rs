@@ -138,6 +138,17 @@ impl Machines {
         self.tell_of_reset(b, a);
     }
 
+    /// One node finds the port of another closed. If that one runs, a firewall has broken their
+    /// connection.
+    pub(crate) fn refuse(&mut self, from: usize, to: usize) {
+        if self.nodes[to].up {
+            self.reset(from, to);
+        }
+        for thread in 0..self.nodes[from].threads.len() {
+            self.input(from, thread, Input::Refused(NodeId(to as u32 + 1)));
+        }
+    }
+
     fn lose_connection(&mut self, a: usize, b: usize) {
         let nodes = self.nodes.len();
         self.network.interrupt((a, b), self.now);

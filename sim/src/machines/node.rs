@@ -138,6 +138,7 @@ pub(crate) enum Input {
     Failed,
     Liveness(NodeId, Liveness),
     Reset(NodeId),
+    Refused(NodeId),
     /// Bytes from another node, with their hash from when they were sent, if they are unchanged.
     Bytes(NodeId, Vec<u8>, Option<ByteHash>),
     Handoff(EngineId, Vec<u8>),

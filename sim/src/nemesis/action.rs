@@ -19,6 +19,8 @@ pub(crate) enum Action {
     Node(usize, NodeFault),
     /// The connection between two nodes breaks.
     Reset(usize, usize),
+    /// The first node tries to connect to the second one, and is refused.
+    Refuse(usize, usize),
     /// Messages of one kind are lost for some time.
     Lose(String, Time),
     /// The files of some nodes, one bit each, are exported: as they are, or as of this long ago.
@@ -144,6 +146,7 @@ impl Action {
             }
             Self::Node(node, fault) => fault.line(&format!("n{}", node + 1)),
             Self::Reset(one, other) => format!("reset n{} <-> n{}", one + 1, other + 1),
+            Self::Refuse(from, to) => format!("refuse n{} -> n{}", from + 1, to + 1),
             Self::Lose(kind, span) => format!("lose {kind} {}", For(*span)),
             Self::Upgrade => "upgrade".into(),
             Self::Export(chosen, ago) => {

@@ -15,6 +15,7 @@ mod offline;
 pub(crate) mod operator;
 mod planned;
 mod pressure;
+mod refusals;
 mod repairs;
 mod suspend;
 mod triggers;
@@ -161,6 +162,7 @@ impl Draw<'_> {
         if let Action::Node(node, NodeFault::Crash(span)) = action {
             self.cut_power_after_kill(node, span);
         }
+        self.refuse_after(&action);
         self.target.nemesis().emitted.push((now, action));
     }
 

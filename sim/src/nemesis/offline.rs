@@ -56,7 +56,7 @@ impl Nemesis {
 }
 
 /// The random numbers of this moment.
-fn chance_now(context: &Context<'_>) -> Chance {
+pub(super) fn chance_now(context: &Context<'_>) -> Chance {
     Chance::new(Seed::from_number(context.options.seed), stream::OFFLINE + context.machines.now)
 }
 

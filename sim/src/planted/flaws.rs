@@ -125,6 +125,11 @@ const WITNESSES: &[Witness] = &[
     witness!(TimePassesInScript, "AsDocumented", "across_time_stands_still_in_a_script"),
     witness!(WritePassesMarker, "Guarded", "planted/write_passes_marker"),
     witness!(QueuedWritePassesGuard, "Guarded", "planted/queued_write_passes_guard"),
+    witness!(ZerosOverRecords, "Durable", "planted/zeros_over_records"),
+    witness!(ZerosEndTheLog, "Durable", "planted/zeros_end_the_log"),
+    witness!(CrashEndsLease, "Linearizable", "planted/crash_ends_lease"),
+    witness!(LongerLeaseUncommitted, "Linearizable", "planted/longer_lease_uncommitted"),
+    witness!(SlowParticipantFails, "AsDocumented", "planted/slow_participant_fails"),
 ];
 
 thread_local! {

@@ -141,7 +141,9 @@ impl Parser<'_> {
                 world.slow_down(Links::of(node, world.options.nodes));
             }),
             "reset" => self.on_link("<->", |world, (a, b)| world.break_connection(a, b))?,
+            "refuse" => self.on_link("->", |world, (a, b)| world.refuse_connection(a, b))?,
             "loss" => set_network(percent(&self.word()?)?, |it| &mut it.loss),
+            "latency" => set_network(span(&self.word()?)?, |it| &mut it.latency),
             "duplication" => set_network(percent(&self.word()?)?, |it| &mut it.duplication),
             "reordering" => set_network(bool::read(&self.word()?)?, |it| &mut it.reordering),
             "lose" => self.word().map(|kind| on_world(move |world| world.lose_kind(&kind)))?,

@@ -138,7 +138,7 @@ fn among(nodes: usize, action: &Action) -> Option<Action> {
             (!links.is_empty()).then_some(Action::Links(links, fault, span))
         }
         Action::Export(chosen, _) if chosen.trailing_zeros() as usize >= nodes => None,
-        Action::Reset(one, other) if one.max(other) >= nodes => None,
+        Action::Reset(one, other) | Action::Refuse(one, other) if one.max(other) >= nodes => None,
         _ => action.victim().is_none_or(|node| node < nodes).then(|| action.clone()),
     }
 }

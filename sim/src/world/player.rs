@@ -53,6 +53,10 @@ impl Player<'_, '_> {
                 self.hash.number(tag::INPUT, 3 << 56 | u64::from(node.0));
                 self.turn.peer_reset(node);
             }
+            Input::Refused(node) => {
+                self.hash.number(tag::INPUT, 11 << 56 | u64::from(node.0));
+                self.turn.peer_refused(node);
+            }
             Input::Bytes(from, bytes, sum) => {
                 match sum {
                     Some(sum) => self.hash.again(tag::BYTES_IN, (0, from.0), sum),

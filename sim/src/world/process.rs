@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use driftless_core::config::{Bug, Flaw, Fsync};
+use driftless_core::config::{Bug, Flaw, Fsync, Timing};
 use driftless_core::extra::ExtraConfig;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::wal::WalError;
-use driftless_core::{EngineId, FileContent, NodeId, Now, Recovery};
+use driftless_core::{EngineId, FileContent, NodeId, Now, Recovery, Span};
 
 use crate::check::Moment;
 use crate::check::within_budget;
@@ -35,6 +35,8 @@ pub enum Stop {
 
 /// The first ten messages of the usual workload are copied, and later ones are shared.
 const SHARES_FROM: usize = 4;
+/// As in a node with the default settings.
+const SHORTEST_LEASE: Span = Span::millis(100);
 
 impl World {
     /// Starts a process, unless it runs or its node is permanently broken.
@@ -85,6 +87,9 @@ impl World {
         extra.budget = within_budget::limit(within_budget::of_process(limits), limits);
         extra.syncs_overlap = self.options.disk.snapshot_sync() > 0;
         extra.shares_from = limits.shares_entries.then_some(SHARES_FROM);
+        // Other leases keep their length, so that faults can aim at their end.
+        extra.shortest_lease =
+            (config.timing.lease == Timing::default().lease).then_some(SHORTEST_LEASE);
         state.shared_sent.clear();
         extra.flaw = crate::planted::flaws::planted();
         let mut recovery = Recovery::new(config, placement, seed, &listing).with_extra(extra);
@@ -115,6 +120,7 @@ impl World {
                 self.findings.eventual.recovered(at, id, &engine);
                 // The last process may have written a ring, and ended before it followed it.
                 let unseen = engine.ring().epoch() > self.machines.rings.newest().epoch();
+                state.worker.padding = engine.padding();
                 state.engine = Some(engine);
                 if unseen {
                     self.ring_changed(node, thread);

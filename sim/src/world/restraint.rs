@@ -59,12 +59,17 @@ fn trouble_follower(world: &mut World, chance: &mut Chance) -> bool {
     world.note_handovers();
     world.counts.coverage.reach(Situation::FollowerTroubled);
     world.trace.note(world.machines.now, format_args!("the follower n{} is troubled", node + 1));
-    match chance.up_to(4) {
+    match chance.up_to(5) {
         0 => world.cut(Links::one(leader, node)),
         1 => world.cut(Links::both(leader, node)),
         2 => world.cut(Links::of(node, nodes)),
         3 => world.pause(node),
-        _ => world.stop(node, Stop::Killed),
+        4 => world.stop(node, Stop::Killed),
+        _ => {
+            world.cut(Links::both(leader, node));
+            world.refuse_connection(node, leader);
+            world.refuse_connection(leader, node);
+        }
     }
     world.run_until(world.machines.now + span.min(grace(world) / 2));
     world.heal_links();

@@ -62,6 +62,13 @@ impl World {
         }
     }
 
+    /// Lets a node find the port of another one closed.
+    pub(crate) fn refuse_connection(&mut self, from: usize, to: usize) {
+        if from != to {
+            self.machines.refuse(from, to);
+        }
+    }
+
     /// How all links behave.
     pub fn network_settings(&mut self) -> &mut NetworkSettings {
         &mut self.machines.network.settings

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use driftless_tests::cluster::{Cluster, SEVERAL, until};
 use driftless_tests::counting::{Counting, fill, missing};
+use driftless_tests::http::get;
 use driftless_tests::info::connect;
 use driftless_tests::load::{Ledgers, Load, Wrong};
 use driftless_tests::ring;
@@ -38,6 +39,26 @@ fn every_node_serves_the_same_keys() {
             let value: u32 = there.get(format!("{at}:{key}")).expect("any node reads any key");
             assert_eq!(value, key, "a write is seen through every node once it is acknowledged");
         }
+    }
+}
+
+#[test]
+fn a_crashed_leader_is_replaced_without_an_election_timeout() {
+    let mut cluster = Cluster::start_steady(3, &["--partitions=6"]);
+    // The first node accepts its connections, and the last one makes them.
+    for (crashed, host) in [(0, 1), (2, 1)] {
+        let mut client = connect(&cluster.url(host)).expect("the node takes connections");
+        cluster.kill(crashed);
+        // The client gives up after 10 s, and the election timeout is 20 s.
+        for key in 0..50 {
+            client.set::<_, _, ()>(key, crashed).expect("each partition has a new leader");
+        }
+        cluster.restart(crashed);
+        until("the node has joined", || {
+            let ring = get(cluster.http_address(crashed), "/ring/status").json();
+            let has_leaders = ring["partitions"].as_array()?.iter().all(|it| it["leader"].is_string());
+            (has_leaders && ring["nodes_alive"] == 3).then_some(())
+        });
     }
 }
 

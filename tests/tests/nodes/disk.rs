@@ -1,6 +1,6 @@
 //! Disks that fail, are damaged, or are small.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::{fs, io, thread};
@@ -10,6 +10,8 @@ use driftless::settings::{Flags, Settings};
 use driftless::{NodeError, node};
 use driftless_core::{EngineId, FileContent, FileId};
 use driftless_tests::cluster::{Cluster, PATIENCE, binary, free_port, until};
+use driftless_tests::http::get;
+use driftless_tests::info::connect;
 use redis::Commands as _;
 
 /// A disk in memory that has room for `ROOM` bytes.
@@ -130,6 +132,35 @@ fn the_log_of_a_node_fits_on_a_small_disk() {
     let ended = run(settings, Memory::default(), stop);
     assert!(ended.is_ok(), "{ended:?}");
     writer.join().expect("every write succeeds");
+}
+
+#[test]
+fn small_writes_replace_zeros_that_readers_and_restarts_leave_out() {
+    let mut cluster = Cluster::start(1, &["--engines=1"]);
+    let segment = cluster.data_dir(0).join("engine-0/segment-1.log");
+    let size = || fs::metadata(&segment).expect("the log is there").len();
+    let mut connection = connect(&cluster.url(0)).expect("the node serves");
+    // A value that ends with zeros is no padding.
+    let (value, mut sizes) = ([0_u8; 1_000], BTreeSet::new());
+    for key in 0..300 {
+        connection.set::<_, _, ()>(key, &value[..]).expect("the node serves");
+        sizes.insert(size());
+    }
+    assert!(sizes.len() < 30, "the file has grown {} times", sizes.len());
+
+    let listing = get(cluster.http_address(0), "/files").json();
+    let mut files = listing["files"].as_array().expect("it lists files").iter();
+    let listed = files.find(|file| file["name"] == "segment-1.log").expect("it lists the log");
+    let listed = listed["bytes"].as_u64().expect("it has a size") as usize;
+    let bytes = fs::read(&segment).expect("the log is there");
+    let end = bytes[..listed].iter().rposition(|byte| *byte != 0).expect("it has records");
+    assert!(listed > 300 * value.len() && listed - end <= value.len() + 8, "{listed} bytes");
+
+    cluster.kill(0);
+    cluster.restart(0);
+    let mut connection = connect(&cluster.url(0)).expect("the node serves");
+    assert_eq!(connection.get::<_, Vec<u8>>(299).expect("the node serves"), value);
+    assert!(!cluster.log(0).contains("incomplete write"), "{}", cluster.log(0));
 }
 
 #[test]

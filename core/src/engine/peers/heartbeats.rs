@@ -164,6 +164,19 @@ impl Heartbeats {
         }
     }
 
+    /// The port of a node has refused a connection.
+    pub(in crate::engine) fn on_refusal(
+        &mut self,
+        node: NodeId,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if context.peers.note_refusal(node) {
+            lose(node, partitions, context);
+            self.expect_silence(context);
+        }
+    }
+
     #[cold]
     fn notice_silence(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
@@ -172,16 +185,9 @@ impl Heartbeats {
         for at in 0..context.peers.peers().len() {
             let peer = &context.peers.peers()[at];
             let silence = now.since(peer.heard.unwrap_or_default());
-            if !peer.alive || silence < patience(peer, context) {
-                continue;
+            if peer.alive && silence >= patience(peer, context) {
+                lose(peer.node, partitions, context);
             }
-            let node = peer.node;
-            if peer.contact.neighbour {
-                context.out.events.push(Event::PeerSilent { node, silent: true });
-            }
-            context.peers.lose(node, now);
-            context.lines.reset(node);
-            partitions.each(context, |partition, context| partition.peer_lost(node, context));
         }
         self.expect_silence(context);
     }
@@ -285,6 +291,16 @@ impl Heartbeats {
         self.send(node, context);
         partitions.ask_if_blank(Some(node), context);
     }
+}
+
+/// A node counts as gone, until it is heard again.
+fn lose(node: NodeId, partitions: &mut Partitions, context: &mut Context<'_>) {
+    if context.peers.peer(node).is_some_and(|peer| peer.contact.neighbour) {
+        context.out.events.push(Event::PeerSilent { node, silent: true });
+    }
+    context.peers.lose(node, context.now.mono);
+    context.lines.reset(node);
+    partitions.each(context, |partition, context| partition.peer_lost(node, context));
 }
 
 /// How long a node may be silent before it counts as gone.

@@ -104,6 +104,7 @@ impl Node {
             now: self.now,
             life: self.life,
             config: &self.config,
+            flaw: crate::config::Flaw::None,
             peers: &self.peers,
             chance: &mut self.chance,
             journal: &mut self.disk,

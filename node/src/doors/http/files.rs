@@ -63,8 +63,8 @@ pub(super) async fn list(
     State(context): State<Arc<Context>>,
     _: Administrator,
 ) -> Result<Json<Listing>, Problem> {
-    let (path, engines) = (context.settings.own.data_dir.clone(), context.settings.shared.engines);
-    Ok(Json(blocking(move || Listing::of(&path, engines)).await.map_err(|it| unreadable(&it))?))
+    let list = move || Listing::of(&context.settings.own.data_dir, &context.status.log_ends);
+    Ok(Json(blocking(list).await.map_err(|it| unreadable(&it))?))
 }
 
 /// `GET /files/<engine>/<name>`: the bytes that the file has now.

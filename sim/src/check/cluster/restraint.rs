@@ -2,7 +2,8 @@
 //! reaction, and looks for one.
 //!
 //! **`LeaderStays`**: a leader that a majority hears keeps its partition. A follower that loses a
-//! link, is cut off, pauses or restarts causes no election. See Ongaro's thesis, section 9.6.
+//! link, is refused or cut off, pauses or restarts causes no election. See Ongaro's thesis, section
+//! 9.6.
 //!
 //! **`NothingMoves`**: no node is replaced within its grace period. None is replaced while more
 //! than a third of the nodes is silent, however long that lasts.

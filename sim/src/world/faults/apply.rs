@@ -30,6 +30,7 @@ impl World {
                 self.act_as(Actor::Victim(node), |world| world.apply_to_node(node, fault));
             }
             &Action::Reset(one, other) => self.break_connection(one, other),
+            &Action::Refuse(from, to) => self.refuse_connection(from, to),
             Action::Lose(kind, span) => {
                 self.lose_kind(kind);
                 self.begin(Effect::DropKind, *span);

@@ -4,6 +4,9 @@
 //! The volume is a file behind a loop device. `mount -o remount,abort` stops the file system at
 //! once: data that is only in memory no longer reaches the file. After the next mount, its state is
 //! that after a power cut.
+//!
+//! Every other cut hits short values, which replace zeros ahead of the log. Long ones append to it.
+//! No node may take what a cut leaves for damage.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -40,7 +43,7 @@ pub(crate) struct PowerCuts {
     /// Number of clients that write, each with one command at a time
     #[arg(long, default_value_t = 4)]
     writers: usize,
-    /// Length of each value in bytes
+    /// Length of each value in bytes; every other try has a hundredth of it
     #[arg(long, default_value_t = 10_000)]
     value_bytes: usize,
     /// Seed of the random moments
@@ -152,6 +155,9 @@ pub(crate) fn run(arguments: &PowerCuts) -> Result<(), Failure> {
             if keeps == Some(Duration::ZERO) && lost.count > 0 {
                 return Err(format!("--fsync {fsync} must lose nothing").into());
             }
+            if let Some(at) = (0..nodes).find(|at| cluster.log(*at).contains("damage found")) {
+                return Err(format!("node {} takes the power cut for damage", at + 1).into());
+            }
             table.step();
         }
     }
@@ -176,7 +182,8 @@ impl Load {
             let url = cluster.url(writer % cluster.len());
             let connection = until("the node takes connections", || connect(&url).ok());
             let (name, done) = (key.clone(), done.clone());
-            let padding = " ".repeat(arguments.value_bytes);
+            let divisor = if number.is_multiple_of(2) { 100 } else { 1 };
+            let padding = " ".repeat(arguments.value_bytes / divisor);
             (key, std::thread::spawn(move || write(connection, &name, &padding, &done)))
         };
         Self { writers: (0..arguments.writers).map(writer).collect(), done }

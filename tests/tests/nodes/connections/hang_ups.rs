@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::info::{self, Info};
 
 use crate::connections::client::{Client, encode};
 
@@ -69,6 +70,21 @@ fn a_client_that_is_gone_takes_no_element_and_leaves_no_session() {
     send_and_reset(cluster.http_address(0), b"GET /live HTTP/1.1\r\nhost: localhost\r\n\r\n", b"");
     await_alone(&mut operator);
     assert_eq!([operator.ask("LLEN jobs"), operator.ask("GET cut")], ["1", "nil"]);
+}
+
+#[test]
+fn the_reads_of_a_client_that_is_gone_are_dropped() {
+    const READS: u64 = 2_000;
+    let cluster = Cluster::start_steady(3, &["--partitions=1"]);
+    let leader = info::leader(&cluster);
+    let mut operator = Client::connect(cluster.address(leader));
+    assert_eq!(operator.ask("SETRANGE page 1000000 x"), "1000001");
+    let commands = [encode("GET page").repeat(READS as usize), resp("last")].concat();
+    send_and_reset(cluster.address((leader + 1) % 3), &resp("first"), &commands);
+    until("its write has run", || (operator.ask("EXISTS last") == "1").then_some(()));
+    let hits = |at| Info::ask(&cluster.url(at)).expect("the node serves").number("keyspace_hits");
+    let hits: u64 = (0..3).map(hits).sum();
+    assert!(hits < READS / 4, "{hits} of its reads have run");
 }
 
 fn await_alone(operator: &mut Client) {

@@ -1,0 +1,124 @@
+//! Fits the length of leases to the time that commits take, and renews them for reads.
+//!
+//! After a crash, writes wait for the end of the old lease, so it should be short. But only a commit
+//! renews it, and without it each read needs a round trip. So it must outlast a few commits.
+
+use crate::config::Reads;
+use crate::context::Context;
+use crate::entry::Kind;
+use crate::replica::Replica;
+use crate::time::{Instant, Span};
+
+/// A lease should last this many commits: it is renewed when half of it is over.
+const COMMITS_IN_LEASE: u64 = 3;
+/// A lease is halved once no commit has needed it for this long. Each change costs an entry.
+const CALM: Span = Span::millis(10_000);
+
+/// The length of leases that a replica wants while it leads.
+#[derive(Debug, Default)]
+pub(super) struct LeaseFit {
+    /// How often the shortest lease is doubled.
+    doublings: u32,
+    /// When a commit last needed that length, or the length last changed.
+    needed_at: Instant,
+}
+
+impl LeaseFit {
+    /// The length between the shortest and the longest.
+    fn length(&self, (shortest, longest): (Span, Span)) -> Span {
+        assert!(shortest <= longest, "the settings limit a lease");
+        Span(shortest.0 << self.doublings).min(longest)
+    }
+
+    /// Grows at once for a slow commit, and shrinks slowly.
+    fn note_commit(
+        &mut self,
+        took: Span,
+        now: Instant,
+        bounds @ (shortest, longest): (Span, Span),
+    ) {
+        let needed = Span(took.0 * COMMITS_IN_LEASE).min(longest);
+        while self.length(bounds) < needed {
+            self.doublings += 1;
+        }
+        let Some(fewer) = self.doublings.checked_sub(1) else { return };
+        if Span(shortest.0 << fewer) < needed {
+            self.needed_at = now;
+        } else if now.since(self.needed_at) >= CALM {
+            (self.doublings, self.needed_at) = (fewer, now);
+        }
+    }
+}
+
+impl Replica {
+    /// The length of leases that this replica writes into the log.
+    pub(super) fn wanted_lease(&self, context: &Context<'_>) -> Span {
+        self.lease_fit.length((context.shortest_lease, context.config.timing.lease))
+    }
+
+    /// After a commit, proposes another length of leases if that fits better.
+    pub(super) fn fit_lease(&mut self, context: &mut Context<'_>) {
+        let bounds @ (shortest, longest) = (context.shortest_lease, context.config.timing.lease);
+        let Some(took) = self.raft.take_commit_time().filter(|_| shortest < longest) else {
+            return;
+        };
+        if self.raft.config().is_alone() || context.config.reads != Reads::Lease {
+            return;
+        }
+        self.lease_fit.note_commit(took, context.now.mono, bounds);
+        if self.batch.is_empty()
+            && let Some(config) = self.raft.with_lease(self.wanted_lease(context), context.config)
+        {
+            self.propose_entry(Kind::Config, |entry| config.put(entry), context);
+        }
+    }
+
+    /// Whether the lease holds. If it does not, or not for long, an entry will renew it: more reads
+    /// are likely, and a lease makes them free.
+    pub(super) fn use_lease(&mut self, context: &mut Context<'_>) -> bool {
+        if context.config.reads != Reads::Lease {
+            return false;
+        }
+        let holds = self.raft.lease_holds(&context.raft());
+        let length = context.config.timing.lease.min(self.raft.logged_lease(context.flaw));
+        if !holds || self.raft.lease_age(context.now.mono) > Some(Span(length.0 / 2)) {
+            self.reads.ask_for_renewal();
+        }
+        holds
+    }
+
+    /// Appends an entry if the lease is old and reads go on.
+    pub(super) fn renew_lease(&mut self, context: &mut Context<'_>) {
+        let renew = self.reads.take_renewal();
+        let idle = self.raft.commit() == self.raft.log.last() && self.batch.is_empty();
+        if renew && idle && self.accepts() {
+            self.propose_plain(Kind::Open, context);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_grows_at_once_and_shrinks_after_a_calm_time() {
+        let (mut fit, bounds) = (LeaseFit::default(), (Span::millis(100), Span::millis(350)));
+        // The second of a commit, its milliseconds, and the lease afterwards.
+        let table = [
+            (1, 33, 100),
+            (2, 34, 200),
+            (3, 900, 350),
+            (12, 67, 350),
+            (21, 66, 350),
+            (22, 66, 200),
+            (31, 1, 200),
+            (32, 1, 100),
+            (99, 1, 100),
+        ];
+        for (second, took, lease) in table {
+            fit.note_commit(Span::millis(took), Instant(Span::millis(1_000 * second).0), bounds);
+            assert_eq!(fit.length(bounds), Span::millis(lease), "at {second} s");
+        }
+    }
+}
