@@ -1,16 +1,23 @@
 //! The old values of the keys that an operation with scripts changes, so that its writes can be
 //! undone: those of one script, or all of them.
 //!
+//! **Invariant: a saved value stays as it was saved, whatever happens to its key.** It shares the
+//! blocks or pages of the key, which a write copies before it changes them. Only a few small edits
+//! of a collection change them in place, and note how to take that back: see [`Earlier`].
+//!
 //! **Invariant: while a journal is open, neither the history of changes nor the events show its
 //! write.** The keys do, so nothing may read them meanwhile: see [`Store::has_open_journal`].
 
-use alloc::collections::BTreeMap;
+use alloc::collections::btree_map::{BTreeMap, Entry};
 use alloc::vec::Vec;
 
 use crate::ids::{Key, Keyspace};
-use crate::store::content::Body;
-use crate::store::{KeyEvent, Store, Version};
+use crate::store::collection::Earlier;
+use crate::store::{Blocks, Content, Edit, Edited, KeyEvent, Kind, Layout, Store, Text, Version};
 use crate::time::WallTime;
+
+/// The patches of one write may cost as much as this many pages. That bounds the time of its undo.
+const PATCH_PAGES: usize = 4;
 
 /// The state of a store before one write.
 #[derive(Debug, Default)]
@@ -21,6 +28,8 @@ pub(super) struct Journal {
     present: Section,
     /// Where the events begin that are in neither yet.
     events_from: usize,
+    /// The cost that further patches may have.
+    room: usize,
 }
 
 /// A part of a write.
@@ -31,8 +40,34 @@ struct Section {
     events: Vec<KeyEvent>,
 }
 
-/// A value and its deadline. Large values are shared, not copied.
-type Saved = (Body, Option<WallTime>);
+/// A value and its deadline.
+type Saved = (Old, Option<WallTime>);
+
+/// A value as it was. Large ones are shared, not copied.
+#[derive(Debug)]
+enum Old {
+    Bytes(Vec<u8>),
+    Blocks(Blocks),
+    Items(Earlier),
+}
+
+impl Old {
+    fn of(content: Content<'_>) -> Self {
+        match content {
+            Content::Text(Text::Whole(bytes)) => Self::Bytes(bytes.to_vec()),
+            Content::Text(Text::Blocks(blocks)) => Self::Blocks(blocks.clone()),
+            Content::Items(items) => Self::Items(Earlier::of(items)),
+        }
+    }
+
+    fn content(&mut self, layout: Layout) -> Content<'_> {
+        match self {
+            Self::Bytes(bytes) => Content::Text(Text::Whole(bytes)),
+            Self::Blocks(blocks) => Content::Text(blocks.text()),
+            Self::Items(earlier) => Content::Items(earlier.rewind(layout)),
+        }
+    }
+}
 
 const OPEN: &str = "the journal is open";
 
@@ -45,7 +80,8 @@ impl Store {
 
     /// Begins the journal of a write, or goes on with it in a later turn.
     pub(crate) fn open_journal(&mut self, version: Version) {
-        let journal = self.journal.get_or_insert(Journal { version, ..Journal::default() });
+        let room = PATCH_PAGES * self.tables[0].layout.page;
+        let journal = self.journal.get_or_insert(Journal { version, room, ..Journal::default() });
         assert_eq!(journal.version, version, "one write ends before the next begins");
         journal.events_from = self.events.noted.len();
         self.changes.hidden = Some(version);
@@ -53,13 +89,44 @@ impl Store {
 
     /// Saves a key that is about to change. Returns whether that is new since the savepoint.
     pub(crate) fn save(&mut self, key: Key<'_>) -> bool {
-        let owned = (key.keyspace, key.name.to_vec());
-        if self.journal.as_ref().expect(OPEN).present.saved.contains_key(&owned) {
+        let saved = &mut self.journal.as_mut().expect(OPEN).present.saved;
+        let Entry::Vacant(place) = saved.entry((key.keyspace, key.name.to_vec())) else {
             return false;
-        }
-        let old = self.get(key).map(|value| (value.content.to_body(), value.expires_at));
-        self.journal.as_mut().expect(OPEN).present.saved.insert(owned, old);
+        };
+        let old = self.tables.get(usize::from(key.keyspace.0)).and_then(|it| it.get(key.name));
+        place.insert(old.map(|old| (Old::of(old.content), old.deadline.time())));
         true
+    }
+
+    /// [`Store::edit`] for a key that may be saved.
+    #[inline(never)]
+    pub(super) fn edit_in_journal(
+        &mut self,
+        key: Key<'_>,
+        kind: Kind,
+        now: Option<WallTime>,
+        version: Version,
+        edit: &mut dyn FnMut(&mut Edit<'_>),
+    ) -> Edited {
+        let mut journal = self.journal.take().expect(OPEN);
+        let edited = self.edit(key, kind, now, version, &mut |items| {
+            if items.items().packed().is_none()
+                && let Some(Some((Old::Items(earlier), _))) =
+                    journal.present.saved.get_mut(&(key.keyspace, key.name.to_vec()))
+            {
+                items.keeping(earlier, &mut journal.room, edit);
+            } else {
+                edit(items);
+            }
+        });
+        self.journal = Some(journal);
+        edited
+    }
+
+    /// Lets all edits of this write copy their pages.
+    #[cfg(test)]
+    pub(super) fn forbid_patches(&mut self) {
+        self.journal.as_mut().expect(OPEN).room = 0;
     }
 
     /// The write goes on in a later turn. Holds its events back until then.
@@ -91,8 +158,8 @@ impl Store {
     /// snapshot in progress would take a key with its old version twice.
     pub(crate) fn undo_journal(&mut self) {
         let mut journal = self.journal.take().expect(OPEN);
-        for ((keyspace, name), old) in &journal.present.saved {
-            self.restore(Key { keyspace: *keyspace, name }, old.as_ref(), journal.version);
+        for ((keyspace, name), old) in &mut journal.present.saved {
+            self.restore(Key { keyspace: *keyspace, name }, old.as_mut(), journal.version);
         }
         journal.present.events.clear();
         self.events.noted.truncate(journal.events_from);
@@ -109,19 +176,20 @@ impl Store {
         self.set_savepoint();
         let mut journal = self.journal.take().expect(OPEN);
         self.changes.drop_latest(journal.version);
-        for ((keyspace, name), old) in &journal.earlier.saved {
+        for ((keyspace, name), old) in &mut journal.earlier.saved {
             let key = Key { keyspace: *keyspace, name };
             if self.get(key).is_none_or(|value| value.version == journal.version) {
-                self.restore(key, old.as_ref(), journal.version);
+                self.restore(key, old.as_mut(), journal.version);
             }
         }
         journal.earlier.events.clear();
         self.journal = Some(journal);
     }
 
-    fn restore(&mut self, key: Key<'_>, old: Option<&Saved>, version: Version) {
+    fn restore(&mut self, key: Key<'_>, old: Option<&mut Saved>, version: Version) {
+        let layout = self.tables[0].layout;
         match old {
-            Some((body, expires_at)) => self.set_content(key, body.content(), *expires_at, version),
+            Some((old, ends)) => self.set_content(key, old.content(layout), *ends, version),
             None => _ = self.remove(key, version),
         }
     }

@@ -305,6 +305,9 @@ impl Store {
         version: Version,
         edit: &mut dyn FnMut(&mut Edit<'_>),
     ) -> Edited {
+        if self.has_open_journal() {
+            return self.edit_in_journal(key, kind, now, version, edit);
+        }
         let edited = self.table_mut(key.keyspace).edit_items(key.name, kind, now, version, edit);
         match edited {
             Edited::WrongType | Edited::Ended | Edited::Unchanged => {}

@@ -6,6 +6,7 @@ use core::ops::Range;
 use crate::bytes::{Malformed, put_short};
 use crate::store::collection::large::Large;
 use crate::store::collection::list::List;
+use crate::store::collection::undo::{Earlier, Undo};
 use crate::store::collection::{Collection, Form, Items, Layout, is_item, name_of, packed};
 use crate::store::content::Kind;
 use crate::store::waste::{SPARE_MOST, Waste};
@@ -20,6 +21,8 @@ pub struct Edit<'c> {
     changed: bool,
     /// The names of the items that were put or removed, if somebody wants them.
     names: Option<Vec<u8>>,
+    /// See [`Edit::keeping`].
+    undo: Option<Undo<'c>>,
 }
 
 impl<'c> Edit<'c> {
@@ -28,7 +31,7 @@ impl<'c> Edit<'c> {
         layout: Layout,
         waste: &'c mut Waste,
     ) -> Self {
-        Self { collection, layout, waste, changed: false, names: None }
+        Self { collection, layout, waste, changed: false, names: None, undo: None }
     }
 
     /// The items.
@@ -47,6 +50,22 @@ impl<'c> Edit<'c> {
         self.names = Some(core::mem::take(names));
         edit(self);
         *names = self.names.take().unwrap_or_default();
+    }
+
+    /// Runs `edit`, and keeps an earlier state of the collection valid. Takes the cost of its
+    /// patches from `room`.
+    pub(in crate::store) fn keeping(
+        &mut self,
+        earlier: &mut Earlier,
+        room: &mut usize,
+        edit: &mut dyn FnMut(&mut Edit<'_>),
+    ) {
+        debug_assert!(self.names.is_none() && self.undo.is_none(), "the edit has not begun");
+        let undo = Undo::begin(earlier, room, self.collection);
+        let mut noting = Edit { undo, ..Edit::new(self.collection, self.layout, self.waste) };
+        edit(&mut noting);
+        noting.end_undo();
+        self.changed |= noting.changed;
     }
 
     /// Counts an item as put, although it stays as it is.
@@ -82,31 +101,42 @@ impl<'c> Edit<'c> {
         if self.names.is_some() {
             self.touch(name_of(kind, item));
         }
-        if let Form::Packed(bytes) = &mut self.collection.form {
-            let name = name_of(kind, item);
-            let old = packed::fields(bytes).find(|(_, other)| name_of(kind, other) == name);
-            if !wanted(old.as_ref().map(|(_, item)| *item)) {
+        self.before_change(|undo, _| undo.has_room());
+        let bytes = match &mut self.collection.form {
+            Form::Packed(bytes) => bytes,
+            Form::Large(large) => {
+                self.changed |= large.put_if(item, |old| {
+                    let is_wanted = wanted(old);
+                    if let Some(undo) = self.undo.as_mut().filter(|_| is_wanted) {
+                        undo.note_put(kind, item, old);
+                    }
+                    is_wanted
+                });
                 return;
             }
-            self.changed = true;
-            let old = old.map_or(bytes.len()..bytes.len(), |(range, _)| range);
-            if bytes.len() - old.len() + packed::size_of(item) <= self.layout.packed {
-                if !matches!(kind, Kind::SortedSet | Kind::Stream) {
-                    return packed::put(bytes, old, item);
-                }
-                bytes.drain(old);
-                let next = packed::fields(bytes).find(|(_, other)| *other > item);
-                let at = next.map_or(bytes.len(), |(range, _)| range.start);
-                return packed::put(bytes, at..at, item);
-            }
-            self.large().push(item);
-        } else {
-            self.changed |= self.large().put_if(item, wanted);
+        };
+        let name = name_of(kind, item);
+        let old = packed::fields(bytes).find(|(_, other)| name_of(kind, other) == name);
+        if !wanted(old.as_ref().map(|(_, item)| *item)) {
+            return;
         }
+        self.changed = true;
+        let old = old.map_or(bytes.len()..bytes.len(), |(range, _)| range);
+        if bytes.len() - old.len() + packed::size_of(item) > self.layout.packed {
+            return self.large().push(item);
+        }
+        if !matches!(kind, Kind::SortedSet | Kind::Stream) {
+            return packed::put(bytes, old, item);
+        }
+        bytes.drain(old);
+        let next = packed::fields(bytes).find(|(_, other)| *other > item);
+        let at = next.map_or(bytes.len(), |(range, _)| range.start);
+        packed::put(bytes, at..at, item);
     }
 
     /// Removes the item with this name. Returns whether there was one. For all but lists.
     pub fn remove(&mut self, name: &[u8]) -> bool {
+        self.before_change(|undo, items| undo.note_removal(items, name));
         let kind = self.collection.kind;
         let removed = match &mut self.collection.form {
             Form::Packed(bytes) => {
@@ -137,6 +167,7 @@ impl<'c> Edit<'c> {
 
     /// Adds an element at the end of a list.
     pub fn push(&mut self, item: &[u8]) {
+        self.before_change(|undo, items| undo.note_splice(items, items.len()..items.len(), 1));
         self.changed = true;
         if let Form::Packed(bytes) = &mut self.collection.form
             && bytes.len() + packed::size_of(item) <= self.layout.packed
@@ -150,6 +181,7 @@ impl<'c> Edit<'c> {
 
     /// Inserts an element into a list. Those from `rank` on move up.
     pub fn insert_at(&mut self, rank: usize, item: &[u8]) {
+        self.before_change(|undo, items| undo.note_splice(items, rank..rank, 1));
         self.changed = true;
         if let Form::Packed(bytes) = &mut self.collection.form
             && bytes.len() + packed::size_of(item) <= self.layout.packed
@@ -162,6 +194,7 @@ impl<'c> Edit<'c> {
 
     /// Replaces an element of a list.
     pub fn replace_at(&mut self, rank: usize, item: &[u8]) {
+        self.before_change(|undo, items| undo.note_splice(items, rank..rank + 1, 1));
         self.changed = true;
         if let Form::Packed(bytes) = &mut self.collection.form {
             let old = packed::start_of(bytes, rank)..packed::start_of(bytes, rank + 1);
@@ -178,6 +211,7 @@ impl<'c> Edit<'c> {
         ranks.clone().zip(replacing).for_each(|(rank, item)| self.replace_at(rank, item));
         let rest = ranks.start + replacing.len()..ranks.end;
         if !added.is_empty() {
+            self.end_undo();
             self.changed = true;
             self.list().insert_all(rest.start, added);
         } else if !rest.is_empty() {
@@ -187,6 +221,7 @@ impl<'c> Edit<'c> {
 
     /// Removes a range of elements of a list, a sorted set or a stream.
     pub fn remove_at(&mut self, ranks: Range<usize>) {
+        self.before_change(|undo, all| ranks.is_empty() || undo.note_splice(all, ranks.clone(), 0));
         self.changed |= !ranks.is_empty();
         if let Some(names) = &mut self.names {
             let items = self.collection.items();
@@ -220,6 +255,7 @@ impl<'c> Edit<'c> {
 
     /// Removes elements of a list, by their ranks in rising order.
     pub fn remove_each(&mut self, ranks: &[usize]) {
+        self.end_undo();
         self.changed |= !ranks.is_empty();
         match &mut self.collection.form {
             Form::Packed(bytes) => packed::remove_each(bytes, ranks),
@@ -236,6 +272,21 @@ impl<'c> Edit<'c> {
         let len = large.len();
         large.push(item);
         if large.len() == len + 1 { Ok(()) } else { Err(Malformed) }
+    }
+
+    /// Lets `note` write the patch that takes the next change back. It returns false if it cannot.
+    #[inline(always)]
+    fn before_change(&mut self, note: impl FnOnce(&mut Undo<'_>, Items<'_>) -> bool) {
+        if self.undo.as_mut().is_some_and(|undo| !note(undo, self.collection.items())) {
+            self.end_undo();
+        }
+    }
+
+    /// No patch takes the next changes back, so they have to copy their pages.
+    fn end_undo(&mut self) {
+        if let Some(undo) = self.undo.take() {
+            undo.end(self.collection);
+        }
     }
 
     /// The trees. Moves packed items into them.

@@ -71,6 +71,16 @@ impl Large {
         }
     }
 
+    /// Whether two collections share all pages of their items, and so are equal.
+    pub(super) fn is_clone_of(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Named(one), Self::Named(other)) => one.items.is_clone_of(&other.items),
+            (Self::List(one), Self::List(other)) => one.items().is_clone_of(other.items()),
+            (Self::Records(one), Self::Records(other)) => one.items.is_clone_of(&other.items),
+            _ => false,
+        }
+    }
+
     /// Bytes of all items.
     pub(super) fn bytes(&self) -> usize {
         match self {

@@ -29,6 +29,7 @@ mod records;
 mod sorted;
 #[cfg(test)]
 mod tests;
+mod undo;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -39,6 +40,7 @@ pub(super) use packed::verify;
 pub(super) use patch::Comparison;
 pub use read::Items;
 pub use sorted::{Score, score_of};
+pub(super) use undo::Earlier;
 
 use crate::store::collection::large::Large;
 use crate::store::content::{Kind, Parts};

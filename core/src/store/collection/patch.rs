@@ -80,8 +80,7 @@ impl Comparison {
             }
         }
         let removed = if rank + count == end { until - from } else { count.min(until - from) };
-        put_u64(out, rank as u64);
-        put_u64(out, removed as u64);
+        put_ranks(out, rank, removed);
         out.append(&mut elements);
         self.ranks = [from + removed, rank + count];
         count * ITEM_COST
@@ -116,8 +115,7 @@ impl Comparison {
                     (Some((_, item)), None) => (false, name_of(kind, item)),
                     _ => continue,
                 };
-                put_u8(out, is_put.into());
-                put_short(out, bytes);
+                put_change(out, is_put, bytes);
                 cost += ITEM_COST;
                 if out.len() - start + cost >= most {
                     break;
@@ -133,6 +131,18 @@ impl Comparison {
         self.ranks = self.ranks.map(|rank| rank + count);
         count > 0
     }
+}
+
+/// Begins the body for a list. The elements follow.
+pub(super) fn put_ranks(out: &mut Vec<u8>, rank: usize, removed: usize) {
+    put_u64(out, rank as u64);
+    put_u64(out, removed as u64);
+}
+
+/// Appends an item that is put, or the name of one that is removed.
+pub(super) fn put_change(out: &mut Vec<u8>, is_put: bool, bytes: &[u8]) {
+    put_u8(out, is_put.into());
+    put_short(out, bytes);
 }
 
 impl Edit<'_> {

@@ -226,6 +226,109 @@ fn a_snapshot_holds_collections_as_they_were() {
     }
 }
 
+/// Changes keys in ways that the journal does not notice.
+fn change_key(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut Model) {
+    let (name, version) = (chance.up_to(11) as u8, Version(version));
+    let twin = (name + KINDS.len() as u8) % 12;
+    let ends = chance.chance(1, 2).then(|| WallTime(chance.between(1, 9)));
+    match (chance.up_to(2), model.get(&name).cloned()) {
+        (0, _) => {
+            stores.iter_mut().for_each(|store| _ = store.remove(key(&name), version));
+            model.remove(&name);
+        }
+        (1, Some(items)) => {
+            stores.iter_mut().for_each(|it| it.duplicate(key(&name), key(&twin), ends, version));
+            model.insert(twin, items);
+        }
+        _ => stores.iter_mut().for_each(|it| _ = it.set_expiry(key(&name), ends, version)),
+    }
+}
+
+/// Makes a write with some savepoints, and keeps it, undoes its last part, or undoes all of it.
+/// Only the first store notes patches.
+fn write_with_journal(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut Model) {
+    stores.iter_mut().for_each(|store| store.open_journal(Version(version)));
+    stores[1].forbid_patches();
+    let (at_start, mut at_savepoint) = (model.clone(), Model::new());
+    for _ in 0..chance.between(1, 2) {
+        at_savepoint.clone_from(model);
+        for store in stores.iter_mut() {
+            store.set_savepoint();
+            (0..12).for_each(|name| assert!(store.save(key(&name))));
+        }
+        for _ in 0..chance.up_to(25) {
+            let write = if chance.chance(1, 15) { change_key } else { change };
+            write(chance, version, stores, model);
+        }
+    }
+    match chance.up_to(2) {
+        0 => {}
+        1 => {
+            stores.iter_mut().for_each(Store::undo_journal);
+            *model = at_savepoint;
+        }
+        _ => {
+            stores.iter_mut().for_each(Store::withdraw_journal);
+            *model = at_start;
+        }
+    }
+    stores.iter_mut().for_each(|store| drop(store.close_journal()));
+}
+
+#[test]
+fn patches_undo_a_write_as_copied_pages_do() {
+    for (seed, page) in [(1, PAGE), (2, 300), (3, 1000)] {
+        let mut chance = Chance::new(Seed::from_number(seed), 0);
+        let (mut stores, mut model) = ([store(page), store(page)], Model::new());
+        for round in 0..120 {
+            let moment = 100 * round + 20;
+            for version in moment - 19..=moment {
+                change(&mut chance, version, &mut stores, &mut model);
+            }
+            let (digest, has_snapshot) = (stores[0].digest(), chance.chance(1, 3));
+            if has_snapshot {
+                stores[0].begin_snapshot(Version(moment));
+            }
+            write_with_journal(&mut chance, moment + 1, &mut stores, &mut model);
+            stores.iter().for_each(Store::check);
+            assert_eq!(contents(&stores[0]), model);
+            assert_eq!(stores[0].digest(), stores[1].digest());
+            let history = |at: usize| stores[at].changes().since(Version(moment));
+            assert_eq!(history(0).map(Vec::from_iter), history(1).map(Vec::from_iter));
+            if has_snapshot {
+                let (mut copy, mut chunk) = (store(page), Vec::new());
+                assert!(stores[0].snapshot_chunk(&mut chunk, 1 << 20), "it takes one chunk");
+                copy.load_chunk(&chunk).expect("the chunk is well formed");
+                assert_eq!(copy.digest(), digest);
+            }
+        }
+    }
+}
+
+#[test]
+fn only_the_first_small_edits_of_a_journal_copy_no_page() {
+    let mut store = store(1000);
+    let first = |store: &Store| {
+        let list = store.get(key(&0)).expect("it exists").items(Kind::List).expect("it is a list");
+        list.at(0).expect("it has elements").as_ptr()
+    };
+    store.edit(key(&0), Kind::List, None, Version(1), &mut |list| {
+        (0..2000_u32).for_each(|number| list.push(&number.to_le_bytes()));
+    });
+    let (address, before) = (first(&store), contents(&store));
+    store.open_journal(Version(2));
+    store.save(key(&0));
+    let replace = |number: u32| {
+        let element = number.to_be_bytes();
+        store.edit(key(&0), Kind::List, None, Version(2), &mut |it| it.replace_at(0, &element));
+        first(&store) == address
+    };
+    let is_in_place: Vec<_> = (0..100).map(replace).collect();
+    assert!(is_in_place[..20].iter().all(|it| *it) && !is_in_place[99], "{is_in_place:?}");
+    store.undo_journal();
+    assert_eq!(contents(&store), before);
+}
+
 #[test]
 fn spoilt_collections_are_found() {
     for (name, elements) in [(0, 3), (0, 300), (1, 3), (1, 300), (2, 3), (2, 300)] {

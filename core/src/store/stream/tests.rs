@@ -117,3 +117,41 @@ fn a_group_takes_all_its_records_along() {
     assert_eq!(store.get(KEY).and_then(|it| Some(it.items(Kind::Stream).ok()?.len())), Some(1));
     store.check();
 }
+
+#[test]
+fn a_journal_undoes_the_changes_of_all_records() {
+    let (mut store, mut chance) =
+        (Store::with_layout(1, 0, 512), Chance::new(Seed::from_number(3), 0));
+    let records = |store: &Store| {
+        let items = store.get(KEY).and_then(|it| it.items(Kind::Stream).ok()).expect("a stream");
+        items.iter().map(<[u8]>::to_vec).collect::<Vec<_>>()
+    };
+    let mut change = |it: &mut StreamEdit<'_, '_>| {
+        let (last, name) = (it.stream().head().last_id.millis, [chance.up_to(2) as u8]);
+        let (id, now) = (StreamId::new(last.saturating_sub(chance.up_to(5)), 0), WallTime(last));
+        let group = it.stream().group(&name);
+        let consumer = group.and_then(|group| it.stream().consumer(group, b"c"));
+        match (chance.up_to(19), group, consumer) {
+            (0, ..) => it.trim(it.stream().len().min(chance.up_to(12) as usize)),
+            (1, ..) => _ = it.remove(id),
+            (2, None, _) => _ = it.add_group(&name, id, None),
+            (2, Some(group), _) => it.remove_group(&name, group),
+            (3..=6, Some(group), None) => _ = it.add_consumer(group, b"c", now),
+            (3, _, Some(consumer)) => it.remove_consumer(b"c", consumer),
+            (4..=8, _, Some(consumer)) => it.assign(consumer, id, now, 1),
+            (9, Some(group), _) => _ = it.acknowledge(group, id),
+            _ => it.add(StreamId::new(last + 1, 0), [[&name[..], b"value"]].into_iter()),
+        }
+    };
+    for round in 0..400 {
+        (0..3).for_each(|_| edit(&mut store, &mut change));
+        let (before, digest) = (records(&store), store.digest());
+        store.open_journal(Version(0));
+        store.save(KEY);
+        (0..=round % 12).for_each(|_| edit(&mut store, &mut change));
+        store.undo_journal();
+        drop(store.close_journal());
+        store.check();
+        assert_eq!((records(&store), store.digest()), (before, digest));
+    }
+}

@@ -9,6 +9,11 @@ use crate::store::tree::leaf::Slot;
 use crate::store::tree::page::Page;
 
 impl<S: Slot> Tree<S> {
+    /// Whether two trees share all their pages.
+    pub(in crate::store) fn is_clone_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.root, &other.root)
+    }
+
     /// The number of items from a rank of each tree on that lie in one page of both.
     pub(in crate::store) fn shared_from(&self, other: &Self, ranks: [usize; 2]) -> usize {
         let theirs = other.path(ranks[1]);
