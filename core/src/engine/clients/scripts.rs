@@ -38,12 +38,46 @@ pub(super) const MOST_REMEMBERED: Size = Size::new(10_000, 2);
 const MISSING_AFTER: Span = Span::millis(1_000);
 const REFRESH_AFTER: Span = Span::millis(60_000);
 
+/// Bytes of the texts whose SHA-1 an engine remembers, with [`TEXT_COST`] more for each.
+const MOST_HASHED: Size = Size::new(256 << 10, 1 << 10);
+const TEXT_COST: usize = 100;
+
 /// What one engine knows of scripts.
 #[derive(Debug, Default)]
 pub(super) struct Scripts {
     /// When each text of EVAL was last sent to all partitions.
     spread: BTreeMap<Sha, Instant>,
+    hashed: Hashed,
     pub(super) learned: Learned,
+}
+
+/// The SHA-1 of recent texts of EVAL. To compare a text takes far less time than to hash it.
+#[derive(Debug, Default)]
+struct Hashed {
+    texts: BTreeMap<Vec<u8>, Sha>,
+    bytes: usize,
+}
+
+impl Hashed {
+    fn sha_of(&self, text: &[u8]) -> Sha {
+        self.texts.get(text).copied().unwrap_or_else(|| Sha::of(text))
+    }
+
+    /// The same, and remembers a new text. Beyond `most` bytes, it forgets all others.
+    fn learn(&mut self, text: &[u8], most: usize) -> Sha {
+        if let Some(&sha) = self.texts.get(text) {
+            return sha;
+        }
+        let (sha, bytes) = (Sha::of(text), text.len() + TEXT_COST);
+        if bytes <= most {
+            if self.bytes + bytes > most {
+                *self = Self::default();
+            }
+            self.texts.insert(text.to_vec(), sha);
+            self.bytes += bytes;
+        }
+        sha
+    }
 }
 
 impl Scripts {
@@ -199,7 +233,7 @@ impl Clients {
         };
         let partition = home.or_else(fullest).unwrap_or(context.partitioning.first());
         commands.add_envelopes(|spec, args| {
-            let sha = has_text(spec).then(|| Sha::of(args.at(1)));
+            let sha = has_text(spec).then(|| self.scripts.hashed.sha_of(args.at(1)));
             envelope(&self.users, client, (Route::to(partition), guard), (sha, false), context)
         });
     }
@@ -239,7 +273,8 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Sha {
-        let (sha, now, spread) = (Sha::of(text), context.now.mono, &mut self.scripts.spread);
+        let sha = self.scripts.hashed.learn(text, MOST_HASHED.within(&context.config.limits));
+        let (now, spread) = (context.now.mono, &mut self.scripts.spread);
         // All partitions keep the same texts, so any replica here can tell.
         let is_missing = || {
             let replica = partitions.with_keys(context.partitioning).next();
@@ -357,4 +392,20 @@ fn has_text(spec: &Spec) -> bool {
 /// A command of the engine itself, whose answer does not matter.
 fn unanswered(args: Args<'_>) -> Asked<'_> {
     Asked::internal(Sender::Unanswered.ticket(0), args)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remembered_texts_keep_their_sha_and_their_bound() {
+        let mut hashed = Hashed::default();
+        for len in [0, 7, 7, 300, 0, 2_000, 600, 7, 300, 300] {
+            let text = alloc::vec![b'x'; len];
+            assert_eq!([hashed.learn(&text, 1_000), hashed.sha_of(&text)], [Sha::of(&text); 2]);
+            assert_eq!(hashed.texts.contains_key(&text), len < 1_000);
+            assert!(hashed.texts.keys().map(|it| it.len() + TEXT_COST).sum::<usize>() <= 1_000);
+        }
+    }
 }
