@@ -184,7 +184,15 @@ pub(super) fn parse_float(text: &[u8]) -> Option<f64> {
 }
 
 /// Reads a number as the end of a range: there, more than a double can hold is infinite.
+#[expect(clippy::cast_precision_loss, reason = "a double holds all numbers of 15 digits")]
 pub(super) fn parse_bound(text: &[u8]) -> Option<f64> {
+    // Most scores are counts or times.
+    let add = |sum: u64, byte: &u8| Some(10 * sum + u64::from(char::from(*byte).to_digit(10)?));
+    if (1..=15).contains(&text.len())
+        && let Some(whole) = text.iter().try_fold(0, add)
+    {
+        return Some(whole as f64);
+    }
     let number: f64 = core::str::from_utf8(text).ok()?.parse().ok()?;
     (!number.is_nan()).then_some(number)
 }

@@ -8,7 +8,7 @@ use crate::command::numbers::{integer, length};
 use crate::command::run::{Apply, Done, Run, Stop, View};
 use crate::command::scan::{SCAN_ITEMS, scan_items};
 use crate::command::sorted_sets::score::{ScoreText, parse_score, put_score};
-use crate::command::sorted_sets::{Form, MEMBER, WITHSCORES, put, row};
+use crate::command::sorted_sets::{Form, MEMBER, WITHSCORES, row};
 use crate::command::spec::access::{DELETE, RO, RW};
 use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, CHANGE, EDIT, KEY, KeySpec, ONLY_KEY, Spec, TAKE};
@@ -186,6 +186,11 @@ impl Options {
         Ok(())
     }
 
+    /// Whether [`Options::score`] depends on the old score.
+    fn needs_old(self) -> bool {
+        self.only_add || self.only_change || self.only_raise || self.only_lower || self.increment
+    }
+
     /// The score that a member gets; `None` if a condition forbids it.
     fn score(self, old: Option<f64>, given: f64) -> Result<Option<f64>, &'static str> {
         let Some(old) = old else { return Ok((!self.only_change).then_some(given)) };
@@ -217,19 +222,18 @@ fn add(
 ) -> Result<Changes, &'static str> {
     let (mut done, mut item) = (Changes::default(), set.buffer());
     for &(given, member) in members {
-        let old = set.items().get(member).map(|item| score_of(item).0);
-        let new = options.score(old.map(Score::number), given)?.map(Score::new);
-        done.score = new;
-        if let Some(new) = new.filter(|_| new != old) {
-            put(set, new, member, &mut item);
-            if old.is_none() {
-                done.added += 1;
-            } else {
-                done.changed += 1;
-            }
-        } else if new.is_some() {
-            set.touch(member);
-        }
+        let old = if options.needs_old() { set.items().get(member) } else { None };
+        done.score = options.score(old.map(|it| score_of(it).0.number()), given)?.map(Score::new);
+        let Some(new) = done.score else { continue };
+        item.clear();
+        item.extend_from_slice(&new.0.to_be_bytes());
+        item.extend_from_slice(member);
+        set.put_if(&item, |old| {
+            let old = old.map(|old| score_of(old).0);
+            done.added += i64::from(old.is_none());
+            done.changed += i64::from(old.is_some_and(|old| old != new));
+            old != Some(new)
+        });
     }
     set.keep(item);
     Ok(done)

@@ -8,8 +8,6 @@ pub(super) mod pop;
 pub(super) mod range;
 mod score;
 
-use alloc::vec::Vec;
-
 pub(super) use score::ScoreText;
 
 use crate::command::run::Run;
@@ -17,7 +15,7 @@ use crate::command::sorted_sets::score::put_score;
 use crate::command::spec::category::SORTEDSET;
 use crate::command::spec::{Argument, Spec};
 use crate::resp::{Proto, Reply};
-use crate::store::{Edit, Score};
+use crate::store::Score;
 
 /// A command on sorted sets.
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
@@ -66,16 +64,10 @@ impl Form {
     }
 }
 
-/// Adds a member, or changes its score. `item` is a buffer.
-fn put(set: &mut Edit<'_>, score: Score, member: &[u8], item: &mut Vec<u8>) {
-    item.clear();
-    item.extend_from_slice(&score.0.to_be_bytes());
-    item.extend_from_slice(member);
-    set.put(item);
-}
-
 #[cfg(test)]
 mod tests {
+    use alloc::vec::Vec;
+
     use super::*;
 
     #[test]

@@ -114,6 +114,9 @@ mod tests {
             assert_eq!(ScoreText::new(Score::new(number)).as_str(), text);
         }
         assert_eq!(ScoreText::new(Score::new(-0.0)).as_str(), "0");
+        for whole in ["007", "999999999999999", "9007199254740993", "99999999999999999999999"] {
+            assert_eq!(parse_score(whole.as_bytes()).ok(), whole.parse().ok());
+        }
         for wrong in ["", "nan", "1e400", "-1e400", " 1", "1 ", "x"] {
             assert!(parse_score(wrong.as_bytes()).is_err(), "{wrong}");
         }

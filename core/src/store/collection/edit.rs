@@ -68,9 +68,9 @@ impl<'c> Edit<'c> {
         self.changed |= noting.changed;
     }
 
-    /// Counts an item as put, although it stays as it is.
+    /// Notes a name for [`Edit::with_names`].
     #[inline]
-    pub(crate) fn touch(&mut self, name: &[u8]) {
+    fn touch(&mut self, name: &[u8]) {
         if let Some(names) = &mut self.names {
             put_short(names, name);
         }

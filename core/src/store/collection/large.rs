@@ -20,7 +20,7 @@ const ITEM_COST: usize = 32;
 /// The size of pages with named items, as a multiple of those of a list. Larger pages waste less
 /// memory, but insertions into them take longer. Sorted sets hold items twice, and save most.
 const fn larger(kind: Kind) -> usize {
-    if matches!(kind, Kind::SortedSet) { 3 } else { 1 }
+    if matches!(kind, Kind::SortedSet) { 2 } else { 1 }
 }
 
 /// The items of a large collection.
