@@ -97,6 +97,7 @@ impl Meter {
     }
 
     /// Steps so far, at most the limit.
+    #[inline]
     pub(crate) fn steps(&self) -> u64 {
         self.turn_end.saturating_add_signed(-self.fuel.get()).min(self.limits.steps)
     }

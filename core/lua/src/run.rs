@@ -73,6 +73,7 @@ impl Run {
 
     /// Goes on for about `steps` steps. A builtin may overrun them by work that is linear in its
     /// arguments and results. How a run is cut into turns changes neither results nor counts.
+    #[inline]
     pub fn resume(&mut self, steps: u64) -> Stop {
         self.machine.resume(&self.program, steps)
     }
@@ -102,6 +103,7 @@ impl Run {
     }
 
     /// After [`Stop::Host`]: the arguments of the call.
+    #[inline]
     pub fn arguments(&self) -> &[Value] {
         self.machine.arguments()
     }
@@ -124,6 +126,7 @@ impl Run {
     }
 
     /// Steps taken so far.
+    #[inline]
     pub fn steps(&self) -> u64 {
         self.machine.heap.meter.steps()
     }
@@ -134,6 +137,7 @@ impl Run {
     }
 
     /// Counts `steps` for work of the host.
+    #[inline]
     pub fn charge(&mut self, steps: u64) {
         self.machine.heap.meter.charge(steps);
     }
@@ -155,6 +159,7 @@ impl Run {
     }
 
     /// The bytes of a string.
+    #[inline]
     pub fn bytes(&self, string: Str) -> &[u8] {
         self.machine.heap.bytes(string)
     }
@@ -185,6 +190,7 @@ impl Run {
     }
 
     /// `table[index]`, without metamethods. The first item has the index 1.
+    #[inline]
     pub fn item(&self, table: Table, index: usize) -> Value {
         self.get(table, index.into())
     }

@@ -287,8 +287,8 @@ impl Segment {
             return (slot.offset, changed, empty);
         }
         let Entry { key, content, deadline, .. } = self.entry(slot.offset);
-        let packed = content.contiguous().expect("an arena holds contiguous values").to_vec();
-        let mut items = Collection::from_packed(header.kind, packed);
+        let packed = content.contiguous().expect("an arena holds contiguous values");
+        let mut items = Collection::draft(header.kind, packed);
         let (changed, empty) = run(&mut items, waste);
         if !changed {
             return (slot.offset, changed, empty);

@@ -246,7 +246,7 @@ impl Table {
         let place = match self.find(key) {
             Ok(place) => place,
             Err(hash) => {
-                let mut new = Collection::new(kind);
+                let mut new = Collection::draft(kind, &[]);
                 edit(&mut Edit::new(&mut new, layout, &mut self.waste));
                 if new.items().is_empty() {
                     return Edited::Unchanged;
@@ -371,6 +371,10 @@ impl Table {
     }
 
     pub(super) fn live_memory(&self) -> usize {
+        // Most tables have never had a key, and the quota of each script asks all of them.
+        if self.directory.entries.is_empty() {
+            return 0;
+        }
         self.segment_bytes.live
             + self.directory.memory()
             + self.deadlines.iter().map(BTreeSet::len).sum::<usize>() * DEADLINE_COST

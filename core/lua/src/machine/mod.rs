@@ -169,6 +169,7 @@ impl Machine {
         &self.thread.stack[..self.thread.top]
     }
 
+    #[inline]
     pub(crate) fn arguments(&self) -> &[Value] {
         let frame = self.thread.frame();
         assert!(matches!(frame.kind, Kind::Host(_)), "the script is calling the host");

@@ -143,7 +143,7 @@ struct Addition {
 impl Addition {
     fn parse(args: &Args<'_>, edition: Edition) -> Result<Self, Stop<'static>> {
         let (mut trim, mut creates, mut has_producer, mut at) = (Trim::default(), true, false, 2);
-        while let Some(option) = args.get(at) {
+        while let Some(option) = args.get(at).filter(|word| *word != b"*") {
             if let Some(next) = trim.take(args, at, edition)? {
                 at = next;
             } else if is(option, "NOMKSTREAM") {

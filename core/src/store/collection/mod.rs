@@ -48,6 +48,9 @@ use crate::store::stream;
 use crate::store::waste::Waste;
 use crate::time::WallTime;
 
+/// Bytes that an edit may add to packed items before their buffer has to grow.
+const DRAFT_ROOM: usize = 256;
+
 /// How collections are stored.
 #[derive(Clone, Copy, Debug)]
 pub struct Layout {
@@ -77,6 +80,14 @@ impl Collection {
     /// An empty collection.
     pub(super) fn new(kind: Kind) -> Self {
         Self::from_packed(kind, Vec::new())
+    }
+
+    /// A copy of packed items for one edit, with room for most additions. A key keeps only a copy
+    /// of the result.
+    pub(super) fn draft(kind: Kind, packed: &[u8]) -> Self {
+        let mut bytes = Vec::with_capacity(packed.len() + DRAFT_ROOM);
+        bytes.extend_from_slice(packed);
+        Self::from_packed(kind, bytes)
     }
 
     /// A collection of packed items.

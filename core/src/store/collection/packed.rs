@@ -63,9 +63,11 @@ pub(super) fn put(bytes: &mut Vec<u8>, range: Range<usize>, item: &[u8]) {
     let end = bytes.len();
     put_length(bytes, item.len());
     bytes.extend_from_slice(item);
-    let added = bytes.len() - end;
-    bytes[range.start..].rotate_right(added);
-    bytes.drain(range.start + added..range.end + added);
+    if range.start < end {
+        let added = bytes.len() - end;
+        bytes[range.start..].rotate_right(added);
+        bytes.drain(range.start + added..range.end + added);
+    }
 }
 
 /// Removes the items at these ranks, which rise.

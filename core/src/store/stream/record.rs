@@ -46,6 +46,9 @@ const LEAST_LONG: u64 = LEAST_OF_TWO + (LONG - TWO_BYTES) as u64 * 256;
 /// Most digits of a word that is stored as a number.
 const DIGITS: usize = 18;
 
+/// Most records fit into a buffer of this size.
+const USUAL_BYTES: usize = 256;
+
 /// A field or a value of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Word<'a> {
@@ -111,7 +114,7 @@ pub(super) struct Record(Vec<u8>);
 
 impl Record {
     pub(super) fn new() -> Self {
-        Self(Vec::with_capacity(64))
+        Self(Vec::with_capacity(USUAL_BYTES))
     }
 
     /// The first bytes of some records of a group.
