@@ -96,6 +96,11 @@ impl<'a> Args<'a> {
 }
 
 impl ArgsBuffer {
+    /// A buffer with room for this many arguments.
+    pub(crate) fn with_capacity(count: usize) -> Self {
+        Self { ranges: Vec::with_capacity(count), ..Self::default() }
+    }
+
     /// Removes the arguments and keeps the memory.
     #[inline]
     pub fn clear(&mut self) {

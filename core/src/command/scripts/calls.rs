@@ -52,6 +52,7 @@ const STEP_BYTES: usize = 8;
 const FEW_ITEMS: usize = 64;
 /// Most commands and answers fit into buffers of this size.
 const USUAL_BYTES: usize = 256;
+const USUAL_WORDS: usize = 32;
 
 const NO_ARGUMENT: &str = "ERR Please specify at least one argument for this redis lib call";
 const NO_STRING: &str = "ERR Lua redis lib command arguments must be strings or integers";
@@ -190,7 +191,7 @@ impl Caller {
             clock,
             log: CallLog::default(),
             ignores_locks: false,
-            places: ArgsBuffer::default(),
+            places: ArgsBuffer::with_capacity(USUAL_WORDS),
             words: Vec::with_capacity(USUAL_BYTES),
             answer: Vec::with_capacity(USUAL_BYTES),
         }
