@@ -20,7 +20,7 @@ const ITEM_COST: usize = 32;
 /// The size of pages with named items, as a multiple of those of a list. Larger pages waste less
 /// memory, but insertions into them take longer. Sorted sets hold items twice, and save most.
 const fn larger(kind: Kind) -> usize {
-    if matches!(kind, Kind::SortedSet) { 3 } else { 1 }
+    if matches!(kind, Kind::SortedSet) { 2 } else { 1 }
 }
 
 /// The items of a large collection.
@@ -68,6 +68,16 @@ impl Large {
             Self::Named(named) => named.items.len(),
             Self::List(list) => list.items().len(),
             Self::Records(records) => records.items.len(),
+        }
+    }
+
+    /// Whether two collections share all pages of their items, and so are equal.
+    pub(super) fn is_clone_of(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Named(one), Self::Named(other)) => one.items.is_clone_of(&other.items),
+            (Self::List(one), Self::List(other)) => one.items().is_clone_of(other.items()),
+            (Self::Records(one), Self::Records(other)) => one.items.is_clone_of(&other.items),
+            _ => false,
         }
     }
 

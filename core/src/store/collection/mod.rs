@@ -29,6 +29,7 @@ mod records;
 mod sorted;
 #[cfg(test)]
 mod tests;
+mod undo;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -39,12 +40,16 @@ pub(super) use packed::verify;
 pub(super) use patch::Comparison;
 pub use read::Items;
 pub use sorted::{Score, score_of};
+pub(super) use undo::Earlier;
 
 use crate::store::collection::large::Large;
 use crate::store::content::{Kind, Parts};
 use crate::store::stream;
 use crate::store::waste::Waste;
 use crate::time::WallTime;
+
+/// Bytes that an edit may add to packed items before their buffer has to grow.
+const DRAFT_ROOM: usize = 256;
 
 /// How collections are stored.
 #[derive(Clone, Copy, Debug)]
@@ -75,6 +80,14 @@ impl Collection {
     /// An empty collection.
     pub(super) fn new(kind: Kind) -> Self {
         Self::from_packed(kind, Vec::new())
+    }
+
+    /// A copy of packed items for one edit, with room for most additions. A key keeps only a copy
+    /// of the result.
+    pub(super) fn draft(kind: Kind, packed: &[u8]) -> Self {
+        let mut bytes = Vec::with_capacity(packed.len() + DRAFT_ROOM);
+        bytes.extend_from_slice(packed);
+        Self::from_packed(kind, bytes)
     }
 
     /// A collection of packed items.
