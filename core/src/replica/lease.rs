@@ -3,7 +3,7 @@
 //! After a crash, writes wait for the end of the old lease, so it should be short. But only a commit
 //! renews it, and without it each read needs a round trip. So it must outlast a few commits.
 
-use crate::config::Reads;
+use crate::config::{Fsync, Reads};
 use crate::context::Context;
 use crate::entry::Kind;
 use crate::replica::Replica;
@@ -11,8 +11,12 @@ use crate::time::{Instant, Span};
 
 /// A lease should last this many commits: it is renewed when half of it is over.
 const COMMITS_IN_LEASE: u64 = 3;
-/// A lease is halved once no commit has needed it for this long. Each change costs an entry.
-const CALM: Span = Span::millis(10_000);
+
+/// A lease is halved once no commit has needed it for this long. Each change costs a synced entry.
+/// Where other entries are not synced, that one may be a slow commit itself.
+fn calm(fsync: Fsync) -> Span {
+    Span::millis(if fsync == Fsync::Always { 10_000 } else { 600_000 })
+}
 
 /// The length of leases that a replica wants while it leads.
 #[derive(Debug, Default)]
@@ -27,16 +31,12 @@ impl LeaseFit {
     /// The length between the shortest and the longest.
     fn length(&self, (shortest, longest): (Span, Span)) -> Span {
         assert!(shortest <= longest, "the settings limit a lease");
-        Span(shortest.0 << self.doublings).min(longest)
+        Span(shortest.0.saturating_mul(1 << self.doublings)).min(longest)
     }
 
     /// Grows at once for a slow commit, and shrinks slowly.
-    fn note_commit(
-        &mut self,
-        took: Span,
-        now: Instant,
-        bounds @ (shortest, longest): (Span, Span),
-    ) {
+    fn note_commit(&mut self, took: Span, (now, calm): (Instant, Span), bounds: (Span, Span)) {
+        let (shortest, longest) = bounds;
         let needed = Span(took.0 * COMMITS_IN_LEASE).min(longest);
         while self.length(bounds) < needed {
             self.doublings += 1;
@@ -44,7 +44,7 @@ impl LeaseFit {
         let Some(fewer) = self.doublings.checked_sub(1) else { return };
         if Span(shortest.0 << fewer) < needed {
             self.needed_at = now;
-        } else if now.since(self.needed_at) >= CALM {
+        } else if now.since(self.needed_at) >= calm {
             (self.doublings, self.needed_at) = (fewer, now);
         }
     }
@@ -53,19 +53,23 @@ impl LeaseFit {
 impl Replica {
     /// The length of leases that this replica writes into the log.
     pub(super) fn wanted_lease(&self, context: &Context<'_>) -> Span {
-        self.lease_fit.length((context.shortest_lease, context.config.timing.lease))
+        self.lease_fit.length(self.lease_bounds(context))
+    }
+
+    /// The shortest and the longest lease. A replica that is alone has no successor to wait.
+    fn lease_bounds(&self, context: &Context<'_>) -> (Span, Span) {
+        let longest = context.config.timing.lease;
+        (if self.raft.config().is_alone() { longest } else { context.shortest_lease }, longest)
     }
 
     /// After a commit, proposes another length of leases if that fits better.
     pub(super) fn fit_lease(&mut self, context: &mut Context<'_>) {
-        let bounds @ (shortest, longest) = (context.shortest_lease, context.config.timing.lease);
-        let Some(took) = self.raft.take_commit_time().filter(|_| shortest < longest) else {
-            return;
-        };
-        if self.raft.config().is_alone() || context.config.reads != Reads::Lease {
+        let Some(took) = self.raft.take_commit_time() else { return };
+        let bounds @ (shortest, longest) = self.lease_bounds(context);
+        if shortest == longest || context.config.reads != Reads::Lease {
             return;
         }
-        self.lease_fit.note_commit(took, context.now.mono, bounds);
+        self.lease_fit.note_commit(took, (context.now.mono, calm(context.config.fsync)), bounds);
         if self.batch.is_empty()
             && let Some(config) = self.raft.with_lease(self.wanted_lease(context), context.config)
         {
@@ -117,7 +121,8 @@ mod tests {
             (99, 1, 100),
         ];
         for (second, took, lease) in table {
-            fit.note_commit(Span::millis(took), Instant(Span::millis(1_000 * second).0), bounds);
+            let now = Instant(Span::millis(1_000 * second).0);
+            fit.note_commit(Span::millis(took), (now, calm(Fsync::Always)), bounds);
             assert_eq!(fit.length(bounds), Span::millis(lease), "at {second} s");
         }
     }

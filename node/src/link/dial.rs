@@ -2,6 +2,7 @@
 //! connections cross. The other node only exchanges a `Hello`, which asks for that.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind::ConnectionRefused;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,6 +12,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use super::discovery::lock;
+use super::guard::has_hung_up;
 use super::{HelloError, Links};
 
 /// First time between the starts of two attempts to connect.
@@ -59,8 +61,7 @@ impl Links {
             address = self.heard_at(node).unwrap_or(address);
             let begun = Instant::now();
             let outcome = self.connect(node, engine, address).await;
-            // A proxy, or a process that is just ending, takes the connection and then drops it.
-            if matches!(outcome, Err(HelloError::Io(_))) {
+            if outcome.as_ref().is_err_and(is_refusal) {
                 self.engines[usize::from(engine.0)].push_refusal(node);
             }
             match outcome.map_err(|error| error.to_string()) {
@@ -94,4 +95,10 @@ impl Links {
         }
         Ok(())
     }
+}
+
+/// Whether nothing serves at the other end. A proxy, or a process that is just ending, takes the
+/// connection and then drops it.
+fn is_refusal(error: &HelloError) -> bool {
+    has_hung_up(error) || matches!(error, HelloError::Io(it) if it.kind() == ConnectionRefused)
 }

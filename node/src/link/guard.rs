@@ -267,7 +267,7 @@ fn report(node: NodeId, path: &str) -> Vec<u8> {
 }
 
 /// Whether the other side has hung up, as release 0.1 does.
-fn has_hung_up(error: &HelloError) -> bool {
+pub(super) fn has_hung_up(error: &HelloError) -> bool {
     use io::ErrorKind::{ConnectionReset, UnexpectedEof};
     matches!(error, HelloError::Io(it) if matches!(it.kind(), ConnectionReset | UnexpectedEof))
 }

@@ -56,7 +56,8 @@ fn a_crashed_leader_is_replaced_without_an_election_timeout() {
         cluster.restart(crashed);
         until("the node has joined", || {
             let ring = get(cluster.http_address(crashed), "/ring/status").json();
-            let has_leaders = ring["partitions"].as_array()?.iter().all(|it| it["leader"].is_string());
+            let has_leaders =
+                ring["partitions"].as_array()?.iter().all(|it| it["leader"].is_string());
             (has_leaders && ring["nodes_alive"] == 3).then_some(())
         });
     }

@@ -18,6 +18,11 @@ fn script(key: &str) -> Vec<u8> {
     encode(&format!("EVAL redis.call('set',ARGV[1],1) 0 {key}"))
 }
 
+/// The EXEC of a transaction that only reads is a read, but also ends the transaction.
+fn after_transaction(key: &str) -> Vec<u8> {
+    [encode("MULTI"), encode("GET k"), encode("EXEC"), resp(key)].concat()
+}
+
 fn line(key: &str) -> Vec<u8> {
     format!("SET {key} 1\n").into_bytes()
 }
@@ -43,6 +48,7 @@ fn commands_that_have_arrived_run_at_each_port() {
     for (name, address, set) in [
         ("Redis", cluster.address(0), resp as fn(&str) -> Vec<u8>),
         ("scripts", cluster.address(0), script),
+        ("transactions", cluster.address(0), after_transaction),
         ("cluster mode", cluster.cluster_address(0), resp),
         ("lines", cluster.lines_address(0), line),
         ("HTTP", cluster.http_address(0), http),

@@ -78,7 +78,9 @@ pub(super) struct Offered<'a> {
 impl<'a> Offered<'a> {
     /// Whether it has no effect but its reply. One that blocks holds later commands back.
     pub(super) fn only_replies(&self) -> bool {
-        self.spec.has(flag::READONLY) && !self.spec.has(flag::BLOCKING) && !self.queues
+        let Self { spec, queues, .. } = *self;
+        let reads = matches!(spec.scope, Scope::Read | Scope::SplitRead(_));
+        reads && spec.has(flag::READONLY) && !spec.has(flag::BLOCKING) && !queues
     }
 
     /// Finds the row of a command, and where it would run.

@@ -17,9 +17,14 @@ use crate::session::{Kind, PARTIAL};
 /// The answer to WATCH: the keys with their versions, or an error.
 pub(super) fn take_watched(ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
     let partitioning = context.partitioning;
+    let is_unreachable = client(ticket, context).is_unreachable;
     let connection = connection(ticket, context);
     let Connection { keyspace, proto, .. } = *connection;
     let Ok(Some((Value::Array(mut words), _))) = decode(answer) else {
+        if is_unreachable {
+            // It never sees this error, so its transaction must not run without the watch.
+            connection.transaction.get_or_insert_default().outdated = true;
+        }
         // No key is watched, even if some partitions have replied.
         let cause = answer.get(1..).and_then(|error| error.strip_prefix(PARTIAL));
         let error = cause.map(|cause| [b"-", cause].concat());
