@@ -41,7 +41,7 @@ pub(crate) struct Service {
 
 impl Service {
     /// Redis rewrites its log in a child.
-    fn processor_time(&self) -> Duration {
+    pub(crate) fn processor_time(&self) -> Duration {
         self.processes.iter().map(|it| processor_time(*it) + time_of_children(*it)).sum()
     }
 }

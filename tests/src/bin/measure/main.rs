@@ -89,7 +89,8 @@ enum Command {
     Certificates,
     /// Compares the processor time of a node that records with that of one that does not.
     Recording(recording::Recording),
-    /// Compares processor time, throughput and latency with those of redis-server and its like.
+    /// Compares processor time, throughput and latency with those of redis-server and its like,
+    /// or of etcd.
     BesideRedis(beside_redis::BesideRedis),
     /// Counts the instructions of the main loads against a baseline. It needs `valgrind`.
     Instructions(instructions::Instructions),
@@ -155,6 +156,7 @@ impl Command {
             | Self::Queue(presets::Queue { program, .. })
             | Self::Channels(presets::Channels { program, .. })
             | Self::VersusSentinel(versus::VersusSentinel { program, .. })
+            | Self::BesideRedis(beside_redis::BesideRedis { program, .. })
             | Self::Elastic(elastic::Elastic { program, .. })
             | Self::Eviction(eviction::Eviction { program, .. }) => program.given.is_none(),
             Self::Routine(_)

@@ -1,12 +1,17 @@
 //! `measure beside-redis`: processor time, throughput and latency of commands, compared with other
 //! servers on the same machine.
 
+#[cfg(not(madsim))]
+mod promises;
 mod setting;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::process::Command;
 
 use crate::Failure;
 use crate::costs::{Service, Speed, costs_of, speed_of};
+use crate::harness::Program;
 use crate::loads::Load;
 use crate::redis_server::version_of;
 use crate::table::{Table, goal};
@@ -20,12 +25,53 @@ pub(crate) struct BesideRedis {
     /// Measures only this setting. May be given several times
     #[arg(long = "setting", value_name = "SETTING")]
     settings: Vec<Setting>,
+    /// Measures only the rows that begin with these words, such as `zadd` or `set -P 1`. May be
+    /// given several times
+    #[arg(long = "load", value_name = "WORDS")]
+    loads: Vec<String>,
     /// Number of measurements of each server; the median counts
     #[arg(long, default_value_t = 5)]
     rounds: u32,
     /// Number of commands in a measurement with 16 in flight and without syncs; others have fewer
     #[arg(long, default_value_t = 1_000_000)]
     requests: u64,
+    #[command(flatten)]
+    pub(crate) program: Program,
+    /// Compares with this other build of Driftless, instead of any server
+    #[arg(long, value_name = "FILE", conflicts_with = "servers")]
+    baseline: Option<PathBuf>,
+    #[cfg(not(madsim))]
+    #[command(flatten)]
+    promises: promises::Promises,
+}
+
+impl BesideRedis {
+    fn servers(&self) -> &[PathBuf] {
+        if self.baseline.is_some() { &[] } else { &self.servers }
+    }
+
+    fn wants(&self, label: &str) -> bool {
+        self.loads.is_empty() || self.loads.iter().any(|words| begins_with(label, words))
+    }
+
+    /// The chosen rows of a setting. A chosen read brings along the SET that writes its keys.
+    fn rows(&self, setting: Setting) -> Vec<Row> {
+        let all = rows_of(setting);
+        let is_needed = |at: &usize| {
+            let wants = |(load, _): &Row| self.wants(&label(*load));
+            let mut reads = all[at + 1..].iter().take_while(|(load, _)| load.is_read());
+            wants(&all[*at]) || (!all[*at].0.is_read() && reads.any(wants))
+        };
+        (0..all.len()).filter(is_needed).map(|at| all[at]).collect()
+    }
+}
+
+fn begins_with(label: &str, words: &str) -> bool {
+    format!("{label} ").starts_with(&format!("{words} "))
+}
+
+fn label(load: Load) -> String {
+    format!("{} -P {} -d {}", load.name, load.pipeline, load.value_bytes)
 }
 
 /// A load, and its goal: the CPU time as a multiple of that of the cheapest other server.
@@ -65,6 +111,17 @@ const REPLICATED: &[Row] = &[
     row("set", 16, 4096, 0.7),
 ];
 
+/// The tests of a single client, and their labels.
+const LONE: [(&str, &str); 2] = [("set", "set -c 1"), ("get", "get -c 1")];
+
+fn rows_of(setting: Setting) -> &'static [Row] {
+    match setting {
+        Setting::Unsynced => UNSYNCED,
+        Setting::Synced => SYNCED,
+        Setting::Replicated | Setting::AtFollower => REPLICATED,
+    }
+}
+
 /// The figures of one server under one load.
 #[derive(Clone, Copy, Debug)]
 struct Figures {
@@ -74,36 +131,64 @@ struct Figures {
 }
 
 pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
-    version_of("redis-benchmark")?;
-    for program in &arguments.servers {
+    for program in arguments.baseline.as_deref().into_iter().chain([arguments.program.path()]) {
+        let (file, output) = (program.display(), Command::new(program).arg("--version").output());
+        let output = output.map_err(|error| format!("{file} cannot be started: {error}"))?;
+        println!("{}: {file}", String::from_utf8_lossy(&output.stdout).trim());
+    }
+    for program in arguments.servers() {
         println!("{}", version_of(&program.to_string_lossy())?);
     }
+    #[cfg(not(madsim))]
+    if arguments.promises.equal_promises {
+        return promises::run(arguments);
+    }
+    let is_chosen = |it: &Setting| arguments.settings.is_empty() || arguments.settings.contains(it);
+    let settings: Vec<Setting> = Setting::ALL.into_iter().filter(is_chosen).collect();
+    check_loads(&arguments.loads, &settings)?;
+    version_of("redis-benchmark")?;
     println!("redis-benchmark -c 50 -r 100000. Each server has its microseconds of processor time");
     println!("for a command, its thousands of commands a second, and its p99 in milliseconds.");
-    let is_chosen = |it: &Setting| arguments.settings.is_empty() || arguments.settings.contains(it);
-    for setting in Setting::ALL.into_iter().filter(is_chosen) {
-        let contenders = Contenders::start(setting, &arguments.servers)?;
-        let loads = match setting {
-            Setting::Unsynced => UNSYNCED,
-            Setting::Synced => SYNCED,
-            Setting::Replicated | Setting::AtFollower => REPLICATED,
-        };
-        println!("\n{}", setting.description());
-        let names = arguments.servers.iter().map(|it| it.file_name().unwrap_or_default());
-        let names = names.map(|name| name.to_string_lossy()).chain(["driftless".into()]);
-        let names: Vec<String> = names.map(|name| format!("{name:>22}")).collect();
-        let mut headings = vec!["                load"];
-        headings.extend(names.iter().map(String::as_str).chain(["ratio", "goal"]));
-        let table = Table::new(&headings, loads.len() as u64);
-        // Later, snapshots of the large values would disturb it.
+    settings.into_iter().try_for_each(|setting| compare(setting, arguments))
+}
+
+/// Each `--load` must choose a row.
+fn check_loads(loads: &[String], settings: &[Setting]) -> Result<(), Failure> {
+    let rows = settings.iter().flat_map(|setting| rows_of(*setting));
+    let lone = LONE.map(|(_, label)| label.to_owned());
+    let labels: BTreeSet<String> = rows.map(|(load, _)| label(*load)).chain(lone).collect();
+    match loads.iter().find(|words| !labels.iter().any(|label| begins_with(label, words))) {
+        Some(words) => Err(format!("no row begins with `{words}`: there are {labels:?}").into()),
+        None => Ok(()),
+    }
+}
+
+/// Shows the table of one setting.
+fn compare(setting: Setting, arguments: &BesideRedis) -> Result<(), Failure> {
+    let rows = arguments.rows(setting);
+    let wants_lone = LONE.iter().any(|(_, label)| arguments.wants(label));
+    if rows.is_empty() && !wants_lone {
+        return Ok(());
+    }
+    let contenders = Contenders::start(setting, arguments)?;
+    println!("\n{}", setting.description());
+    let names: Vec<String> = contenders.names().iter().map(|name| format!("{name:>22}")).collect();
+    // The goals are ratios to other servers.
+    let has_goals = arguments.baseline.is_none();
+    let mut headings = vec!["                load"];
+    headings.extend(names.iter().map(String::as_str).chain(["ratio"]));
+    headings.extend(has_goals.then_some("goal"));
+    let table = Table::new(&headings, rows.len() as u64);
+    // Later, snapshots of the large values would disturb it.
+    if wants_lone {
         show_lone_client(&table, &contenders.services())?;
-        for &(load, most) in loads {
-            table.doing(load.name);
-            let requests = arguments.requests / share(load, setting);
-            let figures = measure(load, &contenders.services(), requests, arguments.rounds)?;
-            show(&table, (load, most), &figures);
-            table.step();
-        }
+    }
+    for (load, most) in rows {
+        table.doing(load.name);
+        let requests = arguments.requests / share(load, setting);
+        let figures = measure(load, &contenders.services(), requests, arguments.rounds)?;
+        show(&table, load, has_goals.then_some(most), &figures);
+        table.step();
     }
     Ok(())
 }
@@ -120,8 +205,8 @@ fn share(load: Load, setting: Setting) -> u64 {
 
 /// Shows the mean and the p99 latency of one client, which no batching may raise.
 fn show_lone_client(table: &Table, all: &[Service]) -> Result<(), Failure> {
-    for test in ["set", "get"] {
-        let (mut cells, mut means) = (vec![format!("{test} -c 1: mean, p99")], Vec::new());
+    for (test, label) in LONE {
+        let (mut cells, mut means) = (vec![format!("{label}: mean, p99")], Vec::new());
         for service in all {
             let speed = speed_of(service.port, 2_000, &["-c", "1", "-t", test])?;
             means.push(1e6 / speed.per_second);
@@ -158,12 +243,36 @@ fn ratio(costs: &[f64]) -> f64 {
     own / others.iter().copied().fold(f64::INFINITY, f64::min)
 }
 
-fn show(table: &Table, (load, most): Row, all: &[Figures]) {
+fn show(table: &Table, load: Load, most: Option<f64>, all: &[Figures]) {
     let ratio = ratio(&all.iter().map(|figures| figures.cost).collect::<Vec<_>>());
-    let mut cells = vec![format!("{} -P {} -d {}", load.name, load.pipeline, load.value_bytes)];
+    let mut cells = vec![label(load)];
     cells.extend(all.iter().map(|Figures { cost, speed }| {
         format!("{cost:6.2} {:6.0} {:6.1}", speed.per_second / 1000.0, speed.p99_ms)
     }));
-    cells.extend([format!("{ratio:.2}"), goal(format!("{most:.1}"), ratio <= most)]);
+    cells.push(format!("{ratio:.2}"));
+    cells.extend(most.map(|most| goal(format!("{most:.1}"), ratio <= most)));
     table.row(&cells);
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args as _, FromArgMatches as _};
+
+    use super::*;
+
+    fn chosen(words: &str) -> Vec<String> {
+        let command = BesideRedis::augment_args(clap::Command::new("beside-redis"));
+        let matches = command.get_matches_from(["beside-redis", "--load", words]);
+        let rows = BesideRedis::from_arg_matches(&matches).unwrap().rows(Setting::Unsynced);
+        rows.into_iter().map(|(load, _)| label(load)).collect()
+    }
+
+    #[test]
+    fn loads_are_chosen_by_whole_words_and_reads_get_their_keys() {
+        assert_eq!(chosen("zadd"), ["zadd -P 16 -d 64"]);
+        assert_eq!(chosen("set -P 1"), ["set -P 1 -d 64"]);
+        assert_eq!(chosen("mget"), ["set -P 16 -d 64", "mget -P 16 -d 64"]);
+        assert!(check_loads(&["zadd".to_owned()], &[Setting::Unsynced]).is_ok());
+        assert!(check_loads(&["zadd".to_owned()], &[Setting::Synced]).is_err());
+    }
 }

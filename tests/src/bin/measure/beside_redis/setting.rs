@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::info::{Info, leader};
 
+use super::BesideRedis;
 use crate::Failure;
 use crate::costs::Service;
 use crate::redis_server::RedisServer;
@@ -33,47 +34,88 @@ impl Setting {
             Self::AtFollower => "the same, but the clients of Driftless use a follower",
         }
     }
+
+    fn nodes(self) -> usize {
+        if matches!(self, Self::Unsynced | Self::Synced) { 1 } else { 3 }
+    }
+
+    fn is_synced(self) -> bool {
+        self != Self::Unsynced
+    }
 }
 
 /// The running servers of a setting.
 pub(super) struct Contenders {
-    /// For each program, a primary and its replicas.
-    others: Vec<Vec<RedisServer>>,
-    own: Cluster,
-    /// The node that clients use.
-    node: usize,
+    /// For each program, its name, a primary and its replicas.
+    others: Vec<(String, Vec<RedisServer>)>,
+    baseline: Option<Build>,
+    own: Build,
 }
 
 impl Contenders {
-    pub(super) fn start(setting: Setting, programs: &[PathBuf]) -> Result<Self, Failure> {
-        let nodes = if matches!(setting, Setting::Unsynced | Setting::Synced) { 1 } else { 3 };
-        let is_synced = setting != Setting::Unsynced;
-        let fsync = ["--fsync", if is_synced { "always" } else { "never" }];
-        let (own, node) = if setting == Setting::AtFollower {
-            // Otherwise the leader would follow the clients.
-            let own = Cluster::start(nodes, &[fsync, ["--rebalance-ms", "86400000"]].concat());
-            let follower = (leader(&own) + 1) % nodes;
-            (own, follower)
-        } else {
-            (Cluster::start(nodes, &fsync), 0)
-        };
-        let start = |(number, program): (usize, &PathBuf)| {
-            // These folders go with the cluster.
-            let folder = own.log_path(0).with_file_name(format!("other-{number}"));
-            replicated(program, &folder, nodes, is_synced)
-        };
-        let others = programs.iter().enumerate().map(start).collect::<Result<_, _>>()?;
-        Ok(Self { others, own, node })
+    pub(super) fn start(setting: Setting, arguments: &BesideRedis) -> Result<Self, Failure> {
+        let own = Build::start(arguments.program.path(), setting);
+        let baseline = arguments.baseline.as_deref().map(|it| Build::start(it, setting));
+        let mut contenders = Self { others: Vec::new(), baseline, own };
+        for (number, program) in arguments.servers().iter().enumerate() {
+            let folder = contenders.folder(&format!("other-{number}"));
+            let servers = replicated(program, &folder, setting.nodes(), setting.is_synced())?;
+            let name = program.file_name().unwrap_or_default().to_string_lossy();
+            contenders.others.push((name.into_owned(), servers));
+        }
+        Ok(contenders)
+    }
+
+    /// A folder on the disk of the nodes, which goes with this value.
+    pub(super) fn folder(&self, name: &str) -> PathBuf {
+        self.own.cluster.log_path(0).with_file_name(name)
+    }
+
+    /// The port of the node of Driftless that leads now.
+    #[cfg(not(madsim))]
+    pub(super) fn own_leader(&self) -> u16 {
+        self.own.cluster.address(leader(&self.own.cluster)).port()
+    }
+
+    /// The name of each program, in the order of [`Contenders::services`].
+    pub(super) fn names(&self) -> Vec<&str> {
+        let others = self.others.iter().map(|(name, _)| name.as_str());
+        others.chain(self.baseline.as_ref().map(|_| "baseline")).chain(["driftless"]).collect()
     }
 
     /// The processes of each program. Those of Driftless come last.
     pub(super) fn services(&self) -> Vec<Service> {
-        let others = self.others.iter().map(|servers| Service {
+        let others = self.others.iter().map(|(_, servers)| Service {
             port: servers[0].server().port,
             processes: servers.iter().map(|it| it.server().process).collect(),
         });
-        let processes = (0..self.own.len()).map(|at| self.own.process(at)).collect();
-        others.chain([Service { port: self.own.address(self.node).port(), processes }]).collect()
+        others.chain(self.baseline.iter().chain([&self.own]).map(Build::service)).collect()
+    }
+}
+
+/// The nodes of one build of Driftless.
+struct Build {
+    cluster: Cluster,
+    /// The node that clients use.
+    node: usize,
+}
+
+impl Build {
+    fn start(program: &Path, setting: Setting) -> Self {
+        let fsync = ["--fsync", if setting.is_synced() { "always" } else { "never" }];
+        let start = |flags: &[&str]| Cluster::start_program(program, setting.nodes(), flags);
+        if setting == Setting::AtFollower {
+            // Otherwise the leader would follow the clients.
+            let cluster = start(&[fsync, ["--rebalance-ms", "86400000"]].concat());
+            Self { node: (leader(&cluster) + 1) % cluster.len(), cluster }
+        } else {
+            Self { cluster: start(&fsync), node: 0 }
+        }
+    }
+
+    fn service(&self) -> Service {
+        let processes = (0..self.cluster.len()).map(|at| self.cluster.process(at)).collect();
+        Service { port: self.cluster.address(self.node).port(), processes }
     }
 }
 
