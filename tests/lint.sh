@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Runs ruff, ESLint and ShellCheck on the programs that drive locks and queues, and ESLint and
 # TypeScript on the web pages, and ruff and mypy on the script for mutants and on the tests of
-# failovers and deployments. Installs missing linters in target/tools.
+# failovers and deployments, and ShellCheck on the scripts that build the shipped binary. Installs
+# missing linters in target/tools.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$PWD/target/tools/linters
@@ -40,6 +41,7 @@ PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null sim/muta
 lint ruff check --no-cache tests/deployments
 PYTHONPATH=$tools/typing python3 -m mypy --config-file tests/deployments/mypy.ini tests/deployments
 lint shellcheck sim/coverage.sh tests/deployments.sh tests/lint.sh tests/ordinary_clients.sh
+lint shellcheck node/packaging/dist/*.sh
 cd tests/ordinary_clients
 lint ruff check --no-cache {applications,busy,cached_models,celery_jobs,dramatiq_jobs}.py \
     {failovers,nodes,pipelines,queues,spread}.py

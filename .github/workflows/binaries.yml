@@ -1,5 +1,6 @@
-# Builds the shipped binaries with the profile `dist`, and runs a cluster with each. CI calls this
-# for every change, so that a release is never their first build.
+# Builds the shipped binaries, and runs a cluster with each. CI calls this for every change, so that
+# a release is never their first build. The build trains its program, so each runner must be of the
+# target's architecture.
 name: Binaries
 
 on: workflow_call
@@ -17,7 +18,7 @@ jobs:
           - {runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-musl}
           - {runner: macos-15, target: aarch64-apple-darwin}
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 45
+    timeout-minutes: 90
     env:
       TARGET: ${{ matrix.target }}
     steps:
@@ -30,10 +31,12 @@ jobs:
           docker cp "$(docker create build):/out/driftless" driftless
       - name: Build for macOS
         if: runner.os == 'macOS'
+        env:
+          CARGO_BUILD_TARGET: ${{ matrix.target }}
+          RUSTUP_TOOLCHAIN: "1.95"
         run: |
-          rustup toolchain install 1.95 --profile minimal
-          cargo +1.95 build --locked --profile dist -p driftless --bin driftless --target "$TARGET"
-          cp "target/$TARGET/dist/driftless" driftless
+          rustup toolchain install 1.95 --profile minimal --component llvm-tools
+          node/packaging/dist/build.sh driftless
       - name: Compare the version with the tag
         if: github.ref_type == 'tag'
         run: test "$(./driftless --version)" = "driftless ${GITHUB_REF_NAME#v}"

@@ -6,15 +6,13 @@
 #   docker run -p 6379:6379 -e DRIFTLESS_PASSWORD=... -v driftless:/data driftless:0.4.0
 
 FROM rust:1.95-alpine AS build
-# The allocator is written in C.
-RUN apk add --no-cache musl-dev
+# The allocator is written in C, and the profile-guided build needs llvm-profdata.
+RUN apk add --no-cache musl-dev && rustup component add llvm-tools
 WORKDIR /src
 COPY . .
 # On Alpine, Rust links programs statically, so the image needs no libraries.
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    cargo build --locked --profile dist -p driftless --bin driftless \
-    && mkdir -p /out/data \
-    && cp target/dist/driftless /out/driftless
+    mkdir -p /out/data && node/packaging/dist/build.sh /out/driftless
 
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /out/driftless /usr/local/bin/driftless

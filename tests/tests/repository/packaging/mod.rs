@@ -1,6 +1,7 @@
 //! The files in `node/packaging/` fit the node: settings, ports, paths and metrics.
 
 mod crates;
+mod dist;
 mod network;
 
 use std::collections::{BTreeMap, BTreeSet};
