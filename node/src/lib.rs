@@ -18,6 +18,7 @@ pub mod inbox;
 pub mod link;
 pub mod local_client;
 pub mod log;
+mod log_end;
 pub mod long_commands;
 mod memory;
 pub mod net;

@@ -43,7 +43,7 @@ pub(crate) use names::announced_host;
 pub use progress::Progress;
 
 use crate::clock;
-use crate::disk::LogEnd;
+use crate::log_end::LogEnd;
 
 /// Greatest age of an engine's facts while the engine takes turns.
 pub const UPDATE_EVERY: Span = Span::millis(200);

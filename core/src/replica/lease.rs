@@ -1,7 +1,7 @@
 //! Fits the length of leases to the time that commits take, and renews them for reads.
 //!
-//! After a crash, writes wait for the end of the old lease, so it should be short. But only a commit
-//! renews it, and without it each read needs a round trip. So it must outlast a few commits.
+//! After a crash, writes wait for the end of the old lease, so it should be short. But only a
+//! commit renews it, and without it each read needs a round trip. So it must outlast a few commits.
 
 use crate::config::{Fsync, Reads};
 use crate::context::Context;

@@ -188,8 +188,8 @@ impl Store {
 
     fn restore(&mut self, key: Key<'_>, old: Option<&mut Saved>, version: Version) {
         let layout = self.tables[0].layout;
-        match old {
-            Some((old, ends)) => self.set_content(key, old.content(layout), *ends, version),
+        match old.map(|(old, ends)| (old.content(layout), *ends)) {
+            Some((content, ends)) => self.set_content(key, content, ends, version),
             None => _ = self.remove(key, version),
         }
     }

@@ -13,11 +13,11 @@ use driftless_core::ring::Ring;
 use driftless_core::{EngineId, FileId, PartitionId};
 use serde::{Deserialize, Serialize};
 
-use super::LogEnd;
 use super::claim::IDENTITY;
 use super::names::{file_name, parse_name};
 use super::retention::RETAINED;
 use super::stopped::engine_folder;
+use crate::log_end::LogEnd;
 
 /// A snapshot may hide a flush, so it serves only for times that are this much later.
 const UNCERTAIN_MS: u64 = 1_000;

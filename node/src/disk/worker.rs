@@ -16,7 +16,8 @@ use driftless_core::ring::Level;
 use driftless_core::{DiskBatch, DiskOp, FileId, Span, SyncToken};
 use tokio::sync::Notify;
 
-use super::{Disk, LogEnd};
+use super::Disk;
+use crate::log_end::LogEnd;
 
 /// The most bytes that the thread of an engine writes by itself, while they are in its caches: all
 /// that a turn reads from its connections, in about half a millisecond.
@@ -224,7 +225,7 @@ impl DiskQueue {
             job()?;
         } else {
             let mut disk = self.disk()?;
-            self.log_end.pad(file, disk.as_mut());
+            self.log_end.pad(file, |offset, zeros| disk.write_pieces(file, offset, zeros));
             disk.sync(file)?;
         }
         let took = u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX);

@@ -103,6 +103,7 @@ impl Guard {
         };
         let exchanged = timeout(limit, async {
             let ours = Sealed { to, demands: self.demands(), hello: ours };
+            let mut hang_up = None;
             if let Some(secrets) = &self.secrets {
                 for &choice in secrets.choices() {
                     let mut stream = connect().await?;
@@ -110,7 +111,10 @@ impl Guard {
                         Ok(theirs) => return Ok((stream, self.proven(theirs, choice))),
                         Err(HelloError::Unproven) => (),
                         Err(error) if self.demands() || !has_hung_up(&error) => return Err(error),
-                        Err(_) => break,
+                        Err(error) => {
+                            hang_up = Some(error);
+                            break;
+                        }
                     }
                 }
             }
@@ -119,8 +123,11 @@ impl Guard {
             }
             let mut stream = connect().await?;
             ours.hello.send(&mut stream).await?;
-            let theirs = Hello::receive(&mut stream).await?;
-            Ok((stream, self.unproven(theirs)))
+            match (Hello::receive(&mut stream).await, hang_up) {
+                // That node knows proofs, so something else has dropped the one with the secret.
+                (Err(HelloError::Unproven), Some(error)) => Err(error),
+                (theirs, _) => Ok((stream, self.unproven(theirs?))),
+            }
         });
         let exchanged = exchanged.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
         exchanged.inspect_err(|error| versions::log_error(address.ip(), error))

@@ -5,6 +5,7 @@ use driftless_core::resp::ArgsBuffer;
 use driftless_core::ring::Level;
 use driftless_core::{Admission, ClientId, NodeId, Turn};
 
+use crate::hash::ByteHash;
 use crate::hash::TraceHash;
 use crate::machines::node::Input;
 use crate::machines::releases::Releases;
@@ -57,13 +58,7 @@ impl Player<'_, '_> {
                 self.hash.number(tag::INPUT, 11 << 56 | u64::from(node.0));
                 self.turn.peer_refused(node);
             }
-            Input::Bytes(from, bytes, sum) => {
-                match sum {
-                    Some(sum) => self.hash.again(tag::BYTES_IN, (0, from.0), sum),
-                    None => _ = self.hash.bytes(tag::BYTES_IN, (0, from.0), &bytes),
-                }
-                self.receive(from, bytes);
-            }
+            Input::Bytes(from, bytes, sum) => self.play_bytes(from, bytes, sum),
             Input::Handoff(from, bytes) => {
                 self.hash.bytes(tag::BYTES_IN, (1, u32::from(from.0)), &bytes);
                 self.turn.handoff(from, &bytes);
@@ -106,6 +101,14 @@ impl Player<'_, '_> {
             }
             Input::Report(report) => report.play(self.turn),
         }
+    }
+
+    fn play_bytes(&mut self, from: NodeId, bytes: Vec<u8>, sum: Option<ByteHash>) {
+        match sum {
+            Some(sum) => self.hash.again(tag::BYTES_IN, (0, from.0), sum),
+            None => _ = self.hash.bytes(tag::BYTES_IN, (0, from.0), &bytes),
+        }
+        self.receive(from, bytes);
     }
 
     /// The highest level that each node announces.

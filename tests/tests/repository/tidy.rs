@@ -61,7 +61,7 @@ const NODE_LAYERS: [(&str, &[&str]); 9] = [
     (
         "leaf",
         &[
-            "answer", "calendar", "clock", "error", "net", "overview", "ports", "proto",
+            "answer", "calendar", "clock", "error", "log_end", "net", "overview", "ports", "proto",
             "throttle", "unicode",
         ],
     ),

@@ -233,11 +233,15 @@ fn change_key(chance: &mut Chance, version: u64, stores: &mut [Store], model: &m
     let ends = chance.chance(1, 2).then(|| WallTime(chance.between(1, 9)));
     match (chance.up_to(2), model.get(&name).cloned()) {
         (0, _) => {
-            stores.iter_mut().for_each(|store| _ = store.remove(key(&name), version));
+            for store in &mut *stores {
+                _ = store.remove(key(&name), version);
+            }
             model.remove(&name);
         }
         (1, Some(items)) => {
-            stores.iter_mut().for_each(|it| it.duplicate(key(&name), key(&twin), ends, version));
+            for store in &mut *stores {
+                store.duplicate(key(&name), key(&twin), ends, version);
+            }
             model.insert(twin, items);
         }
         _ => stores.iter_mut().for_each(|it| _ = it.set_expiry(key(&name), ends, version)),
@@ -247,7 +251,9 @@ fn change_key(chance: &mut Chance, version: u64, stores: &mut [Store], model: &m
 /// Makes a write with some savepoints, and keeps it, undoes its last part, or undoes all of it.
 /// Only the first store notes patches.
 fn write_with_journal(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut Model) {
-    stores.iter_mut().for_each(|store| store.open_journal(Version(version)));
+    for store in &mut *stores {
+        store.open_journal(Version(version));
+    }
     stores[1].forbid_patches();
     let (at_start, mut at_savepoint) = (model.clone(), Model::new());
     for _ in 0..chance.between(1, 2) {
@@ -272,7 +278,9 @@ fn write_with_journal(chance: &mut Chance, version: u64, stores: &mut [Store], m
             *model = at_start;
         }
     }
-    stores.iter_mut().for_each(|store| drop(store.close_journal()));
+    for store in &mut *stores {
+        drop(store.close_journal());
+    }
 }
 
 #[test]

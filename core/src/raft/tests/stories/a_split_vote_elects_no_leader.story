@@ -3,8 +3,11 @@
 cluster nodes=3 leader=3
 crash 3
 campaign 1
-campaign 2
 deliver 1->2
+hold 2->1
+campaign 2
+deliver 2->1
+release 2->1
 deliver 2->1
 deliver 1->2
 sync 1 2

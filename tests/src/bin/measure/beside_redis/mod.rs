@@ -140,7 +140,7 @@ pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
         println!("{}", version_of(&program.to_string_lossy())?);
     }
     #[cfg(not(madsim))]
-    if arguments.promises.equal_promises {
+    if arguments.promises.is_wanted {
         return promises::run(arguments);
     }
     let is_chosen = |it: &Setting| arguments.settings.is_empty() || arguments.settings.contains(it);

@@ -27,13 +27,13 @@ const CLIENTS: [usize; 2] = [1, 50];
 #[derive(clap::Args, Debug)]
 pub(super) struct Promises {
     /// Compares only writes that two of three nodes have synced: with WAITAOF, and with etcd
-    #[arg(long, conflicts_with_all = ["settings", "loads", "requests", "baseline"])]
-    pub(super) equal_promises: bool,
+    #[arg(long = "equal-promises", conflicts_with_all = ["settings", "loads", "requests", "baseline"])]
+    pub(super) is_wanted: bool,
     /// With --equal-promises: the program of etcd
-    #[arg(long, value_name = "PROGRAM", default_value = "etcd", requires = "equal_promises")]
+    #[arg(long, value_name = "PROGRAM", default_value = "etcd", requires = "is_wanted")]
     etcd: PathBuf,
     /// With --equal-promises: the duration of each measurement
-    #[arg(long, default_value_t = 2, requires = "equal_promises")]
+    #[arg(long, default_value_t = 2, requires = "is_wanted")]
     #[arg(value_parser = clap::value_parser!(u64).range(2..=3600))]
     seconds: u64,
 }

@@ -75,6 +75,10 @@ impl Restores {
             }
             let said = [output.stdout, output.stderr].concat();
             let said = String::from_utf8_lossy(&said).into_owned();
+            // A full cache evicts all the time, which `restore` reports after its last write.
+            if said.contains("keys were evicted during the restore") {
+                return Ok(true);
+            }
             Err(RedisError::from((ErrorKind::Client, "it has failed", said)))
         })?;
         if !is_done {

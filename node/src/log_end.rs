@@ -1,12 +1,10 @@
 //! The end of an engine's log, behind which its worker writes zeros.
 
-use std::io::IoSlice;
+use std::io::{self, IoSlice};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use driftless_core::FileId;
 use driftless_core::wal::Padding;
-
-use super::Disk;
 
 static ZEROS: [u8; 16 << 10] = [0; _];
 
@@ -19,23 +17,27 @@ impl LogEnd {
         *self.padding() = padding;
     }
 
-    pub(super) fn note_write(&self, file: FileId, end: u64) {
+    pub(crate) fn note_write(&self, file: FileId, end: u64) {
         self.padding().note_write(file, end);
     }
 
-    /// Writes the zeros that are due before a sync.
-    pub(super) fn pad(&self, file: FileId, disk: &mut dyn Disk) {
+    /// Passes the zeros that are due before a sync to `write`, with their offset.
+    pub(crate) fn pad(
+        &self,
+        file: FileId,
+        write: impl FnOnce(u64, &mut [IoSlice<'_>]) -> io::Result<()>,
+    ) {
         let Some(zeros) = self.padding().before_sync(file) else { return };
         let piece = |at| IoSlice::new(&ZEROS[..ZEROS.len().min((zeros.end - at) as usize)]);
         let mut pieces: Vec<_> = zeros.clone().step_by(ZEROS.len()).map(piece).collect();
         // The records fit, so a full volume is no error yet. The sync reports a broken disk.
-        if let Err(error) = disk.write_pieces(file, zeros.start, &mut pieces) {
+        if let Err(error) = write(zeros.start, &mut pieces) {
             tracing::debug!(?file, %error, "cannot write zeros ahead of the log");
         }
     }
 
     /// The size of a file without the zeros that records are about to replace.
-    pub(super) fn without_zeros(&self, file: FileId, size: u64) -> u64 {
+    pub(crate) fn without_zeros(&self, file: FileId, size: u64) -> u64 {
         self.padding().end_of_records(file).map_or(size, |end| end.min(size))
     }
 
