@@ -5,8 +5,7 @@ use driftless_core::resp::ArgsBuffer;
 use driftless_core::ring::Level;
 use driftless_core::{Admission, ClientId, NodeId, Turn};
 
-use crate::hash::ByteHash;
-use crate::hash::TraceHash;
+use crate::hash::{ByteHash, TraceHash};
 use crate::machines::node::Input;
 use crate::machines::releases::Releases;
 use crate::machines::wake_ups::tag;
