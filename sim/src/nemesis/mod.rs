@@ -251,7 +251,9 @@ mod tests {
         let trace = run(options).trace;
         let after = trace.split("fault crash-leader: crash ").skip(1);
         let victims: Vec<_> = after.map(|rest| &rest[..2]).collect();
-        let killed = trace.lines().filter_map(|line| line.strip_suffix(" is killed"));
+        // The last checks may kill a follower too.
+        let lines = trace.lines().take_while(|line| !line.ends_with(" heal"));
+        let killed = lines.filter_map(|line| line.strip_suffix(" is killed"));
         let killed: Vec<_> = killed.map(|line| &line[line.len() - 2..]).collect();
         assert!(victims.len() > 3 && victims == killed, "{trace}");
     }
