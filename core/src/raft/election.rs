@@ -236,8 +236,8 @@ impl Raft {
         }
     }
 
-    /// Another replica asks for pre-votes at the same time. Either case would cost both of them an
-    /// election timeout.
+    /// Another replica asks for pre-votes at the same time. This one repeats its request or gives
+    /// way, because otherwise both might wait for an election timeout.
     fn meet_rival<J: Journal>(
         &mut self,
         rival: NodeId,

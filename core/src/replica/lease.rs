@@ -56,7 +56,7 @@ impl Replica {
         self.lease_fit.length(self.lease_bounds(context))
     }
 
-    /// The shortest and the longest lease. A replica that is alone has no successor to wait.
+    /// The shortest and the longest lease. No successor waits for a replica that is alone.
     fn lease_bounds(&self, context: &Context<'_>) -> (Span, Span) {
         let longest = context.config.timing.lease;
         (if self.raft.config().is_alone() { longest } else { context.shortest_lease }, longest)

@@ -136,7 +136,7 @@ impl Scanned {
                 continue;
             }
             if at >= filled {
-                // Only padding follows. A mark would show that anything was lost there.
+                // Only zeros follow. Without a later mark, they cannot be told from padding.
                 self.length = at;
                 break;
             }

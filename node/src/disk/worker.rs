@@ -331,7 +331,7 @@ impl DiskQueue {
         let wakes = !state.working && std::mem::take(&mut state.is_awaited);
         let taken = (std::mem::take(&mut state.waiting), state.stopping);
         drop(state);
-        // That is a system call, even if nobody waits.
+        // A notification is a system call, even if nobody waits.
         if wakes {
             self.idle.notify_one();
         }
