@@ -1,6 +1,7 @@
 //! The commands of this node's clients on their way to the leader of one partition.
 
 mod own_replica;
+mod probes;
 mod replies;
 
 use alloc::vec::Vec;
@@ -20,6 +21,7 @@ use crate::replica::forwarding::queue::{Queue, Resend};
 use crate::resp::ArgsBuffer;
 use crate::ring::Level;
 use crate::time::{Instant, Span};
+use probes::Probes;
 
 /// The expected size of the first answers, in bytes.
 const FIRST_ANSWERS: usize = 64 << 10;
@@ -43,6 +45,7 @@ pub(crate) struct Outbox {
     /// When the oldest command on its way began to wait, and how often in a row it waited too long.
     quiet_since: Instant,
     quiet_rounds: u32,
+    probes: Probes,
     answer_budget: AnswerBudget,
     /// The leader that other nodes have named, if this node holds no replica.
     hint: Option<(NodeId, Term)>,
@@ -70,6 +73,7 @@ impl Default for Outbox {
             alone: false,
             quiet_since: Instant::default(),
             quiet_rounds: 0,
+            probes: Probes::default(),
             answer_budget: AnswerBudget::new(FIRST_ANSWERS, 1),
             hint: None,
             ask: 0,
@@ -193,6 +197,7 @@ impl Outbox {
             return;
         }
         let settled = self.queue.settled();
+        self.probe(id, target, context);
         while self.queue.unpaced() < most && self.has_room(context) {
             let Some((next, _)) = self.queue.peek() else { return };
             let is_first = self.queue.flying() == 0;
@@ -219,6 +224,7 @@ impl Outbox {
             };
             context.forward(target.0, forward, is_first);
             (self.sent_to, self.place) = (Some(target.0), self.place + 1);
+            self.probes.note_sent(context.now.mono);
         }
     }
 
