@@ -47,6 +47,14 @@ struct Written {
     /// The number of other replicas with the writes.
     reached: i64,
     ask_at: Instant,
+    /// Whether the last question was refused.
+    is_refused: bool,
+}
+
+impl Written {
+    fn new(partition: PartitionId, now: Instant) -> Self {
+        Self { partition, reached: 0, ask_at: now, is_refused: false }
+    }
 }
 
 /// Clients that wait for replicas.
@@ -76,7 +84,7 @@ impl Waits {
 
     /// The writes may be in any of the new partitions now.
     pub(in crate::engine::clients) fn switch(&mut self, context: &Context<'_>) {
-        let part = |partition| Written { partition, reached: 0, ask_at: context.now.mono };
+        let part = |partition| Written::new(partition, context.now.mono);
         for wait in self.counting.iter_mut().chain(&mut self.unanswered) {
             let before = wait.written.len();
             wait.written.retain(|written| context.ring.is_eventual(written.partition));
@@ -120,7 +128,7 @@ impl Waits {
         written: &BTreeSet<PartitionId>,
         context: &Context<'_>,
     ) {
-        let part = |&partition| Written { partition, reached: 0, ask_at: context.now.mono };
+        let part = |&partition| Written::new(partition, context.now.mono);
         self.unanswered.push(Wait {
             ticket,
             aof: false,
@@ -179,7 +187,7 @@ impl Waits {
         let now = context.now.mono;
         let state = context.sessions.client(ticket.client).expect("it has just asked");
         let has_lost_writer = state.has_lost_writer;
-        let part = |partition| Written { partition, reached: 0, ask_at: now };
+        let part = |partition| Written::new(partition, now);
         let written: Vec<Written> = state.written.iter().map(part).collect();
         let until = (timeout > 0).then(|| now.plus(Span::millis(timeout)));
         let aof = spec.name == "waitaof";
@@ -243,6 +251,11 @@ impl Waits {
         if wait.reached() >= wait.wanted {
             self.counting.swap_remove(at).end_with_count(context);
         }
+        // The answer has freed a place at the leader.
+        let mut all = self.counting.iter_mut().flat_map(|wait| &mut wait.written);
+        if let Some(next) = all.find(|it| it.is_refused && it.partition == partition) {
+            (next.ask_at, next.is_refused) = (context.now.mono, false);
+        }
     }
 
     /// The node that was asked does not lead, or has no room for the question.
@@ -258,7 +271,7 @@ impl Waits {
         let soon = context.now.mono.plus(Span(context.config.timing.resend_every.0 / 4));
         let wait = self.counting.iter_mut().filter(|wait| wait.ticket == ticket);
         for written in wait.flat_map(|it| &mut it.written).filter(|it| it.partition == partition) {
-            written.ask_at = written.ask_at.min(soon);
+            (written.ask_at, written.is_refused) = (written.ask_at.min(soon), true);
             self.due = self.due.into_iter().chain([soon]).min();
         }
     }
@@ -402,7 +415,7 @@ impl Wait {
                 let question = Question::Replicas { ticket, wanted, hold };
                 let partition = written.partition;
                 partitions.ask(&Query { partition, engine, life, question }, context);
-                written.ask_at = now.plus(LOST_AFTER);
+                (written.ask_at, written.is_refused) = (now.plus(LOST_AFTER), false);
             }
             next = next.into_iter().chain([written.ask_at]).min();
         }
