@@ -168,7 +168,7 @@ fn load(
         (contents.users, contents.settings) = Default::default();
     }
     if !contents.users.is_empty() || !contents.settings.is_empty() {
-        check_users(&contents, is_for_node, tally)
+        check_users(cli, &contents, is_for_node, tally)
             .map_err(|error| io::Error::other(format!("{error}; no user was changed")))?;
         users::restore(&mut connect(cli)?, cli.login.user.as_deref(), &mut contents, tally)?;
     }
@@ -176,10 +176,13 @@ fn load(
 }
 
 /// The last check before the users change. For a pipe, it is the first.
-fn check_users(contents: &Contents, is_for_node: bool, tally: &Tally) -> io::Result<()> {
+fn check_users(cli: &Cli, contents: &Contents, is_for_node: bool, tally: &Tally) -> io::Result<()> {
     // A line of an ACL file that does not begin with `user` has been taken for a command.
     if contents.keys.is_none() && tally.has_only_failed() {
         return Err(io::Error::other("the file has lines that are neither users nor commands"));
+    }
+    if is_for_node && contents.keys.is_some() {
+        ring::check_writable(cli)?;
     }
     if is_for_node { rules::check(contents) } else { Ok(()) }
 }

@@ -139,6 +139,10 @@ fn all_nodes_are_read_only_until_the_cutover_and_any_of_them_may_fail() {
     evict("allkeys-lru");
     Tool::start(&node, &["follow", &primary.address]).ends(false, "it may evict keys");
     evict("noeviction");
+    assert_eq!(node.ask("acl setuser saved on"), "OK");
+    let backup = node.write("backup", b"");
+    assert!(node.cli(&["--save", &backup.to_string_lossy()]).1);
+    assert_eq!(node.ask("acl deluser saved"), "1");
     let follower = Tool::start(&node, &["follow", &primary.address, "--read-only"]);
     let mut link = primary.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb"), &arrays(&["INCR n"])]);
     wait_for(&node, "get n", "1");
@@ -153,6 +157,13 @@ fn all_nodes_are_read_only_until_the_cutover_and_any_of_them_may_fail() {
     assert_eq!(until("the node answers", || write(&node, 0)), "READONLY");
     Tool::start(&node, &["status"]).says("a migration is unfinished");
     node.load(&file("dump.rdb"), false, "read-only during a migration; no key was changed");
+    let (input, mut pipe) = std::io::pipe().expect("the system has pipes");
+    let saved = std::fs::read(&backup).expect("it was saved");
+    std::io::Write::write_all(&mut pipe, &saved).expect("a pipe holds a short file");
+    drop(pipe);
+    let (said, well) = node.cli_reading(input.into(), &["--load", "-"]);
+    assert!(!well && said.contains("read-only during a migration"), "{said}");
+    assert_eq!(node.ask("acl users"), "default");
     Tool::start(&node, &["follow", "--finish"]).ends(true, "without a source");
     follower.ends(true, "");
     for at in 0..3 {

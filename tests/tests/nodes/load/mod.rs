@@ -9,7 +9,7 @@ mod whole;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use driftless::answer::put_command;
 use driftless_tests::cluster::{Cluster, binary, until};
@@ -34,7 +34,12 @@ impl Node {
 
     /// All output of the client, and whether it succeeded.
     fn cli(&self, arguments: &[&str]) -> (String, bool) {
+        self.cli_reading(Stdio::null(), arguments)
+    }
+
+    fn cli_reading(&self, input: Stdio, arguments: &[&str]) -> (String, bool) {
         let mut client = Command::new(binary());
+        client.stdin(input);
         client.args(["cli", "-p", &self.0.address(0).port().to_string()]).args(arguments);
         let output = client.output().expect("the client starts and ends");
         let said = [output.stdout, output.stderr].concat();

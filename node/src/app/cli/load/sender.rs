@@ -178,6 +178,8 @@ impl Target for Sender {
 
     fn ring_setting(&mut self, name: &[u8], value: &[u8]) -> io::Result<()> {
         let [name, value] = [name, value].map(String::from_utf8_lossy);
+        // A pipe was not checked before the load.
+        ring::check_writable(&self.cli)?;
         ring::restore(&self.cli, &name, &value, &self.progress);
         Ok(())
     }
