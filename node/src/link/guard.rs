@@ -325,6 +325,26 @@ mod tests {
         assert_eq!(handshake(&stranger, &lenient, 2), [Some(Trust::Unproven); 2]);
     }
 
+    #[tokio::test]
+    async fn a_dropped_connection_is_no_wrong_secret() {
+        let (dialer, acceptor) = (guard("secret", None, false), guard("secret", None, true));
+        let tls = Tls::new(&Settings::check(&Flags::default()).unwrap()).unwrap();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let target = (listener.local_addr().unwrap(), Some(NodeId(2)));
+        let accept = async {
+            drop(listener.accept().await.unwrap());
+            loop {
+                let mut stream = Stream::Plain(listener.accept().await.unwrap().0);
+                assert!(acceptor.accept(&mut stream, NodeId(2), |_| hello()).await.is_err());
+            }
+        };
+        let dialed = tokio::select! {
+            dialed = dialer.dial(&tls, target, hello(), Duration::from_mins(1)) => dialed,
+            () = accept => unreachable!("it accepts for ever"),
+        };
+        assert!(dialed.is_err_and(|error| has_hung_up(&error)));
+    }
+
     #[test]
     fn gossip_needs_the_signature_of_an_accepted_secret() {
         let (old, new) = (guard("old", None, true), guard("new", Some("old"), true));
