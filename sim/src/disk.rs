@@ -8,6 +8,7 @@ mod retained;
 use std::collections::VecDeque;
 use std::ops::Range;
 
+use driftless_core::extra::SyncedEnd;
 use driftless_core::rng::Chance;
 use driftless_core::{FileContent, FileId};
 
@@ -30,6 +31,10 @@ pub struct Disk {
     removed: Vec<File>,
     /// Durable files as of the last copy.
     copied: Vec<(FileId, Vec<u8>)>,
+    /// The end that is stored beside the log, now and in the copy. A real disk may keep an earlier
+    /// one, which claims less.
+    pub(crate) synced_end: Option<SyncedEnd>,
+    copied_end: Option<SyncedEnd>,
     /// Whether durable bytes were changed, other than by appending, since the last call of
     /// [`Disk::has_changed`].
     changed: bool,
@@ -87,7 +92,8 @@ pub enum Damage {
     Unreadable,
     /// A sector of the file cannot be read, or nothing from there on.
     UnreadablePart,
-    /// The file is an old copy: its later part is missing.
+    /// The file is an old copy: its later part is missing. The newest segment may have zeros there,
+    /// or be missing as a whole.
     OldCopy,
     /// All files are gone.
     Wiped,
@@ -260,7 +266,7 @@ impl Disk {
     /// Removes everything.
     pub fn wipe(&mut self) {
         (self.changed, self.was_damaged) = (true, true);
-        self.retained = Retained::default();
+        (self.retained, self.synced_end) = (Retained::default(), None);
         self.files.clear();
         self.removed.clear();
     }
@@ -269,11 +275,13 @@ impl Disk {
     pub fn copy(&mut self) {
         let durable = self.files.iter().filter(|file| file.named);
         self.copied = durable.map(|file| (file.id, file.durable.clone())).collect();
+        self.copied_end = self.synced_end;
     }
 
     /// Replaces all files by the copy.
     pub fn put_back(&mut self) {
         self.wipe();
+        self.synced_end = self.copied_end;
         for (id, durable) in self.copied.clone() {
             let (synced, provable) = (durable.len(), durable.len());
             self.files.push(File { durable, named: true, synced, provable, ..File::new(id) });
@@ -293,6 +301,13 @@ impl Disk {
         chance: &mut Chance,
         is_wanted: impl Fn(FileId) -> bool,
     ) -> Option<(FileId, u64)> {
+        if how == Damage::OldCopy
+            && let Some((newest, end)) = self.synced_end.map(SyncedEnd::place)
+            && is_wanted(newest)
+            && chance.chance(1, 2)
+        {
+            return self.lose_end(newest, end, chance).map(|at| (newest, at));
+        }
         // A segment's end is certain only if a later segment certainly exists.
         let sure = self.files.iter().filter(|file| file.provable > 0);
         let newest = sure.filter_map(|file| segment(file.id)).max();
@@ -380,6 +395,26 @@ impl Disk {
                 self.changed = true;
             }
         }
+    }
+
+    /// Loses a segment from some offset below `end` on. Returns that offset.
+    fn lose_end(&mut self, id: FileId, end: u64, chance: &mut Chance) -> Option<u64> {
+        let place = self.files.iter().position(|file| file.id == id)?;
+        let file = &mut self.files[place];
+        let last = file.durable.iter().take(end as usize).rposition(|byte| *byte != 0)?;
+        // Mostly only the last few records.
+        let most = if chance.chance(3, 4) { last.min(SECTOR) } else { last };
+        let at = last - chance.up_to(most as u64) as usize;
+        (self.changed, self.was_damaged, file.cached) = (true, true, None);
+        match chance.up_to(4) {
+            0 => {
+                self.files.remove(place);
+                return Some(0);
+            }
+            1 | 2 => file.durable[at..].fill(0),
+            _ => file.durable.truncate(at),
+        }
+        Some(at as u64)
     }
 
     fn file_or_new(&mut self, id: FileId) -> &mut File {

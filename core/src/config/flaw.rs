@@ -204,6 +204,8 @@ pub enum Flaw {
     LongerLeaseUncommitted,
     /// Each attempt of a transaction gives up a participant whose answers take long.
     SlowParticipantFails,
+    /// Recovery ignores the synced end that its driver has stored beside the log.
+    LostEndIsTorn,
 }
 
 impl Flaw {

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::config::Fsync;
 use crate::engine::{Engine, Turn};
-use crate::extra::{ExtraEvent, ExtraOutputs, Flush, Rise};
+use crate::extra::{ExtraEvent, ExtraOutputs, Flush, Rise, SyncedEnd};
 use crate::ids::ClientId;
 use crate::outputs::Outputs;
 use crate::wal::Padding;
@@ -31,6 +31,13 @@ impl Engine {
         let config = &self.shared.config;
         let limit = if config.fsync == Fsync::Always { config.limits.segment_bytes } else { 0 };
         Padding::up_to(limit, self.shared.flaw)
+    }
+
+    /// How far the log is synced. The driver may store that beside the log at any time, without a
+    /// sync, for [`ExtraConfig::synced_end`](crate::extra::ExtraConfig::synced_end). With `None`,
+    /// an earlier value still holds.
+    pub fn synced_end(&self) -> Option<SyncedEnd> {
+        self.shared.wal.synced_end()
     }
 
     /// The [`ExtraEvent::Flush`] events since the last call.

@@ -100,7 +100,7 @@ impl Recovery {
     /// Takes the configuration that [`EngineConfig`] has no field for.
     #[must_use]
     pub fn with_extra(mut self, extra: ExtraConfig) -> Self {
-        self.wal.flaw = extra.flaw;
+        (self.wal.flaw, self.wal.synced_end) = (extra.flaw, extra.synced_end);
         Self { extra, ..self }
     }
 

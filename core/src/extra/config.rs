@@ -2,6 +2,7 @@
 
 use alloc::string::{String, ToString as _};
 
+use super::SyncedEnd;
 use crate::budget::Budget;
 use crate::config::Flaw;
 use crate::time::Span;
@@ -30,6 +31,9 @@ pub struct ExtraConfig {
     /// wait less after a crash. `None`: each lease lasts for
     /// [`Timing::lease`](crate::config::Timing::lease).
     pub shortest_lease: Option<Span>,
+    /// An earlier [`Engine::synced_end`](crate::Engine::synced_end) of the same log. A log that ends
+    /// before it is damaged. `None`: a lost end passes for a torn tail.
+    pub synced_end: Option<SyncedEnd>,
     /// The active planted bug. Has no effect without the feature `planted`.
     #[cfg_attr(feature = "serde", serde(skip))]
     pub flaw: Flaw,

@@ -7,6 +7,7 @@
 
 mod config;
 mod event;
+mod synced_end;
 
 use alloc::vec::Vec;
 
@@ -14,6 +15,7 @@ use crate::ids::ClientId;
 
 pub use config::{ClientSettings, ExtraConfig};
 pub use event::{ExtraEvent, Flush, Rise};
+pub use synced_end::SyncedEnd;
 
 /// The outputs of a turn that [`Outputs`](crate::Outputs) has no field for. The engine keeps them
 /// until its next turn: see [`Engine::extra_outputs`](crate::Engine::extra_outputs).

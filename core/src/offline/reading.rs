@@ -13,6 +13,7 @@ use crate::crdt::{Crdt, Position};
 use crate::entry;
 use crate::event::Event;
 use crate::eventual;
+use crate::extra::SyncedEnd;
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::quorum::Config;
@@ -190,6 +191,13 @@ impl Reading {
         // Damage may have destroyed the engine's copy of the ring.
         wanted.consensus.insert(PartitionId::RING);
         Self { wal, collector: Collector { config, format, wanted, partitions: BTreeMap::new() } }
+    }
+
+    /// See [`crate::extra::ExtraConfig::synced_end`].
+    #[must_use]
+    pub fn with_synced_end(mut self, end: Option<SyncedEnd>) -> Self {
+        self.wal.synced_end = end;
+        self
     }
 
     /// The next file to feed, if any.

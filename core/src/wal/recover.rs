@@ -14,6 +14,7 @@ use super::writer::Wal;
 use super::{Beginning, FileContent, Identity, Outline, Recovered, WalError};
 use crate::config::{Bug, Flaw, planted};
 use crate::event::Event;
+use crate::extra::SyncedEnd;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 
@@ -29,6 +30,8 @@ pub struct WalRecovery {
     mode: Mode,
     /// Whether to recover everything readable, even after gaps.
     salvage: bool,
+    /// What the driver has stored beside the log.
+    pub(crate) synced_end: Option<SyncedEnd>,
     /// Segments on disk and their sizes, oldest first.
     segments: Vec<(u64, u64)>,
     snapshots: BTreeSet<FileId>,
@@ -100,6 +103,7 @@ impl WalRecovery {
             flaw: Flaw::None,
             mode: Mode::All,
             salvage: false,
+            synced_end: None,
             unsearched: segments.len(),
             last_header: (0, 0),
             listed_holes: Vec::new(),
@@ -364,6 +368,9 @@ impl WalRecovery {
             Some(earlier) => earlier.read_on(&file.bytes, &self.listed_holes, chained)?,
             None => Scanned::new(number, &file.bytes, &self.listed_holes, chained)?,
         };
+        if let Some(end) = self.known_end().filter(|end| end.segment == number) {
+            scanned.was_synced_until(end.offset);
+        }
         if Flaw::ZerosEndTheLog.active(self.flaw) {
             scanned.end_at_zeros(&file.bytes);
         }
@@ -428,6 +435,11 @@ impl WalRecovery {
     /// Whether to compare the last record of a segment with the next header.
     fn chain_matters(&self, previous: Tail) -> bool {
         previous.chain != 0 && self.is_chained() && !self.is_always_torn()
+    }
+
+    /// How far the log is known to have been synced, without its marks.
+    fn known_end(&self) -> Option<SyncedEnd> {
+        self.synced_end.filter(|_| !Flaw::LostEndIsTorn.active(self.flaw))
     }
 
     /// Whether the chain of checksums is checked.
@@ -552,6 +564,7 @@ impl WalRecovery {
 
     fn next_number(&self) -> u64 {
         let listed = self.segments.last().map_or(0, |segment| segment.0);
-        listed.max(self.known.oldest).max(self.known.life.number()) + 1
+        let synced = self.known_end().map_or(0, |end| end.segment);
+        listed.max(synced).max(self.known.oldest).max(self.known.life.number()) + 1
     }
 }

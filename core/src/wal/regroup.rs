@@ -15,6 +15,7 @@ use super::record::SnapshotFile;
 use super::{Beginning, FileContent, Identity, Loader, LoggedEntry, Wal, WalError, WalRecovery};
 use crate::config::{Bug, EngineConfig, Flaw};
 use crate::event::Event;
+use crate::extra::SyncedEnd;
 use crate::ids::{EngineId, Index, Life, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
 use crate::ring::Ring;
@@ -85,6 +86,12 @@ impl Regrouping {
         assert!(self.reading.is_none(), "the engine before has ended");
         self.old.engine = engine;
         self.reading = Some(WalRecovery::new(self.old, self.segment_bytes, listing, Bug::None));
+    }
+
+    /// Takes the [synced end](crate::extra::ExtraConfig::synced_end) of that engine, before its
+    /// files.
+    pub fn note_synced_end(&mut self, end: Option<SyncedEnd>) {
+        self.reading.as_mut().expect("an engine has begun").synced_end = end;
     }
 
     /// The next file of that engine to feed, if any.

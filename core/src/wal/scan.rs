@@ -22,6 +22,8 @@ pub(super) struct Scanned {
     pub(super) others: Vec<Record<'static>>,
     /// The highest mark: the segment was synced up to here.
     synced: u64,
+    /// The segment was at least this long, by a [`crate::extra::SyncedEnd`].
+    least: u64,
     /// Bytes scanned: the end of the last item.
     length: u64,
     /// The size of the file, without and with the zeros at its end.
@@ -107,7 +109,8 @@ impl Scanned {
         }
         let (items, others) = (Vec::with_capacity(file.len() / USUAL), Vec::new());
         let (synced, length, sizes, intact, skipped) = (0, 0, (0, 0), true, false);
-        let empty = Self { number, items, others, synced, length, sizes, intact, skipped };
+        let empty =
+            Self { number, items, others, synced, least: 0, length, sizes, intact, skipped };
         empty.read_on(file, known, chained)
     }
 
@@ -183,6 +186,11 @@ impl Scanned {
         self.skipped = true;
     }
 
+    /// Notes that the segment was synced up to `end`, whatever is left of it.
+    pub(super) fn was_synced_until(&mut self, end: u64) {
+        (self.synced, self.least) = (self.synced.max(end), end);
+    }
+
     /// For a planted bug: forgets the marks behind the first hole that has a sector of zeros.
     pub(super) fn end_at_zeros(&mut self, file: &[u8]) {
         for item in &self.items {
@@ -199,7 +207,7 @@ impl Scanned {
     pub(super) fn unreadable(number: u64) -> Self {
         let items = [Item::Hole { from: 0, to: u64::MAX }].into();
         let (synced, length, sizes, intact, skipped) = (1, u64::MAX, (0, 0), false, true);
-        Self { number, items, others: Vec::new(), synced, length, sizes, intact, skipped }
+        Self { number, items, others: Vec::new(), synced, least: 0, length, sizes, intact, skipped }
     }
 
     /// The end of the valid part, as far as this segment alone shows, and whether a torn tail
@@ -208,17 +216,15 @@ impl Scanned {
         if self.length == u64::MAX {
             return (0, false);
         }
-        if self.intact {
-            return (self.length, false);
-        }
-        for item in &self.items {
+        let some = if self.intact { &[] } else { self.items.as_slice() };
+        for item in some {
             if let Item::Hole { from, .. } = *item
                 && (from >= self.synced || always_torn)
             {
                 return (from, true);
             }
         }
-        (self.length, false)
+        (self.length.max(self.least), false)
     }
 
     /// Whether this segment was written early and never synced, and a power cut has taken the end

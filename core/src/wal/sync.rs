@@ -9,6 +9,7 @@ use super::Durable;
 use super::record::Position;
 use super::writer::{Completion, Pending, Wal};
 use crate::config::{Fsync, planted};
+use crate::extra::SyncedEnd;
 use crate::ids::PartitionId;
 use crate::outputs::{DiskBatch, DiskOp, FileId, SyncToken};
 use crate::time::{Instant, Span};
@@ -155,6 +156,11 @@ impl Wal {
                 }
             }
         }
+    }
+
+    /// `None` until the first sync of the current segment.
+    pub(crate) fn synced_end(&self) -> Option<SyncedEnd> {
+        (self.synced > 0).then_some(SyncedEnd { segment: self.number, offset: self.synced })
     }
 
     /// Whether this is the request of [`Wal::in_flight`]. A report that passes a sync says nothing

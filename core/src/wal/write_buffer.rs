@@ -34,6 +34,13 @@ struct Part {
     shared: usize,
 }
 
+impl Part {
+    /// Such a part would leave its file shorter than the log that counts as written.
+    fn ends_with_gap(&self) -> bool {
+        matches!(self.inserts.last(), Some(&(at, Insert::Gap(_))) if at == self.bytes.len())
+    }
+}
+
 #[derive(Debug)]
 enum Insert {
     /// A gap of this length.
@@ -72,7 +79,8 @@ impl WriteBuffer {
         record: &Record<'_>,
         shared: Option<&Arc<Vec<u8>>>,
     ) -> u32 {
-        if self.last.bytes.len() + self.last.shared > self.part_bytes {
+        if self.last.bytes.len() + self.last.shared > self.part_bytes && !self.last.ends_with_gap()
+        {
             self.closed.push_back(core::mem::take(&mut self.last));
         }
         let Part { bytes, inserts, shared: shared_bytes } = &mut self.last;

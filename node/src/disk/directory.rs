@@ -9,6 +9,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use driftless_core::extra::SyncedEnd;
 use driftless_core::ring::Level;
 use driftless_core::{FileContent, FileId};
 use rustix::io::{Errno, pwritev, retry_on_intr};
@@ -19,6 +20,7 @@ use super::names::{file_name, parse_name};
 use super::private::{create_directory, private_file};
 use super::retention::Retention;
 use super::sweeper::{Job, Sweeper};
+use super::synced::SyncedFile;
 use crate::system;
 
 /// Files that are open at a time.
@@ -38,6 +40,7 @@ pub struct Directory {
     /// Files with unsynced writes, and the lowest offset of those. The files stay open, because
     /// closing a file can lose a write error.
     dirty: BTreeMap<FileId, u64>,
+    synced: SyncedFile,
     sweeper: Arc<Sweeper>,
     retention: Arc<Retention>,
 }
@@ -54,6 +57,7 @@ impl Directory {
             open: BTreeMap::new(),
             new_files: BTreeSet::new(),
             dirty: BTreeMap::new(),
+            synced: SyncedFile::in_folder(path),
             sweeper: Arc::new(Sweeper::start()?),
             retention: Arc::default(),
         })
@@ -214,7 +218,16 @@ impl Disk for Directory {
     fn second_handle(&self) -> Option<Box<dyn Disk>> {
         let (open, new_files, dirty) = Default::default();
         let (sweeper, retention) = (self.sweeper.clone(), self.retention.clone());
-        Some(Box::new(Self { path: self.path.clone(), open, new_files, dirty, sweeper, retention }))
+        let (path, synced) = (self.path.clone(), SyncedFile::in_folder(&self.path));
+        Some(Box::new(Self { path, open, new_files, dirty, synced, sweeper, retention }))
+    }
+
+    fn store_synced_end(&mut self, end: SyncedEnd) -> io::Result<()> {
+        self.synced.write(end)
+    }
+
+    fn synced_end(&self) -> Option<SyncedEnd> {
+        self.synced.read()
     }
 
     fn room(&mut self) -> io::Result<u64> {
@@ -234,6 +247,7 @@ impl Disk for Directory {
         while let Some((&file, _)) = self.dirty.first_key_value() {
             self.sync(file)?;
         }
+        self.synced.sync();
         Ok(())
     }
 

@@ -9,6 +9,7 @@ mod private;
 mod retention;
 mod stopped;
 mod sweeper;
+mod synced;
 mod worker;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
 
+use driftless_core::extra::SyncedEnd;
 use driftless_core::ring::Level;
 use driftless_core::{EngineId, FileContent, FileId, NodeId};
 
@@ -80,6 +82,15 @@ pub trait Disk: Send {
 
     /// A second handle, with which another thread writes other files. A simulated disk has none.
     fn second_handle(&self) -> Option<Box<dyn Disk>> {
+        None
+    }
+
+    /// Stores how far the log is synced, without a sync. A simulated disk need not.
+    fn store_synced_end(&mut self, _end: SyncedEnd) -> io::Result<()> {
+        Ok(())
+    }
+    /// An end that was stored, if there is one.
+    fn synced_end(&self) -> Option<SyncedEnd> {
         None
     }
 

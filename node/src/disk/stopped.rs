@@ -5,6 +5,7 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use driftless_core::extra::SyncedEnd;
 use driftless_core::offline::Format;
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::{EngineId, FileContent, FileId, NodeId};
@@ -14,6 +15,7 @@ use super::claim::{Claim, IDENTITY, Identity, LOCK};
 use super::directory::read_piece;
 use super::names::{file_name, parse_name};
 use super::retention::RETAINED;
+use super::synced::SyncedFile;
 use crate::error::NodeError;
 use crate::settings::{Flags, Keyspaces, Membership, Settings, Shared};
 
@@ -115,6 +117,11 @@ impl Stopped {
     /// The same for the files that it has retained.
     pub(crate) fn list_retained(&self, engine: EngineId) -> io::Result<Vec<(FileId, u64)>> {
         self.list_in(&self.path.join(engine_folder(engine)).join(RETAINED))
+    }
+
+    /// See [`super::Disk::synced_end`].
+    pub(crate) fn synced_end(&self, engine: EngineId) -> Option<SyncedEnd> {
+        SyncedFile::in_folder(&self.path.join(engine_folder(engine))).read()
     }
 
     fn list_in(&self, folder: &Path) -> io::Result<Vec<(FileId, u64)>> {

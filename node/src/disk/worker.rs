@@ -11,6 +11,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use driftless_core::config::Fsync;
+use driftless_core::extra::SyncedEnd;
 use driftless_core::latency::Histogram;
 use driftless_core::ring::Level;
 use driftless_core::{DiskBatch, DiskOp, FileId, Span, SyncToken};
@@ -32,6 +33,9 @@ const SPARE: usize = 4;
 const KEEP_BYTES: usize = 8 << 20;
 /// How often the worker looks at the volume, which other programs may fill or free.
 const ROOM_EVERY: Duration = Duration::from_millis(500);
+/// How often it stores the synced end of a busy log. The mark behind the last sync comes a little
+/// later than this, and wakes it once more.
+const STORE_END_EVERY: Duration = Duration::from_millis(4);
 
 /// How often a write is tried on a full volume, and the time between two tries.
 const TRIES_IF_FULL: u32 = 40;
@@ -68,6 +72,8 @@ struct State {
     is_awaited: bool,
     spare: Vec<DiskBatch>,
     stopping: bool,
+    /// How far the engine knows its log to be synced.
+    synced_end: Option<SyncedEnd>,
     /// Duration of the syncs.
     syncs: Histogram,
 }
@@ -134,6 +140,13 @@ impl DiskQueue {
             self.level.store(level.0, Ordering::Relaxed);
         }
         Ok(())
+    }
+
+    /// Takes an end that the worker should store soon.
+    pub(crate) fn note_synced(&self, end: Option<SyncedEnd>) {
+        if end.is_some() {
+            self.lock().synced_end = end;
+        }
     }
 
     /// Takes the requests out of `batch`.
@@ -293,6 +306,7 @@ impl DiskQueue {
     /// after a failed sync the state of the disk is unknown, so there is no retry.
     pub async fn run(&self, mut report: impl FnMut(SyncToken)) -> io::Result<()> {
         let mut look = pin!(tokio::time::sleep(ROOM_EVERY));
+        let (mut stored, mut store_from) = (None, tokio::time::Instant::now());
         loop {
             if look.deadline() <= tokio::time::Instant::now() {
                 // The last figure stays if there is no new one. A broken disk shows in its writes.
@@ -304,6 +318,10 @@ impl DiskQueue {
                 look.as_mut().reset(tokio::time::Instant::now() + ROOM_EVERY);
             }
             let (work, stopping) = self.take();
+            if stopping || store_from <= tokio::time::Instant::now() {
+                self.store_synced_end(&mut stored)?;
+                store_from = tokio::time::Instant::now() + STORE_END_EVERY;
+            }
             if work.is_empty() {
                 if stopping {
                     return self.disk()?.sync_all();
@@ -323,6 +341,18 @@ impl DiskQueue {
                 self.recycle(batch);
             }
         }
+    }
+
+    fn store_synced_end(&self, stored: &mut Option<SyncedEnd>) -> io::Result<()> {
+        let latest = self.lock().synced_end;
+        if let Some(end) = latest.filter(|_| latest != *stored) {
+            // The log is safe without it, so a full volume is no error yet.
+            match self.disk()?.store_synced_end(end) {
+                Ok(()) => *stored = latest,
+                Err(error) => tracing::debug!(%error, "cannot store the synced end of the log"),
+            }
+        }
+        Ok(())
     }
 
     fn take(&self) -> (VecDeque<DiskBatch>, bool) {
@@ -423,170 +453,4 @@ fn write_back(disk: &mut dyn Disk, file: FileId, written: Range<u64>) {
 }
 
 #[cfg(test)]
-mod tests {
-    use driftless_core::{FileContent, Index, PartitionId};
-
-    use super::*;
-
-    /// Records all calls.
-    #[derive(Clone, Default)]
-    struct Notes(Arc<Mutex<Vec<String>>>);
-
-    impl Notes {
-        fn note(&self, what: String) {
-            self.0.lock().unwrap().push(what);
-        }
-    }
-
-    impl Disk for Notes {
-        fn list(&mut self) -> io::Result<Vec<(FileId, u64)>> {
-            Ok(Vec::new())
-        }
-        fn read(&mut self, _file: FileId) -> io::Result<FileContent<'static>> {
-            Err(io::ErrorKind::NotFound.into())
-        }
-        fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()> {
-            self.note(format!("write {file:?} {offset} {}", String::from_utf8_lossy(bytes)));
-            Ok(())
-        }
-        fn sync(&mut self, file: FileId) -> io::Result<()> {
-            self.note(format!("sync {file:?}"));
-            if file == BROKEN { Err(StorageFull.into()) } else { Ok(()) }
-        }
-        fn second_handle(&self) -> Option<Box<dyn Disk>> {
-            Some(Box::new(self.clone()))
-        }
-
-        fn start_writeback(&mut self, _file: FileId, range: Range<u64>) {
-            self.note(format!("write back {range:?}"));
-        }
-        fn sync_all(&mut self) -> io::Result<()> {
-            self.note("sync all".to_owned());
-            Ok(())
-        }
-        fn cut_unsynced(&mut self) {
-            self.note("cut".to_owned());
-        }
-        fn remove(&mut self, file: FileId) -> io::Result<()> {
-            self.note(format!("remove {file:?}"));
-            Ok(())
-        }
-    }
-
-    const LOG: FileId = FileId::Segment(1);
-    /// Its syncs fail.
-    const BROKEN: FileId = FileId::Segment(2);
-
-    fn run(queue: &DiskQueue, report: impl FnMut(SyncToken)) -> io::Result<()> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-        runtime.block_on(queue.run(report))
-    }
-
-    /// Submits batches before the worker starts. Returns the calls to the disk, and the tokens that
-    /// were reported at once.
-    fn submit(works: Vec<DiskBatch>) -> (Vec<String>, Vec<SyncToken>) {
-        let notes = Notes::default();
-        let queue = DiskQueue::new(Box::new(notes.clone()));
-        let mut at_once = Vec::new();
-        for mut batch in works {
-            queue.submit(&mut batch, &mut at_once).unwrap();
-            assert!(batch.ops.is_empty() && batch.bytes.is_empty(), "the work was taken");
-        }
-        queue.stop();
-        let report = |token| notes.note(format!("{token:?} is done"));
-        run(&queue, report).unwrap();
-        let asked = notes.0.lock().unwrap().clone();
-        (asked, at_once)
-    }
-
-    #[test]
-    fn waiting_requests_are_carried_out_in_order_and_then_reported() {
-        let mut first = DiskBatch::default();
-        first.write(LOG, 0, b"ab");
-        first.write(LOG, 2, b"cd");
-        first.ops.push(DiskOp::Sync { file: LOG, token: SyncToken(1) });
-        let mut second = DiskBatch::default();
-        second.write(LOG, 4, b"ef");
-        second.ops.push(DiskOp::Report { token: SyncToken(2) });
-        second.write(LOG, 9, b"gh");
-        second.ops.push(DiskOp::Remove { file: FileId::Segment(0) });
-        let (asked, at_once) = submit(vec![first, second]);
-        let expected = [
-            "write Segment(1) 0 abcd",
-            "sync Segment(1)",
-            "SyncToken(1) is done",
-            "write Segment(1) 4 ef",
-            "SyncToken(2) is done",
-            "write Segment(1) 9 gh",
-            "remove Segment(0)",
-            "sync all",
-        ];
-        assert_eq!(asked, expected);
-        assert_eq!(at_once, []);
-    }
-
-    #[test]
-    fn a_write_without_sync_is_reported_after_it_is_written() {
-        let mut batch = DiskBatch::default();
-        batch.write(LOG, 0, b"ab");
-        batch.ops.push(DiskOp::Report { token: SyncToken(1) });
-        let (asked, at_once) = submit(vec![batch]);
-        assert_eq!(asked, ["write Segment(1) 0 ab", "sync all"]);
-        assert_eq!(at_once, [SyncToken(1)]);
-    }
-
-    #[test]
-    fn the_log_waits_for_no_snapshot_and_a_report_for_no_sync() {
-        let file = FileId::Snapshot { partition: PartitionId(1), index: Index(1), second: false };
-        for (fsync, order) in [(Fsync::Always, [2, 3, 1]), (Fsync::Never, [3, 2, 1])] {
-            let (notes, mut batch, mut done) = (Notes::default(), DiskBatch::default(), Vec::new());
-            let queue = DiskQueue::overlapping(Box::new(notes.clone()), fsync, Arc::default());
-            batch.write(file, 0, b"chunk");
-            batch.ops.push(DiskOp::Sync { file, token: SyncToken(1) });
-            batch.ops.push(DiskOp::Sync { file: LOG, token: SyncToken(2) });
-            batch.write(LOG, 0, b"entry");
-            batch.ops.push(DiskOp::Report { token: SyncToken(3) });
-            queue.submit(&mut batch, &mut done).unwrap();
-            queue.stop();
-            run(&queue, |token| done.push(token)).unwrap();
-            run(queue.snapshots().unwrap(), |token| done.push(token)).unwrap();
-            assert_eq!(done, order.map(SyncToken));
-            let mut writes = notes.0.lock().unwrap().clone();
-            writes.retain(|call| call.starts_with("write"));
-            assert_eq!(
-                writes,
-                [format!("write {LOG:?} 0 entry"), format!("write {file:?} 0 chunk")]
-            );
-        }
-    }
-
-    #[test]
-    fn whole_blocks_are_written_back() {
-        let file = FileId::Snapshot { partition: PartitionId(1), index: Index(1), second: false };
-        let mut batch = DiskBatch::default();
-        batch.write(file, 0, b"ab");
-        batch.write(LOG, WRITEBACK_BYTES - 1, b"ab");
-        batch.write(file, 2 * WRITEBACK_BYTES - 1, b"ab");
-        let (mut asked, _) = submit(vec![batch]);
-        asked.retain(|call| call.starts_with("write back"));
-        assert_eq!(asked, ["write back 0..1048576", "write back 1048576..2097152"]);
-    }
-
-    #[test]
-    fn after_an_error_the_unsynced_end_is_cut_off_unless_it_was_reported() {
-        for reports in [false, true] {
-            let notes = Notes::default();
-            let queue = DiskQueue::new(Box::new(notes.clone()));
-            let mut batch = DiskBatch::default();
-            batch.write(BROKEN, 0, b"ab");
-            if reports {
-                batch.ops.push(DiskOp::Report { token: SyncToken(1) });
-            }
-            batch.ops.push(DiskOp::Sync { file: BROKEN, token: SyncToken(2) });
-            queue.submit(&mut batch, &mut Vec::new()).unwrap();
-            assert!(run(&queue, |_| ()).is_err());
-            let is_cut = notes.0.lock().unwrap().contains(&"cut".to_owned());
-            assert_eq!(is_cut, !reports);
-        }
-    }
-}
+mod tests;

@@ -477,6 +477,7 @@ impl Driver {
             self.capacity_due = Moment(0);
             self.clients.set_limits(self.runtime_settings.client_limits());
         }
+        self.disk.note_synced(self.engine.synced_end());
         let submit = |()| self.disk.submit(&mut self.out.disk, &mut self.inputs.synced);
         if let Err(error) = self.disk.allow(self.engine.stored_level()).and_then(submit) {
             self.disk_error = Some(error);

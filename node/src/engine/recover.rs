@@ -53,7 +53,7 @@ pub fn recover(
 /// Like [`recover`], but with `extra`. Gives the recorder all that is read. The engines of a
 /// node add up the bytes of their keys in `all_keys`.
 pub(crate) fn recover_recorded(
-    (mut config, extra, all_keys): (EngineConfig, ExtraConfig, &AtomicUsize),
+    (mut config, mut extra, all_keys): (EngineConfig, ExtraConfig, &AtomicUsize),
     placement: &Arc<Placement>,
     (first, me): (Ring, Member),
     seed: Seed,
@@ -64,6 +64,7 @@ pub(crate) fn recover_recorded(
     let listing = disk.list().map_err(|error| format!("cannot list its files: {error}"))?;
     let room =
         disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
+    extra.synced_end = disk.synced_end();
     let (limits, budget) = (&mut config.limits, extra.budget);
     limits.volume_bytes = limits.volume_bytes.min(room) / u64::from(config.engines.max(1));
     // Recovery reads a segment at once.

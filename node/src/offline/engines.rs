@@ -77,6 +77,7 @@ fn write_draft(path: &Path, old: &Identity, engines: u8, tell: Tell<'_>) -> io::
         let refused = |error| refusal(&error, engine, old.shared.engines);
         let (mut disk, mut from) = (Directory::open(&path.join(engine_folder(engine)))?, 0);
         logs.begin_engine(engine, &disk.list()?);
+        logs.note_synced_end(disk.synced_end());
         while let Some(file) = logs.wants() {
             let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };
             let (piece, is_last) = disk.read_piece(file, from, most)?;

@@ -246,7 +246,8 @@ fn read(
     let listing = directory.list(engine);
     let listing = listing.map_err(|error| problem(path, format!("cannot list it: {error}")))?;
     let config = engine_config(owner, engine);
-    let mut reading = Reading::new(config, owner.format, &listing, wanted);
+    let mut reading = Reading::new(config, owner.format, &listing, wanted)
+        .with_synced_end(directory.synced_end(engine));
     let mut from = 0;
     while let Some(file) = reading.wants() {
         let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };

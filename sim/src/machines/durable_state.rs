@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use driftless_core::extra::ExtraConfig;
 use driftless_core::rng::Seed;
 use driftless_core::{EngineId, FileId, NodeId, Outline, PartitionId, Recovery, Scans, Term};
 
@@ -74,7 +75,8 @@ impl Context<'_> {
             listing.retain(|(file, _)| matches!(file, FileId::Segment(_)));
         }
         let recovery =
-            Recovery::new(config, &self.machines.placement, Seed::from_number(1), &listing);
+            Recovery::new(config, &self.machines.placement, Seed::from_number(1), &listing)
+                .with_extra(extra_for(disk));
         let mut recovery = if hard_states_only {
             recovery.hard_states_only(known)
         } else {
@@ -98,7 +100,8 @@ impl Machines {
     ) -> Option<BTreeMap<PartitionId, Outline>> {
         let config = self.engine_config(node.0 as usize - 1, thread.0 as usize, options);
         let seed = Seed::from_number(1);
-        let recovery = Recovery::new(config, &self.placement, seed, &disk.listing());
+        let recovery = Recovery::new(config, &self.placement, seed, &disk.listing())
+            .with_extra(extra_for(disk));
         let mut recovery = recovery.outlines_only(Scans::default());
         while let Some(file) = recovery.wants() {
             recovery.feed(disk.read(file)).ok()?;
@@ -125,4 +128,11 @@ impl Machines {
     fn scans(&mut self, node: NodeId, thread: EngineId) -> &mut Scans {
         &mut self.nodes[node.0 as usize - 1].threads[thread.0 as usize].scans
     }
+}
+
+/// All that a reading of a disk needs beside its files.
+fn extra_for(disk: &Disk) -> ExtraConfig {
+    let mut extra = ExtraConfig::default();
+    extra.synced_end = disk.synced_end;
+    extra
 }

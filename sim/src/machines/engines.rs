@@ -49,6 +49,7 @@ impl Context<'_> {
         for (engine, Thread { disk, .. }) in (0..).map(EngineId).zip(&mut machine.threads) {
             disk.open(false);
             logs.begin_engine(engine, &disk.written_listing());
+            logs.note_synced_end(disk.synced_end);
             while let Some(file) = logs.wants() {
                 logs.feed_piece(&disk.sync_and_read(pool, file), true)?;
                 write(&mut logs, &mut new, pool);

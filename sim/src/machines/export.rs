@@ -163,7 +163,8 @@ impl Sources<'_> {
 impl Source {
     fn read(&self, wanted: Wanted) -> (Survey, BTreeMap<PartitionId, Keys>) {
         let listing = self.disk.listing();
-        let mut reading = Reading::new(self.config.clone(), Format::Current, &listing, wanted);
+        let mut reading = Reading::new(self.config.clone(), Format::Current, &listing, wanted)
+            .with_synced_end(self.disk.synced_end);
         while let Some(file) = reading.wants() {
             reading.feed_piece(&self.disk.read(file), true).expect("an export reads any own log");
         }

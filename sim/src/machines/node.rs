@@ -221,6 +221,11 @@ impl Node {
 }
 
 impl Thread {
+    pub(crate) fn store_synced_end(&mut self) {
+        let latest = self.engine.as_ref().and_then(Engine::synced_end);
+        self.disk.synced_end = latest.or(self.disk.synced_end);
+    }
+
     pub(super) fn new(nodes: usize) -> Self {
         Self {
             engine: None,

@@ -90,6 +90,7 @@ impl World {
         // Other leases keep their length, so that faults can aim at their end.
         extra.shortest_lease =
             (config.timing.lease == Timing::default().lease).then_some(SHORTEST_LEASE);
+        extra.synced_end = state.disk.synced_end;
         state.shared_sent.clear();
         extra.flaw = crate::planted::flaws::planted();
         let mut recovery = Recovery::new(config, placement, seed, &listing).with_extra(extra);

@@ -1,6 +1,7 @@
 //! Disks that fail, are damaged, or are small.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::{fs, io, thread};
@@ -176,18 +177,8 @@ fn accept_loss_starts_a_single_node_with_a_damaged_log() {
     assert_eq!(cluster.stop(0), Some(0));
     let directory = data.join("node1");
     let segment = directory.join("engine-0/segment-1.log");
-    let mut bytes = fs::read(&segment).expect("the log is there");
-    bytes[100_000] ^= 1;
-    fs::write(&segment, bytes).expect("a file can be written");
-
-    let mut refused = Command::new(binary());
-    refused.args(["serve", "--data-dir"]).arg(&directory);
-    for port in ["--port", "--gossip-port"] {
-        refused.args([port, &free_port().to_string()]);
-    }
-    let refused = refused.output().expect("the program starts");
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && said.contains("--accept-loss"), "{said}");
+    rewrite(&segment, |bytes| bytes[100_000] ^= 1);
+    assert_needs_accept_loss(&directory);
 
     let cluster = Cluster::start_on(Some(&data), 1, &["--accept-loss"]);
     let client = redis::Client::open(cluster.url(0)).expect("that is an address");
@@ -197,4 +188,54 @@ fn accept_loss_starts_a_single_node_with_a_damaged_log() {
     connection.set::<_, _, ()>("new", 1).expect("the node serves");
     drop(cluster);
     fs::remove_dir_all(&data).expect("the directory is there");
+}
+
+/// Ways in which a disk loses the end of a segment, whose records end at the given offset.
+const LOST_ENDS: [fn(&Path, usize); 3] = [
+    |segment, end| rewrite(segment, |bytes| bytes.truncate(end - 3_000)),
+    |segment, end| rewrite(segment, |bytes| bytes[end - 3_000..].fill(0)),
+    |segment, _| fs::remove_file(segment).expect("the log is there"),
+];
+
+fn rewrite(file: &Path, change: impl FnOnce(&mut Vec<u8>)) {
+    let mut bytes = fs::read(file).expect("the log is there");
+    change(&mut bytes);
+    fs::write(file, bytes).expect("a file can be written");
+}
+
+#[test]
+fn a_log_that_has_lost_its_end_is_damaged() {
+    for lose in LOST_ENDS {
+        let mut cluster = Cluster::start(1, &[]);
+        assert_eq!(cluster.stop(0), Some(0));
+        cluster.restart(0);
+        let mut connection = connect(&cluster.url(0)).expect("the node serves");
+        for key in 0..20 {
+            connection.set::<_, _, ()>(key, "x".repeat(1_000)).expect("the node serves");
+        }
+        assert_eq!(cluster.stop(0), Some(0));
+        let directory = cluster.data_dir(0);
+        let segment = directory.join("engine-0/segment-2.log");
+        let bytes = fs::read(&segment).expect("each start begins a segment");
+        lose(&segment, bytes.iter().rposition(|byte| *byte != 0).expect("it has records"));
+
+        let mut export = Command::new(binary());
+        export.arg("export").arg(&directory).arg("--output").arg(directory.join("rescued"));
+        let export = export.output().expect("the program starts");
+        let said = String::from_utf8_lossy(&export.stderr);
+        assert!(said.contains("segment-2.log is damaged or missing"), "{said}");
+        assert_eq!(export.status.code(), Some(3), "{said}");
+        assert_needs_accept_loss(&directory);
+    }
+}
+
+fn assert_needs_accept_loss(directory: &Path) {
+    let mut refused = Command::new(binary());
+    refused.args(["serve", "--data-dir"]).arg(directory);
+    for port in ["--port", "--gossip-port"] {
+        refused.args([port, &free_port().to_string()]);
+    }
+    let refused = refused.output().expect("the program starts");
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && said.contains("--accept-loss"), "{said}");
 }

@@ -1,0 +1,164 @@
+//! The order in which a worker carries out requests.
+
+use driftless_core::{FileContent, Index, PartitionId};
+
+use super::*;
+
+/// Records all calls.
+#[derive(Clone, Default)]
+struct Notes(Arc<Mutex<Vec<String>>>);
+
+impl Notes {
+    fn note(&self, what: String) {
+        self.0.lock().unwrap().push(what);
+    }
+}
+
+impl Disk for Notes {
+    fn list(&mut self) -> io::Result<Vec<(FileId, u64)>> {
+        Ok(Vec::new())
+    }
+    fn read(&mut self, _file: FileId) -> io::Result<FileContent<'static>> {
+        Err(io::ErrorKind::NotFound.into())
+    }
+    fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.note(format!("write {file:?} {offset} {}", String::from_utf8_lossy(bytes)));
+        Ok(())
+    }
+    fn sync(&mut self, file: FileId) -> io::Result<()> {
+        self.note(format!("sync {file:?}"));
+        if file == BROKEN { Err(StorageFull.into()) } else { Ok(()) }
+    }
+    fn second_handle(&self) -> Option<Box<dyn Disk>> {
+        Some(Box::new(self.clone()))
+    }
+
+    fn start_writeback(&mut self, _file: FileId, range: Range<u64>) {
+        self.note(format!("write back {range:?}"));
+    }
+    fn sync_all(&mut self) -> io::Result<()> {
+        self.note("sync all".to_owned());
+        Ok(())
+    }
+    fn cut_unsynced(&mut self) {
+        self.note("cut".to_owned());
+    }
+    fn remove(&mut self, file: FileId) -> io::Result<()> {
+        self.note(format!("remove {file:?}"));
+        Ok(())
+    }
+}
+
+const LOG: FileId = FileId::Segment(1);
+/// Its syncs fail.
+const BROKEN: FileId = FileId::Segment(2);
+
+fn run(queue: &DiskQueue, report: impl FnMut(SyncToken)) -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+    runtime.block_on(queue.run(report))
+}
+
+/// Submits batches before the worker starts. Returns the calls to the disk, and the tokens that
+/// were reported at once.
+fn submit(works: Vec<DiskBatch>) -> (Vec<String>, Vec<SyncToken>) {
+    let notes = Notes::default();
+    let queue = DiskQueue::new(Box::new(notes.clone()));
+    let mut at_once = Vec::new();
+    for mut batch in works {
+        queue.submit(&mut batch, &mut at_once).unwrap();
+        assert!(batch.ops.is_empty() && batch.bytes.is_empty(), "the work was taken");
+    }
+    queue.stop();
+    let report = |token| notes.note(format!("{token:?} is done"));
+    run(&queue, report).unwrap();
+    let asked = notes.0.lock().unwrap().clone();
+    (asked, at_once)
+}
+
+#[test]
+fn waiting_requests_are_carried_out_in_order_and_then_reported() {
+    let mut first = DiskBatch::default();
+    first.write(LOG, 0, b"ab");
+    first.write(LOG, 2, b"cd");
+    first.ops.push(DiskOp::Sync { file: LOG, token: SyncToken(1) });
+    let mut second = DiskBatch::default();
+    second.write(LOG, 4, b"ef");
+    second.ops.push(DiskOp::Report { token: SyncToken(2) });
+    second.write(LOG, 9, b"gh");
+    second.ops.push(DiskOp::Remove { file: FileId::Segment(0) });
+    let (asked, at_once) = submit(vec![first, second]);
+    let expected = [
+        "write Segment(1) 0 abcd",
+        "sync Segment(1)",
+        "SyncToken(1) is done",
+        "write Segment(1) 4 ef",
+        "SyncToken(2) is done",
+        "write Segment(1) 9 gh",
+        "remove Segment(0)",
+        "sync all",
+    ];
+    assert_eq!(asked, expected);
+    assert_eq!(at_once, []);
+}
+
+#[test]
+fn a_write_without_sync_is_reported_after_it_is_written() {
+    let mut batch = DiskBatch::default();
+    batch.write(LOG, 0, b"ab");
+    batch.ops.push(DiskOp::Report { token: SyncToken(1) });
+    let (asked, at_once) = submit(vec![batch]);
+    assert_eq!(asked, ["write Segment(1) 0 ab", "sync all"]);
+    assert_eq!(at_once, [SyncToken(1)]);
+}
+
+#[test]
+fn the_log_waits_for_no_snapshot_and_a_report_for_no_sync() {
+    let file = FileId::Snapshot { partition: PartitionId(1), index: Index(1), second: false };
+    for (fsync, order) in [(Fsync::Always, [2, 3, 1]), (Fsync::Never, [3, 2, 1])] {
+        let (notes, mut batch, mut done) = (Notes::default(), DiskBatch::default(), Vec::new());
+        let queue = DiskQueue::overlapping(Box::new(notes.clone()), fsync, Arc::default());
+        batch.write(file, 0, b"chunk");
+        batch.ops.push(DiskOp::Sync { file, token: SyncToken(1) });
+        batch.ops.push(DiskOp::Sync { file: LOG, token: SyncToken(2) });
+        batch.write(LOG, 0, b"entry");
+        batch.ops.push(DiskOp::Report { token: SyncToken(3) });
+        queue.submit(&mut batch, &mut done).unwrap();
+        queue.stop();
+        run(&queue, |token| done.push(token)).unwrap();
+        run(queue.snapshots().unwrap(), |token| done.push(token)).unwrap();
+        assert_eq!(done, order.map(SyncToken));
+        let mut writes = notes.0.lock().unwrap().clone();
+        writes.retain(|call| call.starts_with("write"));
+        assert_eq!(writes, [format!("write {LOG:?} 0 entry"), format!("write {file:?} 0 chunk")]);
+    }
+}
+
+#[test]
+fn whole_blocks_are_written_back() {
+    let file = FileId::Snapshot { partition: PartitionId(1), index: Index(1), second: false };
+    let mut batch = DiskBatch::default();
+    batch.write(file, 0, b"ab");
+    batch.write(LOG, WRITEBACK_BYTES - 1, b"ab");
+    batch.write(file, 2 * WRITEBACK_BYTES - 1, b"ab");
+    let (mut asked, _) = submit(vec![batch]);
+    asked.retain(|call| call.starts_with("write back"));
+    assert_eq!(asked, ["write back 0..1048576", "write back 1048576..2097152"]);
+}
+
+#[test]
+fn after_an_error_the_unsynced_end_is_cut_off_unless_it_was_reported() {
+    for reports in [false, true] {
+        let notes = Notes::default();
+        let queue = DiskQueue::new(Box::new(notes.clone()));
+        let mut batch = DiskBatch::default();
+        batch.write(BROKEN, 0, b"ab");
+        if reports {
+            batch.ops.push(DiskOp::Report { token: SyncToken(1) });
+        }
+        batch.ops.push(DiskOp::Sync { file: BROKEN, token: SyncToken(2) });
+        queue.submit(&mut batch, &mut Vec::new()).unwrap();
+        assert!(run(&queue, |_| ()).is_err());
+        let is_cut = notes.0.lock().unwrap().contains(&"cut".to_owned());
+        assert_eq!(is_cut, !reports);
+    }
+}
