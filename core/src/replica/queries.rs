@@ -3,6 +3,7 @@
 
 use alloc::vec::Vec;
 use core::hint::cold_path;
+use core::mem::discriminant;
 
 use crate::bytes::put_bytes;
 use crate::command::kept_users;
@@ -108,14 +109,15 @@ impl Replica {
         self.queries.push(WaitingQuery { from, query, index, round, until, piece });
     }
 
-    /// Whether one more query may wait. Queries for changes wait all the time, so they count for
-    /// each engine apart. Otherwise some engines could keep another one out for ever.
+    /// Whether one more query may wait. Each kind counts apart, so that clients in WAIT cannot keep
+    /// a starting node from its users. Queries for changes wait all the time, so they also count
+    /// for each engine apart. Otherwise some engines could keep another one out for ever.
     fn has_room_for(&self, from: NodeId, query: &Query<'_>, most: usize) -> bool {
-        let feed_of = |from, query: &Query<'_>| {
-            matches!(query.question, Question::Changes { .. }).then_some((from, query.engine))
+        let is_feed = matches!(query.question, Question::Changes { .. });
+        let is_alike = |other: &&WaitingQuery| {
+            discriminant(&other.query.question) == discriminant(&query.question)
+                && (!is_feed || (other.from, other.query.engine) == (from, query.engine))
         };
-        let feed = feed_of(from, query);
-        let is_alike = |other: &&WaitingQuery| feed_of(other.from, &other.query) == feed;
         self.queries.len() < most || self.queries.iter().filter(is_alike).count() < most
     }
 
