@@ -40,6 +40,11 @@ impl Engine {
         self.shared.wal.synced_end()
     }
 
+    /// The same for a driver that stops, once it has carried out all writes and synced all files.
+    pub fn final_synced_end(&self) -> Option<SyncedEnd> {
+        self.shared.wal.end_after_sync()
+    }
+
     /// The [`ExtraEvent::Flush`] events since the last call.
     pub fn take_flushes(&mut self) -> Vec<Flush> {
         core::mem::take(&mut self.untaken.flushes)

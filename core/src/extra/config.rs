@@ -31,8 +31,8 @@ pub struct ExtraConfig {
     /// wait less after a crash. `None`: each lease lasts for
     /// [`Timing::lease`](crate::config::Timing::lease).
     pub shortest_lease: Option<Span>,
-    /// An earlier [`Engine::synced_end`](crate::Engine::synced_end) of the same log. A log that ends
-    /// before it is damaged. `None`: a lost end passes for a torn tail.
+    /// An earlier [`Engine::synced_end`](crate::Engine::synced_end) of the same log. A log that
+    /// ends before it is damaged. `None`: a lost end passes for a torn tail.
     pub synced_end: Option<SyncedEnd>,
     /// The active planted bug. Has no effect without the feature `planted`.
     #[cfg_attr(feature = "serde", serde(skip))]

@@ -18,6 +18,9 @@ pub struct SyncedEnd {
 }
 
 impl SyncedEnd {
+    /// Says only that a log has existed. A driver stores it if it has lost the log with its end.
+    pub const FIRST_BYTE: Self = Self { segment: 1, offset: 1 };
+
     /// The segment, and the number of its bytes that are synced.
     pub fn place(self) -> (FileId, u64) {
         (FileId::Segment(self.segment), self.offset)

@@ -439,7 +439,9 @@ impl WalRecovery {
 
     /// How far the log is known to have been synced, without its marks.
     fn known_end(&self) -> Option<SyncedEnd> {
-        self.synced_end.filter(|_| !Flaw::LostEndIsTorn.active(self.flaw))
+        // A synced end would hide that bug, but a driver may have none.
+        let end = planted!(self.synced_end, self.bug, UnreadableIsTorn => None);
+        end.filter(|_| !Flaw::LostEndIsTorn.active(self.flaw))
     }
 
     /// Whether the chain of checksums is checked.

@@ -163,6 +163,11 @@ impl Wal {
         (self.synced > 0).then_some(SyncedEnd { segment: self.number, offset: self.synced })
     }
 
+    /// The synced end once all that is written has been synced.
+    pub(crate) fn end_after_sync(&self) -> Option<SyncedEnd> {
+        (self.written > 0).then_some(SyncedEnd { segment: self.number, offset: self.written })
+    }
+
     /// Whether this is the request of [`Wal::in_flight`]. A report that passes a sync says nothing
     /// about the disk.
     pub(crate) fn awaits(&self, token: SyncToken) -> bool {

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::CLUSTER_FILE;
 use super::private::{create_directory, private_draft, private_file};
 use super::retention::Retention;
+use super::synced::create_folders;
 use super::{Directory, Disk, Disks, Found, Keeping, engine_folder};
 use crate::error::NodeError;
 use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir};
@@ -292,9 +293,13 @@ impl Disks for Claim {
         create_directory(&self.path).map_err(self.failed("cannot create it"))?;
         self.take_lock(true)?;
         if self.check_identity()? {
-            return self.settle_engines();
+            self.settle_engines()?;
+        } else {
+            self.identity.write(&self.path).map_err(self.failed("cannot write to it"))?;
         }
-        self.identity.write(&self.path).map_err(self.failed("cannot write to it"))
+        let folder = |engine| self.path.join(engine_folder(EngineId(engine)));
+        let folders: Vec<_> = (0..self.identity.shared.engines).map(folder).collect();
+        create_folders(&folders).map_err(self.failed("cannot write to it"))
     }
 
     fn retain_for(&mut self, period: Duration, limit: u64) {

@@ -4,12 +4,18 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use driftless_core::extra::SyncedEnd;
+use tokio::time::Instant;
 
-use super::private::private_file;
+use super::Disk;
+use super::private::{create_directory, private_file};
 
 const NAME: &str = "synced";
+/// How often the end of a busy log is stored. The mark behind the last sync comes a little later
+/// than this, and wakes the worker once more.
+const STORE_EVERY: Duration = Duration::from_millis(4);
 
 /// That file in the folder of an engine.
 #[derive(Debug)]
@@ -30,12 +36,55 @@ impl SyncedFile {
 
     /// Overwrites the file, without a sync.
     pub(super) fn write(&mut self, end: SyncedEnd) -> io::Result<()> {
-        let file = self.open.take().map_or_else(|| private_file().open(&self.path), Ok)?;
-        self.open.insert(file).write_all_at(&end.encode(), 0)
+        let bytes = end.encode();
+        let open = || {
+            let file = private_file().open(&self.path)?;
+            file.set_len(bytes.len() as u64).map(|()| file)
+        };
+        let file = self.open.take().map_or_else(open, Ok)?;
+        self.open.insert(file).write_all_at(&bytes, 0)
     }
 
     /// After a failure, the disk has an earlier end or none. Both are safe.
     pub(super) fn sync(&self) {
         _ = self.open.as_ref().map(File::sync_data);
+    }
+}
+
+/// Creates the missing folders of a node's engines, before any of these runs. So a folder that is
+/// missing beside a synced log was lost, and its new one says that.
+pub(super) fn create_folders(folders: &[PathBuf]) -> io::Result<()> {
+    let has_run = folders.iter().any(|folder| SyncedFile::in_folder(folder).read().is_some());
+    for folder in folders.iter().filter(|folder| !folder.exists()) {
+        create_directory(folder)?;
+        if has_run {
+            let mut file = SyncedFile::in_folder(folder);
+            file.write(SyncedEnd::FIRST_BYTE)?;
+            file.sync();
+        }
+    }
+    Ok(())
+}
+
+/// The end that a worker has stored last.
+#[derive(Debug, Default)]
+pub(super) struct StoredEnd {
+    last: Option<(SyncedEnd, Instant)>,
+    has_failed: bool,
+}
+
+impl StoredEnd {
+    pub(super) fn is_due(&self, latest: SyncedEnd) -> bool {
+        self.last.is_none_or(|(end, at)| end != latest && at.elapsed() >= STORE_EVERY)
+    }
+
+    /// The log is safe without its end, so a failure is no error.
+    pub(super) fn replace(&mut self, end: SyncedEnd, disk: &mut dyn Disk) {
+        self.last = Some((end, Instant::now()));
+        let outcome = disk.store_synced_end(end);
+        if let (Err(error), false) = (&outcome, self.has_failed) {
+            tracing::warn!(%error, "cannot write the file `{NAME}`: a lost end of the log would go unnoticed");
+        }
+        self.has_failed = outcome.is_err();
     }
 }

@@ -18,6 +18,7 @@ use driftless_core::{DiskBatch, DiskOp, FileId, Span, SyncToken};
 use tokio::sync::Notify;
 
 use super::Disk;
+use super::synced::StoredEnd;
 use crate::log_end::LogEnd;
 
 /// The most bytes that the thread of an engine writes by itself, while they are in its caches: all
@@ -33,9 +34,6 @@ const SPARE: usize = 4;
 const KEEP_BYTES: usize = 8 << 20;
 /// How often the worker looks at the volume, which other programs may fill or free.
 const ROOM_EVERY: Duration = Duration::from_millis(500);
-/// How often it stores the synced end of a busy log. The mark behind the last sync comes a little
-/// later than this, and wakes it once more.
-const STORE_END_EVERY: Duration = Duration::from_millis(4);
 
 /// How often a write is tried on a full volume, and the time between two tries.
 const TRIES_IF_FULL: u32 = 40;
@@ -72,8 +70,9 @@ struct State {
     is_awaited: bool,
     spare: Vec<DiskBatch>,
     stopping: bool,
-    /// How far the engine knows its log to be synced.
+    /// How far the engine knows its log to be synced, and how far it will be after the stop.
     synced_end: Option<SyncedEnd>,
+    final_end: Option<SyncedEnd>,
     /// Duration of the syncs.
     syncs: Histogram,
 }
@@ -144,8 +143,10 @@ impl DiskQueue {
 
     /// Takes an end that the worker should store soon.
     pub(crate) fn note_synced(&self, end: Option<SyncedEnd>) {
-        if end.is_some() {
-            self.lock().synced_end = end;
+        let is_new = end.is_some() && std::mem::replace(&mut self.lock().synced_end, end) != end;
+        // Otherwise the next mark wakes the worker.
+        if is_new && self.writes_at_once {
+            self.work.notify_one();
         }
     }
 
@@ -302,11 +303,17 @@ impl DiskQueue {
         self.work.notify_one();
     }
 
+    /// The same, and then it stores this end.
+    pub(crate) fn stop_at(&self, end: Option<SyncedEnd>) {
+        self.lock().final_end = end;
+        self.stop();
+    }
+
     /// Runs the worker until it has to stop, and reports finished requests. An error is final:
     /// after a failed sync the state of the disk is unknown, so there is no retry.
     pub async fn run(&self, mut report: impl FnMut(SyncToken)) -> io::Result<()> {
         let mut look = pin!(tokio::time::sleep(ROOM_EVERY));
-        let (mut stored, mut store_from) = (None, tokio::time::Instant::now());
+        let mut stored = StoredEnd::default();
         loop {
             if look.deadline() <= tokio::time::Instant::now() {
                 // The last figure stays if there is no new one. A broken disk shows in its writes.
@@ -318,13 +325,13 @@ impl DiskQueue {
                 look.as_mut().reset(tokio::time::Instant::now() + ROOM_EVERY);
             }
             let (work, stopping) = self.take();
-            if stopping || store_from <= tokio::time::Instant::now() {
-                self.store_synced_end(&mut stored)?;
-                store_from = tokio::time::Instant::now() + STORE_END_EVERY;
+            let latest = self.lock().synced_end;
+            if let Some(end) = latest.filter(|end| stored.is_due(*end)) {
+                stored.replace(end, self.disk()?.as_mut());
             }
             if work.is_empty() {
                 if stopping {
-                    return self.disk()?.sync_all();
+                    return self.finish(stored);
                 }
                 tokio::select! {
                     biased;
@@ -343,16 +350,14 @@ impl DiskQueue {
         }
     }
 
-    fn store_synced_end(&self, stored: &mut Option<SyncedEnd>) -> io::Result<()> {
-        let latest = self.lock().synced_end;
-        if let Some(end) = latest.filter(|_| latest != *stored) {
-            // The log is safe without it, so a full volume is no error yet.
-            match self.disk()?.store_synced_end(end) {
-                Ok(()) => *stored = latest,
-                Err(error) => tracing::debug!(%error, "cannot store the synced end of the log"),
-            }
-        }
-        Ok(())
+    /// Syncs all files, and then the end that says so.
+    fn finish(&self, mut stored: StoredEnd) -> io::Result<()> {
+        let State { synced_end, final_end, .. } = *self.lock();
+        let mut disk = self.disk()?;
+        disk.sync_all()?;
+        let Some(end) = final_end.or(synced_end) else { return Ok(()) };
+        stored.replace(end, disk.as_mut());
+        disk.sync_all()
     }
 
     fn take(&self) -> (VecDeque<DiskBatch>, bool) {

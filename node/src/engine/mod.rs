@@ -586,7 +586,7 @@ impl Driver {
 
     /// Waits until all written data is durable.
     async fn stop_disk(&mut self) {
-        self.disk.stop();
+        self.disk.stop_at(self.engine.final_synced_end());
         while !self.disk_stopped && self.disk_error.is_none() {
             poll_fn(|context| self.inbox.ready_queue().poll(context.waker(), &mut self.tokens))
                 .await;

@@ -10,11 +10,11 @@ use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::wal::WalError;
-use driftless_core::{Engine, FileContent, FileId, Outputs, Recovery, Span};
+use driftless_core::{Engine, Event, FileContent, FileId, Outputs, Recovery, Span};
 use driftless_recording::{EngineStart, Entry, Recorder};
 
 use crate::clock::Clock;
-use crate::disk::Disk;
+use crate::disk::{Disk, file_name};
 
 /// Segments of the log that fit on a volume, unless that makes them smaller than this.
 const LEAST_SEGMENTS: u64 = 32;
@@ -111,7 +111,7 @@ pub(crate) fn recover_recorded(
     let mut outputs = Outputs::default();
     let mut engine = recorder
         .finish_recovery(recovery, clock.now(), &mut outputs)
-        .map_err(|error| explain(&error))?;
+        .map_err(|error| explain(&error) + &first_damage(&outputs.events))?;
     PLANTED.get().inspect(|flaw| engine.plant(**flaw));
     Ok((engine, outputs))
 }
@@ -128,7 +128,7 @@ fn feed(
     let mut from = 0;
     loop {
         let (piece, is_last) = disk.read_piece(file, from, most).unwrap_or_else(|error| {
-            tracing::warn!(?file, %error, "cannot read a file");
+            tracing::warn!(file = file_name(file), %error, "cannot read a file");
             (FileContent::from(None), true)
         });
         note_progress(piece.bytes.len(), recovery);
@@ -138,6 +138,17 @@ fn feed(
             return Ok(());
         }
     }
+}
+
+/// The end of an error, which names the first damaged file.
+fn first_damage(events: &[Event]) -> String {
+    let first = events.iter().find_map(|event| match *event {
+        Event::Damaged { file, offset } => {
+            Some(format!(" ({} is damaged or missing from byte {offset})", file_name(file)))
+        }
+        _ => None,
+    });
+    first.unwrap_or_default()
 }
 
 pub(super) fn too_large(keys: usize, process: usize) -> String {

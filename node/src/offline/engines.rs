@@ -113,7 +113,7 @@ fn refusal(error: &RegroupError, engine: EngineId, before: u8) -> io::Error {
         RegroupError::Unusable(error) => explain(error),
         _ => format!(
             "the files in {} are damaged or missing. Start the cluster with --engines {before} \
-             until this node is repaired",
+             until this node is repaired, or has accepted the loss",
             engine_folder(engine)
         ),
     })

@@ -129,8 +129,8 @@ const WITNESSES: &[Witness] = &[
     witness!(ZerosEndTheLog, "Durable", "planted/zeros_end_the_log"),
     witness!(CrashEndsLease, "Linearizable", "planted/crash_ends_lease"),
     witness!(LongerLeaseUncommitted, "Linearizable", "planted/longer_lease_uncommitted"),
-    witness!(LostEndIsTorn, "Durable", "planted/lost_end_is_torn"),
     witness!(SlowParticipantFails, "AsDocumented", "planted/slow_participant_fails"),
+    witness!(LostEndIsTorn, "Durable", "planted/lost_end_is_torn"),
 ];
 
 thread_local! {

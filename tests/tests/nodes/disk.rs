@@ -203,17 +203,21 @@ fn rewrite(file: &Path, change: impl FnOnce(&mut Vec<u8>)) {
     fs::write(file, bytes).expect("a file can be written");
 }
 
+fn write_and_stop(cluster: &mut Cluster) {
+    let mut connection = connect(&cluster.url(0)).expect("the node serves");
+    for key in 0..20 {
+        connection.set::<_, _, ()>(key, "x".repeat(1_000)).expect("the node serves");
+    }
+    assert_eq!(cluster.stop(0), Some(0));
+}
+
 #[test]
 fn a_log_that_has_lost_its_end_is_damaged() {
-    for lose in LOST_ENDS {
-        let mut cluster = Cluster::start(1, &[]);
-        assert_eq!(cluster.stop(0), Some(0));
+    for (lose, fsync) in LOST_ENDS.into_iter().zip(["never", "always", "interval"]) {
+        let mut cluster = Cluster::start(1, &["--fsync", fsync]);
+        write_and_stop(&mut cluster);
         cluster.restart(0);
-        let mut connection = connect(&cluster.url(0)).expect("the node serves");
-        for key in 0..20 {
-            connection.set::<_, _, ()>(key, "x".repeat(1_000)).expect("the node serves");
-        }
-        assert_eq!(cluster.stop(0), Some(0));
+        write_and_stop(&mut cluster);
         let directory = cluster.data_dir(0);
         let segment = directory.join("engine-0/segment-2.log");
         let bytes = fs::read(&segment).expect("each start begins a segment");
@@ -224,7 +228,19 @@ fn a_log_that_has_lost_its_end_is_damaged() {
         let export = export.output().expect("the program starts");
         let said = String::from_utf8_lossy(&export.stderr);
         assert!(said.contains("segment-2.log is damaged or missing"), "{said}");
-        assert_eq!(export.status.code(), Some(3), "{said}");
+        assert!(said.contains("may lack writes, without an intact copy of node 1"), "{said}");
+        assert_needs_accept_loss(&directory);
+    }
+}
+
+#[test]
+fn an_engine_that_has_lost_its_folder_is_damaged() {
+    let mut cluster = Cluster::start(1, &["--engines", "2", "--partitions", "2"]);
+    write_and_stop(&mut cluster);
+    let directory = cluster.data_dir(0);
+    fs::remove_dir_all(directory.join("engine-1")).expect("it exists");
+    // The first refusal has made a new folder.
+    for _ in 0..2 {
         assert_needs_accept_loss(&directory);
     }
 }
@@ -238,4 +254,5 @@ fn assert_needs_accept_loss(directory: &Path) {
     let refused = refused.output().expect("the program starts");
     let said = String::from_utf8_lossy(&refused.stderr);
     assert!(!refused.status.success() && said.contains("--accept-loss"), "{said}");
+    assert!(said.contains(".log is damaged or missing from byte"), "{said}");
 }

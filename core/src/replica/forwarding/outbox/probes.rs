@@ -1,8 +1,8 @@
 //! Probes for a long command that may have lost its last pieces, which a relay can drop unnoticed.
 //!
 //! Its timeout allows for a slow link, so it may exceed the patience of the commands behind it. A
-//! probe asks sooner. It is a command whose place lies beyond all others, so no leader takes it. The
-//! leader ends the attempt as after any gap, and says which commands have arrived.
+//! probe asks sooner. It is a command whose place lies beyond all others, so no leader takes it.
+//! The leader ends the attempt as after any gap, and says which commands have arrived.
 
 use alloc::vec::Vec;
 
