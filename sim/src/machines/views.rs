@@ -122,7 +122,7 @@ impl Machines {
 
     /// Whether every partition has several copies, and keeps them.
     pub(super) fn has_spare_copies(&self, options: &Options) -> bool {
-        options.elastic.as_ref().is_none_or(|elastic| {
+        options.elastic.as_ref().map_or(options.factor > 1, |elastic| {
             let mut rows = self.rings.newest().rows();
             elastic.least_factor > 1 && rows.all(|(_, row)| row.voters().len() > 1)
         })
