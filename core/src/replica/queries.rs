@@ -110,13 +110,14 @@ impl Replica {
     }
 
     /// Whether one more query may wait. Each kind counts apart, so that clients in WAIT cannot keep
-    /// a starting node from its users. Queries for changes wait all the time, so they also count
-    /// for each engine apart. Otherwise some engines could keep another one out for ever.
+    /// a starting node from its users. The queries that engines repeat by themselves also count for
+    /// each engine apart. Otherwise some engines could keep another one out for ever.
     fn has_room_for(&self, from: NodeId, query: &Query<'_>, most: usize) -> bool {
-        let is_feed = matches!(query.question, Question::Changes { .. });
+        let is_repeated =
+            matches!(query.question, Question::Changes { .. } | Question::Users { .. });
         let is_alike = |other: &&WaitingQuery| {
             discriminant(&other.query.question) == discriminant(&query.question)
-                && (!is_feed || (other.from, other.query.engine) == (from, query.engine))
+                && (!is_repeated || (other.from, other.query.engine) == (from, query.engine))
         };
         self.queries.len() < most || self.queries.iter().filter(is_alike).count() < most
     }
