@@ -233,7 +233,10 @@ impl History {
 
     /// Makes all cuts agree on the transactions across partitions.
     fn between_batches(&self, mut cuts: Vec<Cut>) -> Result<Vec<Cut>, OutOfReach> {
-        let limit = cuts.iter().filter_map(|cut| self.batches(cut).limit()).min();
+        // The snapshot at the start of a chosen log may hide a flush that an older log shows.
+        let all = cuts.iter().flat_map(|cut| self.cuts(cut.partition));
+        let flushes = all.filter_map(|(cut, _)| self.limit_before_flush(&cut));
+        let limit = cuts.iter().filter_map(|cut| self.batches(cut).limit()).chain(flushes).min();
         let limit = limit.filter(|_| !Flaw::UntilSplitsTransactions.active(self.flaw));
         let Some(limit) = limit else { return Ok(cuts) };
         let earliest = Some(self.until.shifted(UNCERTAIN_MS));
@@ -259,6 +262,13 @@ impl History {
             *cut = moved.ok_or(OutOfReach { partition: cut.partition, earliest })?;
         }
         Ok(cuts)
+    }
+
+    /// The limit of a log that avoids a flush, unless the entries of that batch may be void.
+    fn limit_before_flush(&self, cut: &Cut) -> Option<BatchId> {
+        let limit = self.batches(cut).limit().filter(|_| cut.avoids_flush)?;
+        let last = self.batches(cut).cut_before(limit, cut.last)?;
+        (last < self.logs[cut.log].stretch.committed).then_some(limit)
     }
 
     fn reach(&self, partition: PartitionId) -> OutOfReach {
