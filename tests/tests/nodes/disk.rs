@@ -248,7 +248,9 @@ fn an_engine_that_has_lost_its_folder_is_damaged() {
 fn assert_needs_accept_loss(directory: &Path) {
     let mut refused = Command::new(binary());
     refused.args(["serve", "--data-dir"]).arg(directory);
-    for port in ["--port", "--gossip-port"] {
+    for port in
+        ["--port", "--gossip-port", "--cluster-port", "--lines-port", "--http-port", "--grpc-port"]
+    {
         refused.args([port, &free_port().to_string()]);
     }
     let refused = refused.output().expect("the program starts");
