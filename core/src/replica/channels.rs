@@ -110,6 +110,11 @@ impl Channels {
         !self.nodes.is_empty()
     }
 
+    /// Whether the leader of this term has asked for the subscribers.
+    pub(super) fn has_asked_in(&self, term: Term) -> bool {
+        self.term == term && self.knows_nodes()
+    }
+
     /// Whether some node still has time to name its subscribers.
     pub(super) fn awaits_subscribers(&self, now: Instant) -> bool {
         self.nodes.values().any(|known| !known.listed && now < known.wait_until)

@@ -61,9 +61,14 @@ impl Replica {
     /// Whether committed entries may have events that only this leader would publish.
     #[inline]
     pub(super) fn owes_events(&self, flaw: Flaw) -> bool {
-        let has_subscribers = |kind| !self.channels.subscribers.of(kind).is_empty();
-        self.applied < self.raft.commit()
-            && ChannelKind::ALL.into_iter().any(has_subscribers)
+        let channels = &self.channels;
+        let has_subscribers = |kind| !channels.subscribers.of(kind).is_empty();
+        // A new leader asks for the subscribers only once it has something for them.
+        let may_have_subscribers = || {
+            ChannelKind::ALL.into_iter().any(has_subscribers)
+                || self.store.has_event_setting() && !channels.has_asked_in(self.raft.term())
+        };
+        (!channels.events.is_empty() || self.applied < self.raft.commit() && may_have_subscribers())
             && !Flaw::LeaderMovesBeforeEvents.active(flaw)
     }
 
