@@ -439,7 +439,7 @@ impl WalRecovery {
 
     /// How far the log is known to have been synced, without its marks.
     fn known_end(&self) -> Option<SyncedEnd> {
-        // A synced end would hide that bug, but a driver may have none.
+        // That planted bug shows only without a synced end, which a driver may lack.
         let end = planted!(self.synced_end, self.bug, UnreadableIsTorn => None);
         end.filter(|_| !Flaw::LostEndIsTorn.active(self.flaw))
     }

@@ -51,8 +51,8 @@ impl SyncedFile {
     }
 }
 
-/// Creates the missing folders of a node's engines, before any of these runs. So a folder that is
-/// missing beside a synced log was lost, and its new one says that.
+/// Creates the folders of all engines before any engine runs. So if one engine has synced its log,
+/// a missing folder was lost. Its replacement gets a synced end, so recovery reports damage.
 pub(super) fn create_folders(folders: &[PathBuf]) -> io::Result<()> {
     let has_run = folders.iter().any(|folder| SyncedFile::in_folder(folder).read().is_some());
     for folder in folders.iter().filter(|folder| !folder.exists()) {

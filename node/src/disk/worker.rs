@@ -303,7 +303,7 @@ impl DiskQueue {
         self.work.notify_one();
     }
 
-    /// The same, and then it stores this end.
+    /// Like [`DiskQueue::stop`], and stores this end after the last sync.
     pub(crate) fn stop_at(&self, end: Option<SyncedEnd>) {
         self.lock().final_end = end;
         self.stop();

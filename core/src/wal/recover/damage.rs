@@ -18,7 +18,7 @@ impl WalRecovery {
         if oldest > 0 && !there(oldest) {
             self.found_holes.push(Hole { segment: oldest, from: 0, to: u64::MAX });
         }
-        // No header knows of the newest segment.
+        // No later header lists the newest segment, so only the synced end shows its loss.
         let newest = self.known_end().map(|end| end.segment);
         if let Some(segment) = newest.filter(|it| *it > self.last_header.0 && !there(*it)) {
             self.found_holes.push(Hole { segment, from: 0, to: u64::MAX });

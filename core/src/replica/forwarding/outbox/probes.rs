@@ -42,7 +42,7 @@ impl Probes {
 }
 
 impl Outbox {
-    /// Sends a probe if long commands have left, and nothing was heard of them since.
+    /// Sends a probe if long commands have left, and the leader has not replied since.
     pub(super) fn probe(
         &mut self,
         id: PartitionId,
