@@ -151,7 +151,8 @@ pub struct ReplicaFacts {
     pub role: Role,
     /// Its term.
     pub term: u64,
-    /// Whether its leader can commit and answer writes, as far as the replica knows.
+    /// Whether its leader can commit and answer writes, as far as the replica knows. It stays true
+    /// while such a leader hands over to another.
     pub commits: bool,
     /// Index of the last entry that it knows to be committed.
     pub commit: u64,
@@ -555,7 +556,7 @@ fn facts_of(engine: &Engine, partition: PartitionId, node: NodeId) -> PartitionF
     let replica = held.map(|(view, keys)| ReplicaFacts {
         role: view.role,
         term: view.term.0,
-        commits: view.commits() && view.has_caught_up(),
+        commits: (view.commits() && view.has_caught_up()) || view.is_in_handover(),
         commit: view.commit.0,
         applied: view.applied.0,
         last: view.last.0,

@@ -183,6 +183,11 @@ impl Cluster {
         self.nodes[at].arguments = arguments.iter().map(ToString::to_string).collect();
     }
 
+    /// Gives a node no HTTP port from its next start on.
+    pub fn close_http(&mut self, at: usize) {
+        self.nodes[at].http_port = 0;
+    }
+
     /// Replaces the program of a node for its next start.
     pub fn set_program(&mut self, at: usize, program: &Path) {
         self.nodes[at].program = Some(program.to_owned());

@@ -80,6 +80,11 @@ impl<'e> ReplicaView<'e> {
         self.replica.raft().commits(now.mono, config.timing.patience)
     }
 
+    /// Whether a working leader has just given way to another. Commands wait for the successor.
+    pub fn is_in_handover(&self) -> bool {
+        self.replica.raft().is_in_handover(self.engine.shared.now.mono, self.applied)
+    }
+
     /// Whether it has applied all entries of earlier terms. Until then, a leader answers no write.
     pub fn has_caught_up(&self) -> bool {
         self.replica.raft().log.term(self.applied) == Some(self.term)

@@ -124,6 +124,7 @@ impl Raft {
     /// Stands for election in a new term. The requests leave once this node's own vote is on disk.
     /// Otherwise it might stand again in the same term after a crash, and be elected by old votes.
     fn stand<J: Journal>(&mut self, transferred: bool, context: &mut Context<'_, J>) {
+        self.note_handover(context);
         self.term = Term(self.term.0 + 1);
         self.vote = Some(self.me);
         self.role = Role::Candidate;

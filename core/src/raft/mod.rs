@@ -9,6 +9,7 @@ mod append;
 mod bootstrap;
 mod election;
 mod follow;
+mod handover;
 mod lead;
 mod lease;
 mod log;
@@ -142,6 +143,7 @@ pub(crate) struct Raft {
     foreign_at: Instant,
     /// When it last appended an entry as a leader.
     proposed_at: Instant,
+    handover: Option<handover::Handover>,
     following: follow::Following,
     bootstrap: bootstrap::Bootstrap,
     electing: election::Electing,
@@ -194,6 +196,7 @@ impl Raft {
             campaign_at: None,
             foreign_at: now,
             proposed_at: now,
+            handover: None,
             following: follow::Following::default(),
             bootstrap: bootstrap::Bootstrap::default(),
             electing: election::Electing::default(),
@@ -323,6 +326,9 @@ impl Raft {
         }
         self.doubt_if_passed_over(term);
         let (later, bug) = (term > self.term, context.config.bug);
+        if later {
+            self.note_handover(context);
+        }
         if planted!(later, bug, StepDownClearsVote => later || self.role != Role::Follower) {
             (self.term, self.vote) = (term, vote);
             if vote.is_some() && planted!(TermBeforeUncleanVote, bug) {

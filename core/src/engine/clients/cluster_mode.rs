@@ -24,6 +24,7 @@ use crate::eventual::is_first;
 use crate::ids::{EngineId, Keyspace, NodeId, PartitionId};
 use crate::message::{self, Message, Query, Question};
 use crate::placement::{Partitioning, slot_of};
+use crate::replica::Replica;
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::time::Span;
 
@@ -215,7 +216,8 @@ impl Router {
             // Without a replica here, this node learns the leader only when it forwards a command.
             // So the one that it knows may be long out of date.
             let here = row.voters().contains(&own);
-            whole &= known.is_some() || !here;
+            let awaits = |it: &Replica| it.raft().is_in_handover(context.now.mono, it.applied());
+            whole &= known.is_some() || !here || partitions.replica(partition).is_some_and(awaits);
             let preferred = Some(row.target[0]).filter(|node| !here && row.voters().contains(node));
             let leader = preferred.filter(named).or(known).filter(named).unwrap_or(own);
             let (first, last) = context.partitioning.slots_of(partition);

@@ -1,9 +1,10 @@
 //! Preferred leaders, the load of idle partitions, and leadership transfer.
 
 use driftless_core::engine::describe_frames;
-use driftless_core::{NodeId, PartitionId, Role};
+use driftless_core::{ClientId, NodeId, PartitionId, Role};
 
 use crate::three_nodes::channels::leader;
+use crate::three_nodes::cluster_mode::in_cluster_mode;
 use crate::three_nodes::three::{MS, Three};
 
 const SECOND: u64 = 1_000 * MS;
@@ -150,6 +151,50 @@ fn a_leadership_transfer_causes_no_errors_and_a_short_delay() {
     // Two votes and the first entry of the term are synced in sequence, and each may wait for
     // another sync.
     assert!(slowest <= 16, "a command waited for {slowest} ms");
+}
+
+/// Whether a node reports that a leader serves each partition. Both reports must agree.
+fn is_healthy(three: &mut Three, at: usize) -> bool {
+    three.command(at, &["CLUSTER", "INFO"]);
+    let is_ok = three.answers(at).contains("cluster_state:ok");
+    let mut views = three.placement.each_partition().flat_map(|id| three.nodes[at].engine.view(id));
+    let serves = views.all(|it| (it.commits() && it.has_caught_up()) || it.is_in_handover());
+    assert_eq!(is_ok, serves, "CLUSTER INFO and the replicas of node {}", at + 1);
+    is_ok
+}
+
+/// Three nodes, up to the moment when a leader has given way to the second, which had restarted.
+fn in_a_handover() -> Three {
+    let mut three = in_cluster_mode(3);
+    three.sync_takes = 2 * MS;
+    restart(&mut three, 1);
+    three.turn(1, |turn| turn.client_in_cluster_mode(ClientId(0)));
+    three.run(2 * SECOND);
+    three.run_while(20 * SECOND, |three| !leaders(three).contains(&0));
+    assert!(leaders(&three).contains(&0), "a partition is between two leaders");
+    three
+}
+
+#[test]
+fn a_handover_is_no_outage() {
+    let mut three = in_a_handover();
+    for ms in 0..1_000 {
+        assert!((0..3).all(|at| is_healthy(&mut three, at)), "after {ms} ms");
+        three.run(MS);
+    }
+    assert_eq!(leaders(&three), preferred(&three));
+}
+
+#[test]
+fn a_handover_without_a_successor_is_an_outage() {
+    let mut three = in_a_handover();
+    [0, 2].into_iter().for_each(|at| three.stop(at));
+    for _ in 0..20 {
+        three.run(SECOND);
+        let views = three.placement.each_partition().flat_map(|id| three.nodes[1].engine.view(id));
+        assert_eq!(views.map(|it| it.is_in_handover()).collect::<Vec<_>>(), [false; 3]);
+    }
+    assert!(!is_healthy(&mut three, 1));
 }
 
 /// The leader ignores the rest of a refused attempt, so the next command needs a new one.

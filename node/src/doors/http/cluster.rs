@@ -13,14 +13,15 @@ use driftless_core::engine::Kind;
 use driftless_core::latency::Histogram;
 use driftless_core::placement::SLOTS;
 use driftless_core::ring::{self, NodeRole};
-use driftless_core::{Liveness, NodeId, PartitionId, store};
+use driftless_core::{Liveness, NodeId, PartitionId, Role, store};
 use serde_json::{Map, Value, json};
 
 use super::peers::MemberOrClient;
 use super::{Authenticated, eventual, key, names};
 use crate::doors::context::Context;
 use crate::status::{
-    self, EngineFacts, Health, KEYSPACE_OF_DOORS, MemberFacts, PartitionFacts, ReplicaFacts,
+    self, EngineFacts, Health, KEYSPACE_OF_DOORS, MemberFacts, NodeStatus, PartitionFacts,
+    ReplicaFacts,
 };
 
 /// The name of a node in this API.
@@ -236,10 +237,6 @@ pub(super) async fn own_stats(context: &Context) -> Value {
         json!({"partition": id.0, "term": term, "keys": keys, "commands": commands})
     };
     let leads: Vec<_> = leads.iter().map(claim).collect();
-    let mut behind: BTreeMap<String, u64> = BTreeMap::new();
-    for (node, entries) in engines.iter().flat_map(|engine| &engine.behind) {
-        *behind.entry(name(*node)).or_default() += entries;
-    }
     let by_type = store::Kind::ALL.map(|kind| (kind.name(), keys.by_type[kind as usize]));
     let mut stats = json!({
         "node_id": name(context.node),
@@ -268,8 +265,9 @@ pub(super) async fn own_stats(context: &Context) -> Value {
         "partitions_held": replicas().count(),
         "partitions_damaged": replicas().filter(|replica| replica.damaged).count(),
         "damaged_partitions": engines.iter().flat_map(|it| &it.damaged).map(|id| id.0).collect::<Value>(),
-        "followers_behind": behind,
+        "followers_behind": followers_behind(&engines),
         "leads": leads,
+        "follows": followed(&context.status, &engines),
         "cross_partition_transactions": context.status.across(|it| it.transactions),
         "cross_partition_prefixes": context.status.crossings.per_minute(),
         "stuck_locks": context.status.crossings.stuck_locks(),
@@ -287,6 +285,21 @@ pub(super) async fn own_stats(context: &Context) -> Value {
         stats["eventual"] = eventual::own_stats(&engines);
     }
     stats
+}
+
+/// The entries that each follower lacks in the partitions that this node leads.
+fn followers_behind(engines: &[EngineFacts]) -> BTreeMap<String, u64> {
+    let mut behind = BTreeMap::new();
+    for (node, entries) in engines.iter().flat_map(|engine| &engine.behind) {
+        *behind.entry(name(*node)).or_default() += entries;
+    }
+    behind
+}
+
+/// The partitions in which this node follows a leader that serves, or is handing over.
+fn followed(status: &NodeStatus, engines: &[EngineFacts]) -> Value {
+    let served = status::replicas(engines).filter(|(_, it)| it.commits && it.role != Role::Leader);
+    served.filter(|(id, _)| status.keeps(*id)).map(|(id, _)| id.0).collect()
 }
 
 /// The duration of commands and syncs, by kind. Each histogram counts durations between powers of

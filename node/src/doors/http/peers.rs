@@ -28,8 +28,9 @@ use crate::tls::Tls;
 
 /// The header with the signature.
 const SIGNATURE: &str = "driftless-signature";
-/// How long a node may take to answer.
-const TIMEOUT: Duration = Duration::from_millis(700);
+/// A node may take an election timeout to answer, within these bounds. The status page waits for
+/// three rounds of requests, and gives up after 6 s.
+const TIMEOUT_MS: (u64, u64) = (700, 1_500);
 /// Largest answer.
 const MOST_BYTES: usize = 1 << 20;
 
@@ -84,7 +85,10 @@ async fn get(
         request = request.header(header::AUTHORIZATION, login);
     }
     let request = request.body(Body::empty()).ok()?;
-    tokio::time::timeout(TIMEOUT, ask(&context.tls, address, request)).await.ok()?
+    let timeout = context.settings.own.election_timeout_ms.clamp(TIMEOUT_MS.0, TIMEOUT_MS.1);
+    tokio::time::timeout(Duration::from_millis(timeout), ask(&context.tls, address, request))
+        .await
+        .ok()?
 }
 
 async fn ask(tls: &Tls, address: SocketAddr, request: Request<Body>) -> Option<Value> {

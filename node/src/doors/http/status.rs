@@ -220,7 +220,7 @@ fn problems(
     members: &BTreeMap<NodeId, MemberFacts>,
 ) -> Vec<String> {
     let mut problems = Vec::new();
-    let leaderless = partitions.iter().filter(|partition| partition["leader"].is_null()).count();
+    let leaderless = partitions.iter().filter(|partition| partition["served"] == false).count();
     if leaderless > 0 {
         let all = partitions.len();
         problems.push(format!("{leaderless} of {all} partitions have no leader"));
@@ -273,6 +273,9 @@ fn eventual_problems(nodes: &[NodeOverview], eventual: Option<&EventualOverview>
 
 /// Completes the leaders of partitions without a replica on this node, from the nodes' own reports.
 /// The highest term counts. Returns the number of partitions that each node leads.
+///
+/// A partition is also served if a follower says so. Its leader may have no HTTP port, or hand over
+/// while the nodes answer.
 fn merge_reports(
     partitions: &mut [Value],
     stats: &BTreeMap<NodeId, Option<Value>>,
@@ -289,15 +292,18 @@ fn merge_reports(
             }
         }
     }
+    let followed = stats.values().flatten().filter_map(|stats| stats["follows"].as_array());
+    let followed: BTreeSet<_> = followed.flatten().filter_map(Value::as_u64).collect();
     let mut led = BTreeMap::new();
     for facts in partitions {
-        let claim = facts["partition"].as_u64().and_then(|partition| claims.get(&partition));
+        let id = facts["partition"].as_u64().expect("a partition has an id");
+        let (claim, is_followed) = (claims.get(&id), followed.contains(&id));
+        facts["served"] = (claim.is_some() || is_followed).into();
         if let Some((term, node)) = claim {
             facts["leader"] = cluster::name(*node).into();
             facts["term"] = (*term).into();
             *led.entry(*node).or_default() += 1;
-        } else {
-            // No node that answered leads this partition.
+        } else if !is_followed {
             facts["leader"] = Value::Null;
         }
     }
@@ -325,5 +331,14 @@ mod tests {
         let leaders: Vec<_> = partitions.iter().map(|facts| facts["leader"].clone()).collect();
         assert_eq!(leaders, [json!("node-2"), json!("node-1"), Value::Null]);
         assert_eq!(led, BTreeMap::from([(NodeId(1), 1), (NodeId(2), 1)]));
+    }
+
+    #[test]
+    fn a_partition_in_a_handover_is_no_problem() {
+        let mut partitions = [1, 2].map(|id| json!({"partition": id, "leader": null}));
+        let stats = BTreeMap::from([(NodeId(1), Some(json!({"leads": [], "follows": [1]})))]);
+        merge_reports(&mut partitions, &stats);
+        let problems = problems(&[], &partitions, &BTreeMap::new());
+        assert_eq!(problems, ["1 of 2 partitions have no leader"]);
     }
 }

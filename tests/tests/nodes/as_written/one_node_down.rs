@@ -150,7 +150,8 @@ fn walk(lines: &[String], (port, http): (u16, u16), victims: &[usize]) -> Vec<(S
         let at = format!("{line} -h {} -p {}", address.ip(), address.port());
         let output = nodes.folder.command(&at).output().expect("the program starts");
         let error = format!("-{}", String::from_utf8_lossy(&output.stderr));
-        assert!(output.status.success() || !victims.is_empty(), "{line}: {error}");
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() || !victims.is_empty(), "{line}: {said}{error}");
         replies.push((line.into(), if output.status.success() { "done".into() } else { error }));
     }
     replies

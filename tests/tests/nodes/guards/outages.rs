@@ -117,3 +117,20 @@ fn a_founder_names_the_nodes_that_it_waits_for() {
     cluster.restart(2);
     await_log(&cluster, 0, "node 1 of 3 is ready: ");
 }
+
+#[test]
+fn a_leader_without_an_http_port_is_not_missing() {
+    let mut cluster = Cluster::start(3, &["--partitions", "6"]);
+    cluster.stop(2);
+    cluster.close_http(2);
+    cluster.restart(2);
+    until("the status has that leader, and no problem", || {
+        let report = get(cluster.http_address(0), "/status").json();
+        let ring = get(cluster.http_address(0), "/ring/status").json();
+        let leads = ring["partitions"].as_array()?.iter().any(|it| it["leader"] == "node-3");
+        let is_noted = report["notes"].to_string().contains("node 3 has no HTTP port");
+        let led = |at: usize| report["nodes"][at]["partitions_led"].as_u64();
+        let is_well = report["problems"].as_array()?.is_empty();
+        (leads && is_noted && is_well && led(0)? + led(1)? < 6).then_some(())
+    });
+}

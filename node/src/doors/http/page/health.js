@@ -38,7 +38,7 @@ export function showLoss(state) {
 /** The partitions that serve no keys. @param {State} state */
 export function unserved({ partitions, eventual }) {
   return {
-    consensus: partitions.filter((partition) => !partition.leader).length,
+    consensus: partitions.filter((partition) => !partition.served).length,
     eventual: eventual ? eventual.partitions - eventual.served : 0,
   };
 }

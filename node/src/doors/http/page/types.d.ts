@@ -10,7 +10,7 @@ export interface State {
   version: string;
   replication_factor: number;
   nodes: Member[];
-  partitions: (Placement & { leader: string | null })[];
+  partitions: (Placement & { leader: string | null; served: boolean })[];
   eventual: { keyspaces: number[]; partitions: number; served: number; equal: number } | null;
   eventual_layout: { partitions: Placement[] } | null;
   problems: string[];
