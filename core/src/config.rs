@@ -320,6 +320,13 @@ pub struct Timing {
     pub clock_error_ms: u64,
 }
 
+impl Timing {
+    /// How long a replica may take to answer a short command, before that counts as lost.
+    pub(crate) fn usual_silence(&self) -> Span {
+        Span(4 * self.resend_every.0)
+    }
+}
+
 impl Default for Timing {
     fn default() -> Self {
         Self {

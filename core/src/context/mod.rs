@@ -5,6 +5,7 @@ mod channels;
 mod early;
 mod evict;
 pub(crate) mod portion;
+mod probes;
 pub(crate) mod read_queue;
 mod receiver;
 mod request;
@@ -39,6 +40,7 @@ use crate::session::{ENGINE, LAST_LOOK, Sessions};
 use crate::time::{Instant, Now, Span};
 use crate::wal::Wal;
 
+pub(crate) use probes::{Probes, Unanswered};
 pub(crate) use receiver::{Arrival, Receiver};
 pub(crate) use request::{Caller, Origin, Request, StoredRequest, always_answers_ok, writes};
 pub(crate) use scan::{cursor_of, is_within_partition, partition_of_cursor, scan};

@@ -17,7 +17,9 @@ use alloc::vec::Vec;
 use crate::answer_budget::AnswerBudget;
 use crate::command::Spec;
 use crate::config::{EngineConfig, planted};
-use crate::context::{Context, Origin, Request, Written, always_answers_ok, writes};
+use crate::context::{
+    Context, Origin, Probes, Request, Unanswered, Written, always_answers_ok, writes,
+};
 use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Answer, Command, Eventual, Fate};
 use crate::resp::{ArgsBuffer, Proto};
@@ -111,6 +113,7 @@ pub(super) struct Outbox {
     quiet_since: Instant,
     /// How often in a row an attempt was given up for its silence. Each time doubles the limit.
     quiet_rounds: u32,
+    probes: Probes,
     /// The repeatable writes of the attempt are late from then on.
     late_at: Instant,
     /// No command runs before then, because a replica may still take an earlier one.
@@ -136,6 +139,7 @@ impl Default for Outbox {
             is_alone: false,
             quiet_since: Instant(0),
             quiet_rounds: 0,
+            probes: Probes::default(),
             late_at: Instant(0),
             held_until: Instant(0),
             pause_until: Instant(0),
@@ -269,6 +273,7 @@ impl Outbox {
                 };
                 context.send_eventual(node, id, Eventual::Command(command));
                 context.counts.forwarded += 1;
+                self.probes.note_sent(context.now.mono);
                 if self.flying == 0 {
                     self.quiet_since = context.now.mono;
                 }
@@ -360,6 +365,8 @@ impl Outbox {
             if !is_there || is_quiet {
                 self.quiet_rounds = (self.quiet_rounds + u32::from(is_quiet)).min(MOST_DOUBLINGS);
                 self.give_up_attempt(id, context);
+            } else {
+                self.probe(id, context);
             }
         }
         if self.resume_at <= context.now.mono {
@@ -368,10 +375,30 @@ impl Outbox {
         context.now.mono >= self.held_until
     }
 
+    fn probe(&mut self, id: PartitionId, context: &mut Context<'_>) {
+        let Some(Attempt { node, life, is_over: false, .. }) = self.attempt else { return };
+        let Self { first: oldest, quiet_since, bytes, .. } = *self;
+        let sent = Unanswered { node, oldest, quiet_since, bytes };
+        let Some(args) = self.probes.take_due(sent, context) else { return };
+        let probe = Command {
+            receiver: life,
+            life: context.life,
+            attempt: self.attempts,
+            place: Probes::BEYOND,
+            id: Probes::BEYOND,
+            until: WallTime(u64::MAX),
+            level: Ack::Local,
+            proto: Proto::Resp2,
+            keyspace: Keyspace(0),
+            args: &args,
+        };
+        context.send_eventual(node, id, Eventual::Command(probe));
+    }
+
     /// How long a command may take to a node, and its answer back.
     fn usual_silence(&self, node: NodeId, context: &Context<'_>) -> Span {
         let way = context.config.way_of(2 * (self.bytes + context.peers.unsent(node)) as u64);
-        Span(4 * context.config.timing.resend_every.0 + way.0)
+        Span(context.config.timing.usual_silence().0 + way.0)
     }
 
     /// Fails the commands that have found no replica for too long.

@@ -1,15 +1,15 @@
 //! The commands of this node's clients on their way to the leader of one partition.
 
 mod own_replica;
-mod probes;
+mod probe;
 mod replies;
 
 use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::{self, Spec};
-use crate::config::{Bug, EngineConfig, Flaw, Timing, planted};
-use crate::context::{Context, Request, StoredRequest, writes};
+use crate::config::{Bug, EngineConfig, Flaw, planted};
+use crate::context::{Context, Probes, Request, StoredRequest, writes};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::message::{Answer, Fate, Forward, Sequence};
@@ -21,7 +21,6 @@ use crate::replica::forwarding::queue::{Queue, Resend};
 use crate::resp::ArgsBuffer;
 use crate::ring::Level;
 use crate::time::{Instant, Span};
-use probes::Probes;
 
 /// The expected size of the first answers, in bytes.
 const FIRST_ANSWERS: usize = 64 << 10;
@@ -250,7 +249,7 @@ impl Outbox {
             return true;
         };
         let EngineConfig { timing, bug, node, .. } = context.config;
-        let is_recent = |since| context.now.mono.since(since) < usual_silence(timing);
+        let is_recent = |since| context.now.mono.since(since) < timing.usual_silence();
         // After a cut, the commands may only now reach their receiver.
         let receiver = self.sent_to.and_then(|node| context.peers.peer(node));
         let may_answer =
@@ -303,7 +302,7 @@ impl Outbox {
     /// time.
     fn restart_if_quiet(&mut self, context: &Context<'_>) {
         let timing = &context.config.timing;
-        let most = Span(usual_silence(timing).0 << self.quiet_rounds).min(timing.patience);
+        let most = Span(timing.usual_silence().0 << self.quiet_rounds).min(timing.patience);
         // Large commands take longer, to the leader and from there to its followers.
         let unsent = self.target.map_or(0, |(node, _)| context.peers.unsent(node));
         let way = context.config.way_of(2 * (self.queue.bytes() + unsent) as u64);
@@ -570,11 +569,6 @@ impl Outbox {
         let others = [self.queue.deadline(), self.pause_until];
         Some(others.into_iter().flatten().filter(|at| *at > now).fold(regular, Instant::min))
     }
-}
-
-/// How long a leader may take to answer, before its commands count as lost.
-fn usual_silence(timing: &Timing) -> Span {
-    Span(timing.resend_every.0 * 4)
 }
 
 /// Whether to follow a refusal that names this leader. A node that cannot reach the leader would

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::config::Flaw;
 use crate::context::{Context, Origin};
 use crate::message::{Answer, Fate};
-use crate::replica::forwarding::outbox::{Outbox, usual_silence};
+use crate::replica::forwarding::outbox::Outbox;
 
 /// Commands that may always be on their way, whatever the expected size of their answers.
 const LEAST_FLYING: usize = 16;
@@ -103,7 +103,7 @@ impl Outbox {
         if self.queue.first() != oldest {
             self.heard(context);
             let timing = &context.config.timing;
-            let next = context.now.mono.plus(usual_silence(timing).min(timing.patience));
+            let next = context.now.mono.plus(timing.usual_silence().min(timing.patience));
             if !Flaw::AdvancingQueueGivenUp.active(context.flaw) {
                 self.patient_until = self.patient_until.max(next);
             }
