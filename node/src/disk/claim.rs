@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::CLUSTER_FILE;
 use super::private::{create_directory, private_draft, private_file};
 use super::retention::Retention;
-use super::synced::create_folders;
+use super::synced::prepare_folders;
 use super::{Directory, Disk, Disks, Found, Keeping, engine_folder};
 use crate::error::NodeError;
 use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir};
@@ -216,7 +216,7 @@ impl Claim {
         NodeError::Directory { path: self.path.clone(), problem: problem.into() }
     }
 
-    fn failed(&self, what: &str) -> impl Fn(io::Error) -> NodeError {
+    fn failed(&self, what: &str) -> impl Fn(io::Error) -> NodeError + use<> {
         let path = self.path.clone();
         let what = what.to_owned();
         move |error| NodeError::Directory {
@@ -292,14 +292,16 @@ impl Disks for Claim {
         // The directory stays if the claim fails: another process may have claimed it meanwhile.
         create_directory(&self.path).map_err(self.failed("cannot create it"))?;
         self.take_lock(true)?;
-        if self.check_identity()? {
-            self.settle_engines()?;
-        } else {
-            self.identity.write(&self.path).map_err(self.failed("cannot write to it"))?;
-        }
-        let folder = |engine| self.path.join(engine_folder(EngineId(engine)));
-        let folders: Vec<_> = (0..self.identity.shared.engines).map(folder).collect();
-        create_folders(&folders).map_err(self.failed("cannot write to it"))
+        let failed = self.failed("cannot write to it");
+        self.check_identity()?;
+        let Some(kept) = Identity::read(&self.path)? else {
+            prepare_folders(&self.path, self.identity.shared.engines, false).map_err(&failed)?;
+            return self.identity.write(&self.path).map_err(failed);
+        };
+        // Earlier releases write the identity first.
+        let has_folders = kept.format >= format_of(Level::RELEASE_0_4);
+        prepare_folders(&self.path, kept.shared.engines, has_folders).map_err(failed)?;
+        self.settle_engines()
     }
 
     fn retain_for(&mut self, period: Duration, limit: u64) {

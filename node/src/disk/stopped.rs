@@ -15,7 +15,7 @@ use super::claim::{Claim, IDENTITY, Identity, LOCK};
 use super::directory::read_piece;
 use super::names::{file_name, parse_name};
 use super::retention::RETAINED;
-use super::synced::SyncedFile;
+use super::synced::{SyncedFile, is_blank};
 use crate::error::NodeError;
 use crate::settings::{Flags, Keyspaces, Membership, Settings, Shared};
 
@@ -121,7 +121,9 @@ impl Stopped {
 
     /// See [`super::Disk::synced_end`].
     pub(crate) fn synced_end(&self, engine: EngineId) -> Option<SyncedEnd> {
-        SyncedFile::in_folder(&self.path.join(engine_folder(engine))).read()
+        let folder = self.path.join(engine_folder(engine));
+        let lost = is_blank(&folder).then_some(SyncedEnd::FIRST_BYTE);
+        lost.or_else(|| SyncedFile::in_folder(&folder).read())
     }
 
     fn list_in(&self, folder: &Path) -> io::Result<Vec<(FileId, u64)>> {

@@ -6,11 +6,12 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use driftless_core::EngineId;
 use driftless_core::extra::SyncedEnd;
 use tokio::time::Instant;
 
-use super::Disk;
 use super::private::{create_directory, private_file};
+use super::{Disk, engine_folder};
 
 const NAME: &str = "synced";
 /// How often the end of a busy log is stored. The mark behind the last sync comes a little later
@@ -51,17 +52,25 @@ impl SyncedFile {
     }
 }
 
-/// Creates the folders of all engines before any engine runs. So if one engine has synced its log,
-/// a missing folder was lost. Its replacement gets a synced end, so recovery reports damage.
-pub(super) fn create_folders(folders: &[PathBuf]) -> io::Result<()> {
+/// Whether the folder of an engine is missing or empty.
+pub(super) fn is_blank(folder: &Path) -> bool {
+    fs::read_dir(folder).map_or_else(|_| !folder.exists(), |mut files| files.next().is_none())
+}
+
+/// Gives each engine a folder with this file in it, before any engine runs. If that `was_done`
+/// before, or an engine has synced its log, a blank folder was lost. Its replacement gets a synced
+/// end, so recovery reports damage.
+pub(super) fn prepare_folders(path: &Path, engines: u8, was_done: bool) -> io::Result<()> {
+    let folders: Vec<_> = (0..engines).map(|id| path.join(engine_folder(EngineId(id)))).collect();
     let has_run = folders.iter().any(|folder| SyncedFile::in_folder(folder).read().is_some());
-    for folder in folders.iter().filter(|folder| !folder.exists()) {
+    for folder in folders.iter().filter(|folder| is_blank(folder)) {
         create_directory(folder)?;
-        if has_run {
-            let mut file = SyncedFile::in_folder(folder);
-            file.write(SyncedEnd::FIRST_BYTE)?;
-            file.sync();
+        let file = private_file().open(folder.join(NAME))?;
+        if was_done || has_run {
+            file.write_all_at(&SyncedEnd::FIRST_BYTE.encode(), 0)?;
         }
+        file.sync_all()?;
+        File::open(folder)?.sync_all()?;
     }
     Ok(())
 }

@@ -235,13 +235,20 @@ fn a_log_that_has_lost_its_end_is_damaged() {
 
 #[test]
 fn an_engine_that_has_lost_its_folder_is_damaged() {
-    let mut cluster = Cluster::start(1, &["--engines", "2", "--partitions", "2"]);
-    write_and_stop(&mut cluster);
-    let directory = cluster.data_dir(0);
-    fs::remove_dir_all(directory.join("engine-1")).expect("it exists");
-    // The first refusal has made a new folder.
-    for _ in 0..2 {
-        assert_needs_accept_loss(&directory);
+    for (engines, lost, keeps_folder) in
+        [("2", "engine-1", false), ("1", "engine-0", false), ("1", "engine-0", true)]
+    {
+        let mut cluster = Cluster::start(1, &["--engines", engines, "--partitions", "2"]);
+        write_and_stop(&mut cluster);
+        let directory = cluster.data_dir(0);
+        fs::remove_dir_all(directory.join(lost)).expect("it exists");
+        if keeps_folder {
+            fs::create_dir(directory.join(lost)).expect("it is gone");
+        }
+        // The first refusal has filled the folder.
+        for _ in 0..2 {
+            assert_needs_accept_loss(&directory);
+        }
     }
 }
 
