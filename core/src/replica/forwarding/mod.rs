@@ -134,6 +134,7 @@ pub(crate) fn receive(
         || replica.is_held() && writes(spec)
         || !replica.serves()
         // Its node has waited for the level, and this one has not heard of it yet.
+        || context.is_early_watch(spec)
         || command::may_multiply(spec) && writes(spec) && context.may_rise_to(Level::BOUNDED) && command::multiplies(spec, &args)
     {
         Fate::Busy

@@ -1,5 +1,5 @@
 //! Commands that wait for the founded ring, because only that says whether their keys are
-//! colocated, and whether they may lie in several partitions.
+//! colocated, whether they may lie in several partitions, and whether WATCH can trace them.
 
 use crate::command::{Scope, Spec};
 use crate::context::Context;
@@ -24,7 +24,9 @@ impl Founding {
     pub(super) fn check(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
         let Offered { client, spec, args, .. } = *command;
         if context.ring.epoch() > Epoch(0)
-            || !(needs_list(spec, args, context) || needs_level(client, spec, args, context))
+            || !(needs_list(spec, args, context)
+                || needs_level(client, spec, args, context)
+                || context.is_early_watch(spec))
         {
             return Ok(());
         }
