@@ -11,7 +11,7 @@ use crate::config::Flaw;
 use crate::ids::{Index, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::placement::Partitioning;
 use crate::quorum::Config;
-use crate::ring::{Ack, NodeRole, Phase, Ring};
+use crate::ring::{Ack, Member, NodeRole, Phase, Ring};
 
 /// Where the keys of a partition come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,12 +60,15 @@ pub fn choose(ring: &Ring, surveys: &[(NodeId, &Survey)]) -> Vec<Choice> {
         copies.choose_one(doubt.or_else(|| may_have_switched.then(|| away.clone())))
     });
     let eventual = ring.eventual_partitioning().into_iter().flat_map(Partitioning::each_partition);
-    // A ring does not learn of a stand-in that is cut off.
-    let may_stand_in = |node: &NodeId| {
-        ring.member(*node).is_some_and(|(member, _)| member.role != NodeRole::Gateway)
+    // A ring does not learn of a stand-in that is cut off, nor whether a removed node has handed
+    // over its writes.
+    let may_have_written = |member: &&Member| {
+        member.role != NodeRole::Gateway
+            && surveys.iter().all(|(at_hand, _)| *at_hand != member.node)
             && !is_planted(Flaw::ExportIgnoresStandIns, surveys)
     };
-    let writers = |id| ring.row(id).nodes().chain(away.iter().copied().filter(may_stand_in));
+    let others = ring.members().iter().map(|(member, _)| member).filter(may_have_written);
+    let writers = |id| ring.row(id).nodes().chain(others.clone().map(|member| member.node));
     let eventual = eventual.map(|id| Copies::of(id, surveys).choose_all(writers(id)));
     consensus.chain(eventual).collect()
 }
