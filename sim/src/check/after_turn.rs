@@ -133,8 +133,15 @@ fn follow_log(
     if !change.fresh && keep < partition.replicas[change.place].terms.last() {
         committed_immutable::given_up(change, partition, keep.next(), found);
     }
+    // A sole voter may commit and apply its own entries while it recovers.
+    let itself = partition.nodes_where(|it| it.node == partition.replicas[change.place].node);
+    let has_committed = change.fresh
+        && new.before > partition.commit()
+        && partition.voters_of(new).is_quorum(itself);
     let terms = &mut partition.replicas[change.place].terms;
-    if change.fresh || new.before > terms.last() {
+    if has_committed && terms.at(new.before).is_some() {
+        terms.cut(new.before.next());
+    } else if change.fresh || new.before > terms.last() {
         terms.restart(new.before);
     } else {
         terms.cut(keep.next());
