@@ -40,7 +40,7 @@ impl Turn<'_> {
                 }
                 Message::Handoff(handoff) => self.on_handoff(from, &handoff),
                 Message::Led { partition, leader } => {
-                    clients.router.note(partition, leader, shared.config.node);
+                    clients.router.note(partition, leader, (shared.config.node, shared.now.mono));
                 }
                 Message::Handback(Handback { ticket, bytes: [] }) => {
                     shared.sessions.lose(ticket, self.out);

@@ -24,9 +24,8 @@ use crate::eventual::is_first;
 use crate::ids::{EngineId, Keyspace, NodeId, PartitionId};
 use crate::message::{self, Message, Query, Question};
 use crate::placement::{Partitioning, slot_of};
-use crate::replica::Replica;
 use crate::resp::{Args, ArgsBuffer, Reply};
-use crate::time::Span;
+use crate::time::{Instant, Span};
 
 const SEVERAL_SLOTS: &str = "CROSSSLOT Keys in request don't hash to the same slot";
 
@@ -37,7 +36,7 @@ impl Router {
         &mut self,
         partition: PartitionId,
         leader: Option<NodeId>,
-        me: NodeId,
+        (me, now): (NodeId, Instant),
     ) -> bool {
         let at = partition.0 as usize;
         if at >= self.leaders.len() {
@@ -50,6 +49,10 @@ impl Router {
         }
         cold_path();
         self.changed = true;
+        match leader {
+            Some(_) => self.vacant_since.remove(&partition),
+            None => self.vacant_since.insert(partition, now),
+        };
         self.notices.note(partition, before == Some(me), leader);
         true
     }
@@ -61,7 +64,7 @@ impl Router {
         leader: Option<NodeId>,
         context: &mut Context<'_>,
     ) {
-        if !self.note(partition, leader, context.config.node) {
+        if !self.note(partition, leader, (context.config.node, context.now.mono)) {
             return;
         }
         let others = (0..context.config.engines).map(EngineId);
@@ -216,8 +219,10 @@ impl Router {
             // Without a replica here, this node learns the leader only when it forwards a command.
             // So the one that it knows may be long out of date.
             let here = row.voters().contains(&own);
-            let awaits = |it: &Replica| it.raft().is_in_handover(context.now.mono, it.applied());
-            whole &= known.is_some() || !here || partitions.replica(partition).is_some_and(awaits);
+            let running = row.voters().iter().filter(|node| context.seems_alive(**node)).count();
+            let may_be_led = !here && 2 * running > row.voters().len();
+            whole &=
+                may_be_led || here && (known.is_some() || self.awaits_leader(partition, context));
             let preferred = Some(row.target[0]).filter(|node| !here && row.voters().contains(node));
             let leader = preferred.filter(named).or(known).filter(named).unwrap_or(own);
             let (first, last) = context.partitioning.slots_of(partition);
@@ -230,6 +235,13 @@ impl Router {
         whole |= context.ring.eventual_keyspaces().has(Keyspace(0));
         let epoch = partitions.replicas().map(|replica| replica.raft().term().0).max().unwrap_or(0);
         ClusterFacts { cluster: context.config.cluster, own, epoch, whole, nodes, slots }
+    }
+
+    /// Whether a partition has lost its leader less than an election timeout ago. Commands wait for
+    /// the successor, and after a transfer that takes only milliseconds.
+    fn awaits_leader(&self, partition: PartitionId, context: &Context<'_>) -> bool {
+        let since = self.vacant_since.get(&partition);
+        since.is_some_and(|at| context.now.mono.since(*at) < context.config.timing.election_timeout)
     }
 
     /// The address of this node: for a client, the one that it has connected to.

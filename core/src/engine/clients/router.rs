@@ -22,6 +22,7 @@ use crate::placement::Partitioning;
 use crate::replica::{forwarding, partition_of_changes};
 use crate::resp::{Args, ArgsBuffer, Size};
 use crate::ring::{Ack, Ring};
+use crate::time::Instant;
 
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: give them one {hash tag}, \
                           or use a keyspace of --whole-keyspaces, such as SELECT 1";
@@ -38,7 +39,9 @@ const ARGUMENT_BYTES: usize = 256;
 pub(in crate::engine) struct Router {
     /// By partition: its leader, as far as any engine of this node knows.
     pub(super) leaders: Vec<Option<NodeId>>,
-    /// Whether one of them is new. Waiting commands have to ask again.
+    /// When partitions that have no leader now have lost theirs.
+    pub(super) vacant_since: BTreeMap<PartitionId, Instant>,
+    /// Whether a leader is new. Waiting commands have to ask again.
     pub(super) changed: bool,
     pub(in crate::engine) notices: Notices,
     /// Where clients find the nodes.
