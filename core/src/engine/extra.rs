@@ -45,6 +45,12 @@ impl Engine {
         self.shared.wal.end_after_sync()
     }
 
+    /// Whether a replica has accepted a loss, and the snapshot of its remaining keys is not on disk
+    /// yet. The next start would have to accept that loss again.
+    pub fn has_unsaved_loss(&self) -> bool {
+        self.partitions.replicas().any(|replica| replica.loss().is_some())
+    }
+
     /// The [`ExtraEvent::Flush`] events since the last call.
     pub fn take_flushes(&mut self) -> Vec<Flush> {
         core::mem::take(&mut self.untaken.flushes)

@@ -10,10 +10,12 @@ use driftless_core::EngineId;
 use driftless_core::extra::SyncedEnd;
 use tokio::time::Instant;
 
-use super::private::{create_directory, private_file};
-use super::{Disk, engine_folder};
+use super::private::{create_directory, private_draft, private_file};
+use super::{Disk, engine_folder, parse_name};
 
 const NAME: &str = "synced";
+/// The content of that file until the log is first synced.
+const NO_END: &[u8] = b"nothing\n";
 /// How often the end of a busy log is stored. The mark behind the last sync comes a little later
 /// than this, and wakes the worker once more.
 const STORE_EVERY: Duration = Duration::from_millis(4);
@@ -52,9 +54,15 @@ impl SyncedFile {
     }
 }
 
-/// Whether the folder of an engine is missing or empty.
+/// Whether the folder of an engine has neither files of a log, nor a whole file of this kind.
 pub(super) fn is_blank(folder: &Path) -> bool {
-    fs::read_dir(folder).map_or_else(|_| !folder.exists(), |mut files| files.next().is_none())
+    let has_log = fs::read_dir(folder).map_or_else(
+        // Recovery reports a folder that cannot be listed.
+        |_| folder.exists(),
+        |files| files.flatten().any(|it| parse_name(&it.file_name().to_string_lossy()).is_some()),
+    );
+    let is_whole = |bytes: Vec<u8>| bytes == NO_END || SyncedEnd::decode(&bytes).is_ok();
+    !has_log && !fs::read(folder.join(NAME)).is_ok_and(is_whole)
 }
 
 /// Gives each engine a folder with this file in it, before any engine runs. If that `was_done`
@@ -65,10 +73,8 @@ pub(super) fn prepare_folders(path: &Path, engines: u8, was_done: bool) -> io::R
     let has_run = folders.iter().any(|folder| SyncedFile::in_folder(folder).read().is_some());
     for folder in folders.iter().filter(|folder| is_blank(folder)) {
         create_directory(folder)?;
-        let file = private_file().open(folder.join(NAME))?;
-        if was_done || has_run {
-            file.write_all_at(&SyncedEnd::FIRST_BYTE.encode(), 0)?;
-        }
+        let (file, lost) = (private_draft(&folder.join(NAME))?, SyncedEnd::FIRST_BYTE.encode());
+        file.write_all_at(if was_done || has_run { &lost } else { NO_END }, 0)?;
         file.sync_all()?;
         File::open(folder)?.sync_all()?;
     }

@@ -572,7 +572,8 @@ impl Driver {
     /// client would send an unanswered write again, and so apply it twice.
     fn has_retired(&mut self, now: Now) -> bool {
         let Some(by) = self.retire_by else { return false };
-        let awaited = self.engine.has_clients_leaving() && now.mono.plus(LAST_ANSWERS) < by;
+        let is_busy = self.engine.has_clients_leaving() || self.engine.has_unsaved_loss();
+        let awaited = is_busy && now.mono.plus(LAST_ANSWERS) < by;
         if !self.clients.stopped && !self.engine.leads() && !awaited {
             self.clients.stopped = true;
             self.retire_by = Some(by.min(now.mono.plus(LAST_ANSWERS)));

@@ -180,12 +180,17 @@ fn accept_loss_starts_a_single_node_with_a_damaged_log() {
     rewrite(&segment, |bytes| bytes[100_000] ^= 1);
     assert_needs_accept_loss(&directory);
 
-    let cluster = Cluster::start_on(Some(&data), 1, &["--accept-loss"]);
+    let mut cluster = Cluster::start_on(Some(&data), 1, &["--accept-loss"]);
     let client = redis::Client::open(cluster.url(0)).expect("that is an address");
     let mut connection = client.get_connection().expect("the node serves");
     let left: usize = redis::cmd("DBSIZE").query(&mut connection).expect("the node serves");
     assert!((50..200).contains(&left), "{left} keys");
     connection.set::<_, _, ()>("new", 1).expect("the node serves");
+    assert_eq!(cluster.stop(0), Some(0));
+
+    let cluster = Cluster::start_on(Some(&data), 1, &[]);
+    let mut connection = connect(&cluster.url(0)).expect("the node needs the flag only once");
+    assert_eq!(redis::cmd("DBSIZE").query(&mut connection), Ok(left + 1));
     drop(cluster);
     fs::remove_dir_all(&data).expect("the directory is there");
 }
@@ -235,15 +240,16 @@ fn a_log_that_has_lost_its_end_is_damaged() {
 
 #[test]
 fn an_engine_that_has_lost_its_folder_is_damaged() {
-    for (engines, lost, keeps_folder) in
+    for (engines, lost, has_remains) in
         [("2", "engine-1", false), ("1", "engine-0", false), ("1", "engine-0", true)]
     {
         let mut cluster = Cluster::start(1, &["--engines", engines, "--partitions", "2"]);
         write_and_stop(&mut cluster);
         let directory = cluster.data_dir(0);
         fs::remove_dir_all(directory.join(lost)).expect("it exists");
-        if keeps_folder {
-            fs::create_dir(directory.join(lost)).expect("it is gone");
+        if has_remains {
+            fs::create_dir_all(directory.join(lost).join("retained")).expect("it is gone");
+            fs::write(directory.join(lost).join("synced"), "").expect("its folder is there");
         }
         // The first refusal has filled the folder.
         for _ in 0..2 {
