@@ -157,7 +157,8 @@ fn a_leadership_transfer_causes_no_errors_and_a_short_delay() {
 fn is_healthy(three: &mut Three, at: usize) -> bool {
     three.command(at, &["CLUSTER", "INFO"]);
     let is_ok = three.answers(at).contains("cluster_state:ok");
-    let mut views = three.placement.each_partition().flat_map(|id| three.nodes[at].engine.view(id));
+    let mut views =
+        three.placement.each_partition().filter_map(|id| three.nodes[at].engine.view(id));
     let serves = views.all(|it| (it.commits() && it.has_caught_up()) || it.is_in_handover());
     assert_eq!(is_ok, serves, "CLUSTER INFO and the replicas of node {}", at + 1);
     is_ok
@@ -188,10 +189,12 @@ fn a_handover_is_no_outage() {
 #[test]
 fn a_handover_without_a_successor_is_an_outage() {
     let mut three = in_a_handover();
-    [0, 2].into_iter().for_each(|at| three.stop(at));
+    three.stop(0);
+    three.stop(2);
     for _ in 0..20 {
         three.run(SECOND);
-        let views = three.placement.each_partition().flat_map(|id| three.nodes[1].engine.view(id));
+        let views =
+            three.placement.each_partition().filter_map(|id| three.nodes[1].engine.view(id));
         assert_eq!(views.map(|it| it.is_in_handover()).collect::<Vec<_>>(), [false; 3]);
     }
     assert!(!is_healthy(&mut three, 1));
