@@ -130,3 +130,5 @@ pub use transaction::{Collected, may_join};
 pub(crate) use transaction::{EXEC, Queued, answers_most, answers_too_long, queued_in};
 pub use users::kept_users;
 pub(crate) use uses::{Use, uses};
+
+pub(crate) const WATCH: CommandId = CommandId::named("watch");

@@ -206,6 +206,12 @@ pub enum Flaw {
     SlowParticipantFails,
     /// Recovery ignores the synced end that its driver has stored beside the log.
     LostEndIsTorn,
+    /// WATCH runs before the founding, when removed keys leave no traces.
+    WatchBeforeFounding,
+    /// An export counts as complete without the directory of a removed node.
+    ExportIgnoresRemovedNodes,
+    /// An outbox sends no probe for a long command that has lost its pieces.
+    NoProbe,
 }
 
 impl Flaw {

@@ -21,7 +21,7 @@ use core::cell::Cell;
 use crate::budget::{Books, Holder};
 use crate::bytes::BufferPool;
 use crate::command::connection::EventualCounts;
-use crate::command::{CommandId, Found, Interpreter, Publication, Spec};
+use crate::command::{Found, Interpreter, Publication, Spec, WATCH};
 use crate::config::{EngineConfig, Flaw, planted};
 use crate::extra::ExtraOutputs;
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
@@ -244,11 +244,11 @@ impl Context<'_> {
         self.ring.level() < level && self.ring.nodes().all(is_ready)
     }
 
-    /// Whether a command is a WATCH before the founding, which brings the level for traces of
-    /// removed keys. Without those, it would miss a key that is created and removed again.
+    /// Whether a command is a WATCH that has to wait for the founding. Until then, removed keys
+    /// leave no traces, so it would miss a key that is created and removed again.
     pub(crate) fn is_early_watch(&self, spec: &Spec) -> bool {
-        const WATCH: CommandId = CommandId::named("watch");
-        spec.id == WATCH && self.ring.epoch().0 == 0 && self.ring.level() < Level::RELEASE_0_3
+        let is_early = || self.ring.epoch().0 == 0 && self.ring.level() < Level::RELEASE_0_3;
+        spec.id == WATCH && is_early() && !Flaw::WatchBeforeFounding.active(self.flaw)
     }
 
     /// Lets another thread free something large.

@@ -7,6 +7,7 @@
 
 use alloc::vec::Vec;
 
+use crate::config::Flaw;
 use crate::context::Context;
 use crate::ids::NodeId;
 use crate::resp::ArgsBuffer;
@@ -35,7 +36,7 @@ pub(crate) struct Unanswered {
 }
 
 impl Probes {
-    /// The place and the id of a probe. So its refusal says nothing about any command.
+    /// The place and the id of a probe. No command has them, so its refusal affects none.
     pub(crate) const BEYOND: u64 = u64::MAX;
 
     /// A command leaves.
@@ -52,7 +53,7 @@ impl Probes {
         }
         // Short commands are sent again soon enough.
         let is_long = context.config.way_of(sent.bytes as u64) >= silence;
-        if !is_long || now.since(sent.quiet_since) < silence {
+        if !is_long || now.since(sent.quiet_since) < silence || Flaw::NoProbe.active(context.flaw) {
             return None;
         }
         if self.oldest != sent.oldest {

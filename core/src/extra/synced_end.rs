@@ -18,7 +18,7 @@ pub struct SyncedEnd {
 }
 
 impl SyncedEnd {
-    /// Says only that a log has existed. A driver stores it when the log's folder is missing.
+    /// Says only that a log has existed. A driver stores it when all its files are gone.
     pub const FIRST_BYTE: Self = Self { segment: 1, offset: 1 };
 
     /// The segment, and the number of its bytes that are synced.

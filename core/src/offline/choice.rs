@@ -11,7 +11,7 @@ use crate::config::Flaw;
 use crate::ids::{Index, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::placement::Partitioning;
 use crate::quorum::Config;
-use crate::ring::{Ack, Member, NodeRole, Phase, Ring};
+use crate::ring::{Ack, Member, NodeRole, Phase, Ring, State};
 
 /// Where the keys of a partition come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,13 +62,14 @@ pub fn choose(ring: &Ring, surveys: &[(NodeId, &Survey)]) -> Vec<Choice> {
     let eventual = ring.eventual_partitioning().into_iter().flat_map(Partitioning::each_partition);
     // A ring does not learn of a stand-in that is cut off, nor whether a removed node has handed
     // over its writes.
-    let may_have_written = |member: &&Member| {
+    let may_have_written = |(member, state): &&(Member, State)| {
         member.role != NodeRole::Gateway
             && surveys.iter().all(|(at_hand, _)| *at_hand != member.node)
             && !is_planted(Flaw::ExportIgnoresStandIns, surveys)
+            && !(*state == State::Out && is_planted(Flaw::ExportIgnoresRemovedNodes, surveys))
     };
-    let others = ring.members().iter().map(|(member, _)| member).filter(may_have_written);
-    let writers = |id| ring.row(id).nodes().chain(others.clone().map(|member| member.node));
+    let others = ring.members().iter().filter(may_have_written).map(|(member, _)| member.node);
+    let writers = |id| ring.row(id).nodes().chain(others.clone());
     let eventual = eventual.map(|id| Copies::of(id, surveys).choose_all(writers(id)));
     consensus.chain(eventual).collect()
 }

@@ -5,7 +5,7 @@
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::{self, CommandId, Spec};
+use crate::command::{self, Spec, WATCH};
 use crate::config::{Bug, EngineConfig, Flaw, Size, planted};
 use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Forwarded, Kind};
@@ -19,8 +19,6 @@ use crate::replica::{Replica, Waiter, participant, recall};
 use crate::resp::{Args, Proto};
 use crate::ring::Level;
 use crate::time::Stamp;
-
-const WATCH: CommandId = CommandId::named("watch");
 
 /// Operations in one entry, at most. A version has 16 bits for their place.
 const MOST: Size = Size::new(60_000, 3);

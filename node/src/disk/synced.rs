@@ -54,7 +54,7 @@ impl SyncedFile {
     }
 }
 
-/// Whether the folder of an engine has neither files of a log, nor a whole file of this kind.
+/// Whether the folder of an engine has neither a log nor a valid file `synced`.
 pub(super) fn is_blank(folder: &Path) -> bool {
     let has_log = fs::read_dir(folder).map_or_else(
         // Recovery reports a folder that cannot be listed.
@@ -65,9 +65,9 @@ pub(super) fn is_blank(folder: &Path) -> bool {
     !has_log && !fs::read(folder.join(NAME)).is_ok_and(is_whole)
 }
 
-/// Gives each engine a folder with this file in it, before any engine runs. If that `was_done`
-/// before, or an engine has synced its log, a blank folder was lost. Its replacement gets a synced
-/// end, so recovery reports damage.
+/// Gives each engine a folder with the file `synced`, before any engine runs. `was_done`: an
+/// earlier start has done so. A blank folder then counts as lost, as it does beside a synced log.
+/// Its new file has a synced end, so recovery reports damage.
 pub(super) fn prepare_folders(path: &Path, engines: u8, was_done: bool) -> io::Result<()> {
     let folders: Vec<_> = (0..engines).map(|id| path.join(engine_folder(EngineId(id)))).collect();
     let has_run = folders.iter().any(|folder| SyncedFile::in_folder(folder).read().is_some());

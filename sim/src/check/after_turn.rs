@@ -134,10 +134,10 @@ fn follow_log(
         committed_immutable::given_up(change, partition, keep.next(), found);
     }
     // A sole voter may commit and apply its own entries while it recovers.
-    let itself = partition.nodes_where(|it| it.node == partition.replicas[change.place].node);
+    let itself = || partition.nodes_where(|it| it.node == partition.replicas[change.place].node);
     let has_committed = change.fresh
         && new.before > partition.commit()
-        && partition.voters_of(new).is_quorum(itself);
+        && partition.voters_of(new).is_quorum(itself());
     let terms = &mut partition.replicas[change.place].terms;
     if has_committed && terms.at(new.before).is_some() {
         terms.cut(new.before.next());

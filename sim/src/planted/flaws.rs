@@ -131,6 +131,13 @@ const WITNESSES: &[Witness] = &[
     witness!(LongerLeaseUncommitted, "Linearizable", "planted/longer_lease_uncommitted"),
     witness!(SlowParticipantFails, "AsDocumented", "planted/slow_participant_fails"),
     witness!(LostEndIsTorn, "Durable", "planted/lost_end_is_torn"),
+    witness!(WatchBeforeFounding, "StrictlySerializable", "watch_waits_for_the_founding"),
+    witness!(
+        ExportIgnoresRemovedNodes,
+        "ExportFits",
+        "export_may_lack_the_writes_of_a_removed_node"
+    ),
+    witness!(NoProbe, "AsDocumented", "eventual_probe_finds_a_lost_piece"),
 ];
 
 thread_local! {

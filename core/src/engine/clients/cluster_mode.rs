@@ -219,10 +219,12 @@ impl Router {
             // Without a replica here, this node learns the leader only when it forwards a command.
             // So the one that it knows may be long out of date.
             let here = row.voters().contains(&own);
-            let running = row.voters().iter().filter(|node| context.seems_alive(**node)).count();
-            let may_be_led = !here && 2 * running > row.voters().len();
-            whole &=
-                may_be_led || here && (known.is_some() || self.awaits_leader(partition, context));
+            whole &= if here {
+                known.is_some() || self.awaits_leader(partition, context)
+            } else {
+                let running = row.voters().iter().filter(|node| context.seems_alive(**node));
+                2 * running.count() > row.voters().len()
+            };
             let preferred = Some(row.target[0]).filter(|node| !here && row.voters().contains(node));
             let leader = preferred.filter(named).or(known).filter(named).unwrap_or(own);
             let (first, last) = context.partitioning.slots_of(partition);

@@ -72,7 +72,7 @@ use crate::time::{Instant, Span};
 pub(super) use asked::Asked;
 use asked::StoredCommand;
 
-pub(super) const WATCH: CommandId = CommandId::named("watch");
+pub(super) const WATCH: CommandId = crate::command::WATCH;
 const RESET: CommandId = CommandId::named("reset");
 
 /// The clients of one engine, besides their connections in [`crate::session::Sessions`].

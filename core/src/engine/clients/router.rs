@@ -39,7 +39,7 @@ const ARGUMENT_BYTES: usize = 256;
 pub(in crate::engine) struct Router {
     /// By partition: its leader, as far as any engine of this node knows.
     pub(super) leaders: Vec<Option<NodeId>>,
-    /// When partitions that have no leader now have lost theirs.
+    /// For each partition without a leader: when it lost the last one.
     pub(super) vacant_since: BTreeMap<PartitionId, Instant>,
     /// Whether a leader is new. Waiting commands have to ask again.
     pub(super) changed: bool,

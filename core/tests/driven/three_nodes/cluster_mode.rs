@@ -255,3 +255,17 @@ fn leaders_answer_readonly_clients_without_a_change_history() {
     let stale = three.nodes.iter().map(|node| node.engine.counts().stale_reads);
     assert_eq!(stale.sum::<u64>(), 0, "no replica answered a stale read");
 }
+
+#[test]
+fn a_node_without_a_replica_reports_a_lost_majority() {
+    let mut three = Three::with_factor(1, Limits::default(), 1);
+    let partition = three.placement.each_partition().next().expect("there is one");
+    let holder = three.placement.replicas(partition)[0].0 as usize - 1;
+    let other = (holder + 1) % 3;
+    three.turn(other, |turn| turn.client_in_cluster_mode(ClientId(0)));
+    three.run(3_000 * MS);
+    assert!(three.ask(other, &["CLUSTER", "INFO"]).contains("cluster_state:ok"));
+    three.stop(holder);
+    three.run(3_000 * MS);
+    assert!(three.ask(other, &["CLUSTER", "INFO"]).contains("cluster_state:fail"));
+}
