@@ -23,6 +23,7 @@ const FEATURES: &[&str] = &[
     "backups of one moment",
     "the features of 0.3",
     "the features of 0.4",
+    "the features of 0.5",
 ];
 
 /// A level of the protocol. A node that announces none speaks level 0.
@@ -60,6 +61,8 @@ impl Level {
     pub const RELEASE_0_3: Self = Self::of("the features of 0.3");
     /// The same for release 0.4. Only `RING UPGRADE` raises a cluster to it.
     pub const RELEASE_0_4: Self = Self::of("the features of 0.4");
+    /// The same for release 0.5.
+    pub const RELEASE_0_5: Self = Self::of("the features of 0.5");
     /// The highest level that the use of a feature brings. Programs rely on that, so it stays.
     pub(crate) const LAST_ON_USE: Self = Self::RELEASE_0_3;
 

@@ -13,6 +13,7 @@ use crate::options::Options;
 
 const RELEASE_0_2: Level = Level(11);
 const RELEASE_0_3: Level = Level(12);
+const RELEASE_0_4: Level = Level(13);
 
 /// The releases of a run.
 #[derive(Debug)]
@@ -32,7 +33,8 @@ impl Releases {
             0 => RELEASE_0_2,
             1 => Level::FIRST,
             2 => Level((options.seed / 5 % u64::from(Level::SPOKEN.0)) as u8),
-            _ => RELEASE_0_3,
+            3 => RELEASE_0_3,
+            _ => RELEASE_0_4,
         };
         let level = if options.eventual.is_empty() { level } else { level.max(Level::EVENTUAL) };
         // Without an older founder, the cluster is too new for an older node that joins.

@@ -15,7 +15,7 @@ use crate::releases::{KEYSPACES, Unpacked};
 
 /// The lists show a longer value by its hash.
 const LONGEST_VALUE: usize = 500;
-const NEWEST_FORMAT: u32 = 17;
+const NEWEST_FORMAT: u32 = 18;
 
 /// Compares all nodes, and again after `ring upgrade` and a crash.
 pub(super) fn check(unpacked: &Unpacked, nodes: usize, format: u32, expected: &str) {
