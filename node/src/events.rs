@@ -383,6 +383,33 @@ pub(crate) fn report_extra(event: &ExtraEvent, status: &NodeStatus) {
         ExtraEvent::ClientEvicted { address, bytes, .. } => {
             Eviction::Largest.log(address, *bytes as usize);
         }
+        &ExtraEvent::LogSending {
+            partition: PartitionId(partition),
+            to: NodeId(to),
+            bytes,
+            ..
+        } => {
+            tracing::info!(
+                partition,
+                to,
+                bytes,
+                "sends the log on disk to a replica that is behind"
+            );
+        }
+        &ExtraEvent::FeedLacksDisk {
+            partition: PartitionId(partition),
+            to: NodeId(to),
+            bytes,
+            ..
+        } => {
+            tracing::warn!(partition, to, bytes, "needs more disk space to let a replica catch up");
+            status.record_event(format!("has too little disk space to let node {to} catch up"));
+        }
+        &ExtraEvent::ReadFailed { file, offset, .. } => {
+            let file = file_name(file);
+            tracing::warn!(%file, offset, "cannot read a file for a replica, and copies from memory");
+            status.record_event(format!("cannot read {file} at offset {offset}"));
+        }
         other => tracing::warn!(event = ?other, "an engine reports an event without a text"),
     }
 }

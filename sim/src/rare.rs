@@ -87,6 +87,12 @@ crate::tally::counted! {
         PastExportCompared,
         /// An export finishes a transaction across partitions.
         ExportAppliedPiece,
+        /// A leader feeds a follower from its log files.
+        FedFromLogFiles,
+        /// A leader cannot read a file for a follower.
+        ReadFailed,
+        /// A node catches up by a copy, under steady writes and through pauses.
+        CaughtUpByCopy,
     }
 }
 

@@ -57,7 +57,7 @@ impl Digest {
             Hash::default().buffers(&out.sends),
             handoffs,
             Hash::default().buffers(&out.replies).shared(&out.replies).rare(&out.closes),
-            disk,
+            disk.rare(extra.read.as_slice()),
             Hash::default().rare(&out.events).rare(&extra.events),
             requests,
             Hash::default().wake(out.wake_at),

@@ -7,8 +7,8 @@ use driftless_core::VERSION;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The number of the format.
-pub const FORMAT: u32 = 2;
-/// The earlier format, which has only entries. It is read the same way.
+pub const FORMAT: u32 = 3;
+/// The first format, which has only entries. It is read the same way.
 const FORMER_FORMAT: u32 = 1;
 /// The extension of the files.
 pub const EXTENSION: &str = "recording";

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use driftless_core::budget::{Heap, Report};
 use driftless_core::cluster::ClusterTurn;
 use driftless_core::command::connection::{Buffered, Measured, NodeAddress, Saves};
+use driftless_core::extra::ReadToken;
 use driftless_core::resp::{Args, ArgsBuffer, Parsed, parse};
 use driftless_core::ring::Level;
 use driftless_core::room::Capacity;
@@ -117,6 +118,7 @@ pub enum ExtraInput {
     Heap(Box<Heap>),
     PeerRefused(NodeId),
     ClientUnreachable(ClientId),
+    DiskRead(ReadToken, Vec<u8>),
 }
 
 impl ExtraInput {
@@ -129,6 +131,7 @@ impl ExtraInput {
             Self::Heap(ref heap) => turn.heap(**heap),
             Self::PeerRefused(node) => turn.peer_refused(node),
             Self::ClientUnreachable(client) => turn.client_unreachable(client),
+            Self::DiskRead(token, ref bytes) => turn.disk_read(token, bytes),
         }
     }
 }

@@ -212,6 +212,14 @@ pub enum Flaw {
     ExportIgnoresRemovedNodes,
     /// An outbox sends no probe for a long command that has lost its pieces.
     NoProbe,
+    /// A leader gives a copy up as soon as its follower is silent.
+    PauseRestartsCopy,
+    /// Compaction removes the files that a lagging follower needs.
+    NoFileKept,
+    /// A follower gets the first record with the next index, even if it was replaced.
+    ReplacedEntrySent,
+    /// A leader sends the chunks that it reads, whatever their checksums.
+    ReadNotVerified,
 }
 
 impl Flaw {

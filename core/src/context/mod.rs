@@ -4,6 +4,7 @@ mod accesses;
 mod channels;
 mod early;
 mod evict;
+mod journal;
 pub(crate) mod portion;
 mod probes;
 pub(crate) mod read_queue;
@@ -32,7 +33,7 @@ use crate::message::{
 use crate::outputs::{Outputs, Work, WorkDone};
 use crate::peers::Peers;
 use crate::placement::Partitioning;
-use crate::raft::{self, Journal};
+use crate::raft;
 use crate::resp::{Proto, Reply};
 use crate::ring::{Level, Ring};
 use crate::rng::Chance;
@@ -138,49 +139,6 @@ impl Counts {
     pub(crate) fn add_lookups(&mut self, (hits, misses): (u64, u64)) {
         self.hits += hits;
         self.misses += misses;
-    }
-}
-
-/// Nodes delete replicas because of some entries, so no loss of power may take those.
-fn sync_if_needed(wal: &mut Wal, partition: PartitionId, entry: &[u8]) {
-    if partition == PartitionId::RING || crate::entry::needs_sync(entry) {
-        wal.sync_last_entry();
-    }
-}
-
-impl Journal for Wal {
-    fn entry(
-        &mut self,
-        partition: PartitionId,
-        term: Term,
-        index: crate::ids::Index,
-        commit: crate::ids::Index,
-        bytes: &[u8],
-    ) -> u64 {
-        let record = self.entry_after(commit, (partition, term, index), bytes, None);
-        sync_if_needed(self, partition, bytes);
-        record
-    }
-
-    fn shared_entry(
-        &mut self,
-        partition: PartitionId,
-        term: Term,
-        index: crate::ids::Index,
-        commit: crate::ids::Index,
-        bytes: &Arc<Vec<u8>>,
-    ) -> u64 {
-        let record = self.entry_after(commit, (partition, term, index), &[], Some(bytes));
-        sync_if_needed(self, partition, bytes);
-        record
-    }
-
-    fn hard_state(&mut self, partition: PartitionId, term: Term, vote: Option<NodeId>) {
-        Wal::hard_state(self, partition, term, vote);
-    }
-
-    fn repaired(&mut self, partition: PartitionId) {
-        Wal::repaired(self, partition);
     }
 }
 

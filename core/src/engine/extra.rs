@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::config::Fsync;
 use crate::engine::{Engine, Turn};
-use crate::extra::{ExtraEvent, ExtraOutputs, Flush, Rise, SyncedEnd};
+use crate::extra::{ExtraEvent, ExtraOutputs, Flush, ReadToken, Rise, SyncedEnd};
 use crate::ids::ClientId;
 use crate::outputs::Outputs;
 use crate::wal::Padding;
@@ -76,6 +76,14 @@ impl Engine {
 }
 
 impl Turn<'_> {
+    /// The answer to a [`DiskRead`](crate::extra::DiskRead). After an error, `bytes` is what could be
+    /// read, perhaps nothing. The engine checks them, and never stops because of them.
+    pub fn disk_read(&mut self, token: ReadToken, bytes: &[u8]) {
+        if let Engine { shared, partitions, failed: false, .. } = &mut *self.engine {
+            partitions.on_read(token, bytes, &mut shared.context(self.out));
+        }
+    }
+
     /// The driver has sent or dropped `count` more [shared parts](crate::SharedPart) of a client's
     /// replies. Until then they count as memory of clients.
     pub fn shared_sent(&mut self, client: ClientId, count: usize) {

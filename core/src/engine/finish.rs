@@ -104,6 +104,7 @@ impl Engine {
         let Self { shared, partitions, disk, .. } = self;
         let context = &mut shared.context(out);
         partitions.shorten_log(context);
+        partitions.serve_feeds(context);
         self.heartbeats.send_urgent(context);
         context.send_long_messages();
         context.trim_scratch();

@@ -7,6 +7,7 @@ mod clients;
 mod disk;
 mod eventual;
 mod extra;
+mod feed_view;
 mod finish;
 mod handoffs;
 mod heap;
@@ -57,6 +58,7 @@ pub use crate::message::{END_OF_FRAMES, frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::Role;
 pub use crate::session::{AcrossCounts, Kind, Standing};
+pub use feed_view::{Feed, FeedSource};
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};
 pub use view::{

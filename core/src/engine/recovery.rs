@@ -228,6 +228,7 @@ impl Recovery {
         };
         let (mut found, mut wal) = wal.finish(begin);
         wal.set_overlap(extra.syncs_overlap);
+        wal.reads.are_on = extra.reads_files;
         wal.delay_marks(MARK_DELAY);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);

@@ -64,8 +64,8 @@ pub struct ReplicaView<'e> {
     pub matched: &'e [(NodeId, Index)],
     /// The last configuration in its log.
     pub config: &'e Config,
-    engine: &'e Engine,
-    replica: &'e Replica,
+    pub(super) engine: &'e Engine,
+    pub(super) replica: &'e Replica,
 }
 
 impl<'e> ReplicaView<'e> {
@@ -119,7 +119,7 @@ impl<'e> ReplicaView<'e> {
 
     /// The node that gets a snapshot from here.
     pub fn sends_snapshot_to(&self) -> Option<NodeId> {
-        self.replica.snapshot.receiver()
+        self.replica.feeds.receiver()
     }
 
     /// The configuration in force at an index that is in memory.

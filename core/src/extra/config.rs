@@ -34,6 +34,9 @@ pub struct ExtraConfig {
     /// An earlier [`Engine::synced_end`](crate::Engine::synced_end) of the same log. A log that
     /// ends before it is damaged. `None`: a lost end passes for a torn tail.
     pub synced_end: Option<SyncedEnd>,
+    /// Whether the driver answers each [`DiskRead`](super::DiskRead). Leaders then feed lagging
+    /// followers from their files. By default, they use only their memory.
+    pub reads_files: bool,
     /// The active planted bug. Has no effect without the feature `planted`.
     #[cfg_attr(feature = "serde", serde(skip))]
     pub flaw: Flaw,

@@ -3,7 +3,8 @@
 use alloc::borrow::Cow;
 use alloc::string::String;
 
-use crate::ids::{ClientId, Keyspace};
+use crate::ids::{ClientId, Keyspace, NodeId, PartitionId};
+use crate::outputs::FileId;
 use crate::ring::Level;
 use crate::time::WallTime;
 
@@ -25,6 +26,35 @@ pub enum ExtraEvent {
         address: String,
         /// The bytes that it held, including those that it shared with other clients.
         bytes: u64,
+    },
+    /// A leader begins to send a follower the entries that only its files still have.
+    #[non_exhaustive]
+    LogSending {
+        /// The partition.
+        partition: PartitionId,
+        /// The follower.
+        to: NodeId,
+        /// The approximate bytes that it lacks.
+        bytes: u64,
+    },
+    /// A leader has removed files that a follower was reading, because its disk had no room for
+    /// them. The follower gets a new copy.
+    #[non_exhaustive]
+    FeedLacksDisk {
+        /// The partition.
+        partition: PartitionId,
+        /// The follower.
+        to: NodeId,
+        /// The further bytes of disk with which the next try succeeds.
+        bytes: u64,
+    },
+    /// A leader cannot read one of its files for a follower, which gets a copy from memory instead.
+    #[non_exhaustive]
+    ReadFailed {
+        /// The file.
+        file: FileId,
+        /// The offset of the bad record or chunk.
+        offset: u64,
     },
 }
 

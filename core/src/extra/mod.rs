@@ -7,6 +7,7 @@
 
 mod config;
 mod event;
+mod read;
 mod synced_end;
 
 use alloc::vec::Vec;
@@ -15,6 +16,7 @@ use crate::ids::ClientId;
 
 pub use config::{ClientSettings, ExtraConfig};
 pub use event::{ExtraEvent, Flush, Rise};
+pub use read::{DiskRead, ReadToken};
 pub use synced_end::SyncedEnd;
 
 /// The outputs of a turn that [`Outputs`](crate::Outputs) has no field for. The engine keeps them
@@ -27,6 +29,8 @@ pub struct ExtraOutputs {
     /// The clients in [`Outputs::closes`](crate::Outputs::closes) that get an RDB file first. They
     /// have asked for it by SYNC.
     pub rdb_files: Vec<ClientId>,
+    /// A read to carry out. There is none without [`ExtraConfig::reads_files`].
+    pub read: Option<DiskRead>,
 }
 
 impl ExtraOutputs {
@@ -37,5 +41,6 @@ impl ExtraOutputs {
             self.events = Vec::new();
         }
         self.rdb_files.clear();
+        self.read = None;
     }
 }

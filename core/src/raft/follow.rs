@@ -23,6 +23,8 @@ pub(crate) struct Following {
     pub(super) repair_asked: bool,
     /// Damaged: when the replica last reported it to the leader.
     pub(super) told_at: Instant,
+    /// The leader has committed entries beyond `agreed`.
+    trails: bool,
 }
 
 impl Following {
@@ -73,6 +75,7 @@ impl Raft {
         self.following.agreed = self.following.agreed.max(agreed);
         let bound = planted!(self.following.agreed, bug, CommitUnbounded => self.log.last());
         self.commit = self.commit.max(append.commit.min(bound));
+        self.following.trails = append.commit > self.following.agreed;
         self.following.round = self.following.round.max(append.round);
         self.following.reply_due |= append.reply;
         if append.heal > Index(0) && self.damaged {
@@ -80,6 +83,13 @@ impl Raft {
         }
         self.heal_if_whole(context);
         Ok(())
+    }
+
+    /// Whether its leader has committed entries that are not here yet. Then no commit waits for the
+    /// next acknowledgement.
+    #[inline]
+    pub(crate) fn trails(&self) -> bool {
+        self.following.trails
     }
 
     /// Whether this replica follows a node, and has the end of its log from there.

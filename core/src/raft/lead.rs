@@ -171,7 +171,8 @@ impl Raft {
         }
         follower.waiting = false;
         if follower.state != State::Snapshot || self.log.term(follower.matched).is_some() {
-            follower.state = State::Pipeline;
+            let is_held = follower.next > self.log.before();
+            follower.state = if is_held { State::Pipeline } else { State::Files };
         }
         leading.matched[at].1 = follower.counted();
     }
@@ -209,7 +210,7 @@ impl Raft {
         // A late refusal is about entries that both logs share by now.
         let current = match follower.state {
             State::Probe => refusal.refused == follower.next.previous(),
-            State::Pipeline => refusal.refused > follower.matched,
+            State::Pipeline | State::Files => refusal.refused > follower.matched,
             State::Snapshot => false,
         };
         if current && refusal.refused <= follower.matched {
@@ -318,8 +319,8 @@ impl Raft {
         round: u64,
         context: &mut Context<'_, J>,
     ) {
-        if self.log.term(follower.next.previous()).is_none() {
-            follower.state = State::Snapshot;
+        if follower.next <= self.log.before() {
+            self.fall_behind(follower, context.journal);
         }
         match follower.state {
             State::Probe if !follower.waiting && context.peers.alive(follower.node) => {
@@ -338,7 +339,7 @@ impl Raft {
                     self.send_empty(follower, round, context);
                 }
             }
-            State::Probe | State::Snapshot => {
+            State::Probe | State::Files | State::Snapshot => {
                 if follower.round_sent < round {
                     self.send_empty(follower, round, context);
                 }
@@ -358,7 +359,7 @@ impl Raft {
         sent - self.log.position(follower.matched.max(self.log.before())).min(sent)
     }
 
-    fn header(
+    pub(super) fn header(
         &self,
         follower: &mut Progress,
         previous: Index,
@@ -392,6 +393,10 @@ impl Raft {
         let previous = follower.next.previous();
         let mut append = self.header(follower, previous, round, context.now);
         append.reply |= reply;
+        if previous < self.log.before() {
+            let term = context.journal.stored_term(self.partition, previous);
+            append.previous_term = term.expect("otherwise the follower gets a snapshot");
+        }
         let buffer = context.sends.buffer(follower.node.0);
         let start = message::begin_append(buffer, &append);
         let most = context.config.limits.append_bytes;
@@ -418,7 +423,7 @@ impl Raft {
     ) {
         let previous = match follower.state {
             State::Pipeline => follower.next.previous(),
-            State::Probe | State::Snapshot => follower.matched,
+            State::Probe | State::Files | State::Snapshot => follower.matched,
         };
         // All logs share index 0.
         let held = self.log.term(previous).is_some();
@@ -428,39 +433,11 @@ impl Raft {
         self.send_repair(follower, append, context);
     }
 
-    /// The partition no longer sends a snapshot to a node: it gets entries again.
-    pub(crate) fn snapshot_over(&mut self, node: NodeId, now: Instant) {
-        if let Some(follower) = self.leading.as_mut().and_then(|leading| leading.of(node)) {
-            let last = self.log.last();
-            follower.start_over(now);
-            follower.next = last.next();
-        }
-    }
-
-    /// A follower that needs a snapshot. Several take turns: the next one after `last`, in the
-    /// order of nodes.
-    pub(crate) fn wants_snapshot(&self, last: Option<NodeId>, peers: &Peers) -> Option<NodeId> {
-        // An overruled follower will vote only for logs with an entry of this term: one must last.
-        let leading = self.leading.as_ref().filter(|it| self.durable > it.inherited)?;
-        let waits = |follower: &&Progress| {
-            follower.state == State::Snapshot && peers.connected(follower.node)
-        };
-        let waiting = leading.progress.iter().filter(waits).map(|follower| follower.node);
-        waiting.min_by_key(|node| (Some(*node) <= last, *node))
-    }
-
     /// Notes whether another replica should not lead.
     pub(crate) fn bar(&mut self, node: NodeId, barred: bool) {
         if let Some(follower) = self.leading.as_mut().and_then(|leading| leading.of(node)) {
             follower.barred = barred;
         }
-    }
-
-    /// Whether a follower lacks entries that the log has dropped.
-    pub(crate) fn needs_snapshot(&self, node: NodeId) -> bool {
-        let leading = self.leading.as_ref();
-        let needs = |it: &Progress| it.node == node && it.state == State::Snapshot;
-        leading.is_some_and(|leading| leading.progress.iter().any(needs))
     }
 
     /// Whether a follower has reported that it should not lead.

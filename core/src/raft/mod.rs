@@ -18,6 +18,7 @@ mod progress;
 mod repair;
 mod resend;
 mod sole;
+mod stragglers;
 mod term_starts;
 #[cfg(test)]
 mod tests;
@@ -39,6 +40,7 @@ use crate::time::Instant;
 use crate::quorum::{Config, Configs};
 pub(crate) use lead::Leading;
 pub(crate) use log::Log;
+pub(crate) use progress::{Progress, State};
 
 /// The role of a replica in its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,6 +82,10 @@ pub(crate) trait Journal {
     fn hard_state(&mut self, partition: PartitionId, term: Term, vote: Option<NodeId>);
     /// Writes that the replica has been repaired after damage.
     fn repaired(&mut self, partition: PartitionId);
+    /// The term of an entry that memory has dropped, if all later entries can be read again.
+    fn stored_term(&self, _partition: PartitionId, _index: Index) -> Option<Term> {
+        None
+    }
 }
 
 /// The surroundings of a replica during a turn.

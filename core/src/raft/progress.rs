@@ -11,7 +11,9 @@ pub(crate) enum State {
     Probe,
     /// The logs agree: appends do not wait for replies.
     Pipeline,
-    /// It needs entries that the log has dropped: the partition sends it a snapshot.
+    /// The same, but only the files have its next entry: the partition reads it from there.
+    Files,
+    /// It needs entries that are gone, or too many: the partition sends it a snapshot.
     Snapshot,
 }
 
@@ -23,7 +25,7 @@ pub(crate) struct Progress {
     /// `matchIndex`: the last entry that it has acknowledged.
     pub(crate) matched: Index,
     /// `nextIndex`: the next entry to send.
-    pub(super) next: Index,
+    pub(crate) next: Index,
     /// Its commit index, as it has reported, and the newest one sent to it.
     pub(super) commit: Index,
     pub(super) commit_sent: Index,
@@ -45,7 +47,7 @@ pub(crate) struct Progress {
     /// It has committed another entry than this leader has at the same index.
     pub(super) contradicts: bool,
     /// It should not lead: see [`Raft::barred`].
-    pub(super) barred: bool,
+    pub(crate) barred: bool,
 }
 
 impl Progress {

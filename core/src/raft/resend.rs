@@ -50,7 +50,9 @@ impl Raft {
     ) -> Instant {
         let unsent = peers.unsent(follower.node) as u64;
         let probe = if follower.waiting { self.log.length(follower.next) } else { 0 };
-        let bytes = self.in_flight(follower) + probe + unsent;
+        // The partition fits its window for entries from files to what the follower takes.
+        let stored = if follower.state == State::Files { config.limits.in_flight_bytes } else { 0 };
+        let bytes = self.in_flight(follower) + stored as u64 + probe + unsent;
         follower.moved_at.plus(config.timing.resend_every).plus(config.way_of(bytes))
     }
 }

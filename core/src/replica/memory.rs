@@ -35,7 +35,9 @@ impl Replica {
     pub(crate) fn footprint(&self) -> Footprint {
         Footprint {
             log: self.raft.log.bytes() as usize + self.batch.bytes() + self.applying.copied_bytes(),
-            kept: self.store.snapshot_memory() + self.store.memory_of_shadows(),
+            kept: self.store.snapshot_memory()
+                + self.store.memory_of_shadows()
+                + self.feeds.memory(&self.store),
             received: self.snapshot.received().unwrap_or(0),
         }
     }

@@ -14,6 +14,7 @@ mod demand;
 mod drafting;
 mod events;
 mod eviction;
+pub(crate) mod feed;
 pub(crate) mod forwarding;
 mod freshness;
 mod held;
@@ -42,6 +43,7 @@ mod state;
 pub(crate) mod submissions;
 mod touched;
 mod tracking;
+mod transfers;
 mod unclean;
 mod usage;
 mod users;
@@ -66,6 +68,7 @@ pub(crate) use forwarding::Outbox;
 pub(crate) use queries::put_users;
 pub(crate) use recover::{Loss, Restore};
 pub(crate) use scrub::VERIFIED_A_TURN;
+pub(crate) use snapshot::has_room_on_disk;
 pub(crate) use tracking::CHANGES_HOLD;
 
 use apart::LongCommands;
@@ -135,6 +138,7 @@ pub(crate) struct Replica {
     pub(crate) commands: u64,
     pub(crate) demand: demand::Demand,
     pub(crate) snapshot: snapshot::Snapshots,
+    pub(crate) feeds: feed::Feeds,
     scrub: scrub::Scrub,
     /// The data lost to damage, until a snapshot of the rest is on disk.
     loss: Option<Loss>,
@@ -195,14 +199,10 @@ impl Replica {
             commands: 0,
             demand: demand::Demand::default(),
             snapshot: snapshot::Snapshots::default(),
+            feeds: feed::Feeds::default(),
             scrub: scrub::Scrub::default(),
             loss: None,
         }
-    }
-
-    /// Goes on with a snapshot, outside of the end of a turn.
-    pub(crate) fn continue_snapshot(&mut self, context: &mut Context<'_>) {
-        self.work_on_snapshot(context);
     }
 
     /// The state of its consensus.
@@ -274,7 +274,9 @@ impl Replica {
                 raft.on_request_vote_reply(from, vote, &mut context.raft());
             }
             Message::InstallSnapshot(chunk) => self.on_chunk(from, chunk, context)?,
-            Message::InstallSnapshotReply(taken) => self.on_chunk_taken(from, taken, context),
+            Message::InstallSnapshotReply(taken) => {
+                self.feeds.on_reply(from, taken, context.now.mono)
+            }
             Message::TimeoutNow { term, last, .. } => {
                 raft.on_timeout_now(from, *term, *last, &mut context.raft());
             }
@@ -374,10 +376,12 @@ impl Replica {
             self.follow_closing(context);
             self.note_offset(context);
         }
-        self.raft.acknowledge(&mut context.raft());
+        if !feed::holds_back(self, context) {
+            self.raft.acknowledge(&mut context.raft());
+        }
         self.raft.has_duties = self.reads.needs_leader() || self.owes_events(context.flaw);
         self.raft.send_appends(&mut context.raft());
-        self.work_on_snapshot(context);
+        self.continue_snapshot(context);
         self.follow_catch_up();
         self.release_log(context);
         self.store.free(context.config.limits.freed_pages);
@@ -450,8 +454,11 @@ impl Replica {
         if let Some(held) = self.held_deadline(context) {
             sooner(held.max(Instant(now.mono.0 + 1)));
         }
-        if let Some(snapshot) = self.snapshot.deadline(now.mono, config, context.peers) {
+        if let Some(snapshot) = self.snapshot.deadline(context) {
             sooner(snapshot);
+        }
+        if let Some(feed) = self.feeds.deadline(context) {
+            sooner(feed);
         }
         at
     }
@@ -459,7 +466,7 @@ impl Replica {
     /// Frees entries that are on disk and applied, once all reachable followers have them. If the
     /// log is too long, it does not wait for followers.
     fn release_log(&mut self, context: &Context<'_>) {
-        let Context { config, ref peers, .. } = *context;
+        let config = context.config;
         let done = self.settled().0.min(self.raft.durable()).min(self.snapshot.hold());
         let most = config.limits.log_bytes.min(self.memory.portion.kept_log) as u64;
         if !self.raft.leads() {
@@ -470,11 +477,7 @@ impl Replica {
             }
             return;
         }
-        let lags = |node| {
-            let lacks = self.raft.lacks(node).is_some_and(|bytes| bytes > most / 2);
-            lacks && peers.connected(node) && peers.fit(node)
-        };
-        let most = self.snapshot.log_to_hold(most, lags);
+        let most = self.feeds.log_to_hold(most, &self.store, context);
         let too_long = self.raft.log.bytes() > most;
         if planted!(too_long, config.bug, LogKeptForAll => false) {
             self.raft.log.shrink(most / 2, done);

@@ -15,7 +15,6 @@ impl Replica {
         let (lost, led) = (self.raft.leader() == Some(node), self.raft.leads());
         if lost {
             self.raft.leader_lost(&mut context.raft());
-            self.sender_gone(node, context);
         }
         self.forget_clients(node, context);
         // Nothing is sent to the node until it is heard again.
@@ -33,7 +32,7 @@ impl Replica {
     /// A node has begun a new life.
     pub(crate) fn peer_restarted(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
         let lost = self.peer_unfit(node, context);
-        self.sender_gone(node, context);
+        self.snapshot.sender_gone(node, context);
         self.forget_clients(node, context);
         self.link_reset(node, context) || lost
     }

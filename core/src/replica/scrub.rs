@@ -19,6 +19,7 @@ use crate::ids::{Index, NodeId};
 use crate::message::{self, Message};
 use crate::replica::Replica;
 use crate::time::Instant;
+use crate::wal::Follower;
 
 /// Bytes of keys and values that one turn verifies, at most: a tenth of a millisecond.
 pub(crate) const VERIFIED_A_TURN: Size = Size::new(256 << 10, 4 << 10);
@@ -125,7 +126,7 @@ impl Replica {
             return;
         }
         self.raft.bar(from, corrupt);
-        if corrupt && !self.snapshot.repairs(from) {
+        if corrupt && !self.feeds.repairs(from) {
             self.found_wrong(from);
         }
         if same_entry {
@@ -157,7 +158,8 @@ impl Replica {
             }
         }
         for node in wrong {
-            self.snapshot.repair(node);
+            let to = Follower { partition: self.id, node };
+            self.feeds.repair(to, &self.raft, &mut self.store, context);
             let differs = |(other, digest): &(_, _)| *other == node && *digest != self.scrub.digest;
             if self.scrub.others.iter().any(differs) {
                 let index = self.scrub.index;

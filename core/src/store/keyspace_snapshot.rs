@@ -11,7 +11,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
-use crate::ids::Keyspace;
+use crate::ids::{Keyspace, NodeId};
 use crate::store::Version;
 use crate::store::collection::{Layout, verify};
 use crate::store::content::{Body, Content, Kind};
@@ -56,9 +56,11 @@ const MOST_VISITED: usize = 16 << 10;
 
 /// The reader of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Owner {
-    /// The replica, for its disk or a follower.
+pub(crate) enum Owner {
+    /// The replica, for its disk.
     Replica,
+    /// The replica, for the follower at this node.
+    Follower(NodeId),
     /// A backup, which reads the shadow with this name.
     Shadow(u64),
 }
@@ -174,7 +176,7 @@ impl KeyspaceSnapshot {
         waste: &mut Waste,
     ) -> bool {
         // The reader of a shadow holds all chunks until one ends between two entries.
-        if self.owner != Owner::Replica && self.remaining() > 0 {
+        if matches!(self.owner, Owner::Shadow(_)) && self.remaining() > 0 {
             self.saved.write_large(chunk, waste);
             return false;
         }

@@ -55,6 +55,7 @@ use content::Body;
 pub use content::{Content, Kind, WrongType};
 pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};
 pub(crate) use eviction::Candidate;
+pub(crate) use keyspace_snapshot::Owner;
 pub(crate) use locks::{LockSet, Locks};
 pub(crate) use offset::Offset;
 pub(crate) use order::Due;

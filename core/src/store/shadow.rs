@@ -63,7 +63,7 @@ impl Store {
 
     /// Bytes of the old values that a shadow keeps until they are read.
     pub(crate) fn shadow_memory(&self, shadow: u64) -> usize {
-        self.snapshots_of(Owner::Shadow(shadow)).map(|it| it.memory() + it.large_bytes()).sum()
+        self.old_values_of(Owner::Shadow(shadow))
     }
 
     /// The same for all its shadows.

@@ -42,15 +42,25 @@ impl Store {
     /// Begins a snapshot of the current state, which is that after the write `moment`. The snapshot
     /// does not see later writes. Only one snapshot can be in progress.
     pub fn begin_snapshot(&mut self, moment: Version) {
-        assert!(!self.snapshot_in_progress(), "only one snapshot can be in progress");
+        self.begin_snapshot_of(Owner::Replica, moment);
+    }
+
+    /// The same for any owner, beside the snapshots of others.
+    pub(crate) fn begin_snapshot_of(&mut self, owner: Owner, moment: Version) {
+        assert!(self.snapshots_of(owner).next().is_none(), "only one snapshot can be in progress");
         for (keyspace, table) in (0..).map(Keyspace).zip(&mut self.tables) {
-            table.snapshots.push(KeyspaceSnapshot::new(Owner::Replica, keyspace, moment));
+            table.snapshots.push(KeyspaceSnapshot::new(owner, keyspace, moment));
         }
     }
 
     /// Bytes of the old values that the snapshot keeps until they are written.
     pub(crate) fn snapshot_memory(&self) -> usize {
-        self.snapshots_of(Owner::Replica).map(|it| it.memory() + it.large_bytes()).sum()
+        self.old_values_of(Owner::Replica)
+    }
+
+    /// The same for any owner.
+    pub(crate) fn old_values_of(&self, owner: Owner) -> usize {
+        self.snapshots_of(owner).map(|it| it.memory() + it.large_bytes()).sum()
     }
 
     /// Whether a snapshot is in progress.
@@ -71,7 +81,7 @@ impl Store {
         self.tables.iter().flat_map(|table| &table.snapshots).filter(move |it| it.owner == owner)
     }
 
-    pub(super) fn next_chunk(&mut self, owner: Owner, out: &mut Vec<u8>, budget: usize) -> bool {
+    pub(crate) fn next_chunk(&mut self, owner: Owner, out: &mut Vec<u8>, budget: usize) -> bool {
         self.changed = self.all_tables();
         put_u8(out, FORMAT);
         let first = self.snapshots_of(owner).next();
@@ -94,7 +104,7 @@ impl Store {
         self.end_snapshots(Owner::Replica);
     }
 
-    pub(super) fn end_snapshots(&mut self, owner: Owner) {
+    pub(crate) fn end_snapshots(&mut self, owner: Owner) {
         self.changed = self.all_tables();
         self.tables.iter_mut().for_each(|table| table.end_snapshots(|other| other == owner));
     }

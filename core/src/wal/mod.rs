@@ -2,11 +2,15 @@
 //! module encodes what is written and recovers it after a crash. It does not interpret entries.
 #![doc = include_str!("FORMAT.md")]
 
+mod block;
 mod clear;
 mod history;
+mod kept;
 mod load;
 mod padding;
 mod partition;
+mod places;
+mod reads;
 mod record;
 mod recover;
 mod regroup;
@@ -21,9 +25,12 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use block::{Block, Cursor, Unreadable};
 pub(crate) use history::{Logged, NamedSnapshot, each_logged};
+pub(crate) use kept::{KeptRoom, Needs, StoredSnapshot};
 pub(crate) use load::{Loader, LoggedEntry};
 pub use padding::Padding;
+pub(crate) use reads::{Follower, Spot};
 pub use record::VERSION;
 pub use recover::WalRecovery;
 pub use regroup::{RegroupError, Regrouping, SnapshotMove};

@@ -4,6 +4,7 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use super::places::{Placed, Places};
 use super::record::{PartitionState, Position, SnapshotFile};
 use crate::ids::{Index, NodeId, PartitionId, Term};
 
@@ -27,6 +28,7 @@ pub(super) struct PartitionLog {
     terms: Vec<(Index, Term)>,
     /// The highest entry in each segment, oldest segment first.
     highest: VecDeque<(u64, Index)>,
+    pub(super) places: Places,
 }
 
 impl PartitionLog {
@@ -43,11 +45,13 @@ impl PartitionLog {
             last: Index(0),
             terms: Vec::new(),
             highest: VecDeque::new(),
+            places: Places::default(),
         }
     }
 
-    /// Adds an entry that is written to `segment`. Returns the term of the entry before.
-    pub(super) fn append(&mut self, segment: u64, term: Term, index: Index) -> Term {
+    /// Adds an entry. Returns the term of the entry before.
+    pub(super) fn append(&mut self, entry: Placed) -> Term {
+        let Placed { at: Position { segment, .. }, term, index, .. } = entry;
         assert!(index > Index(0), "the first entry has index 1");
         assert!(index <= self.last.next(), "an entry continues the log");
         assert!(
@@ -69,12 +73,14 @@ impl PartitionLog {
             Some(held) if held.0 == segment => held.1 = index,
             _ => self.highest.push_back((segment, index)),
         }
+        self.places.note(entry, previous);
         previous
     }
 
     /// Restarts the log after a snapshot from a leader.
     pub(super) fn restart(&mut self, index: Index, term: Term) {
         self.last = index;
+        self.places = Places::default();
         self.terms.clear();
         self.terms.push((index, term));
     }

@@ -273,13 +273,20 @@ pub(super) fn take(
     let Some(bytes) = usize::try_from(offset).ok().and_then(|at| file.get(at..)) else {
         return Ok(None);
     };
-    let Ok(Some((crc, chain, kind, length))) =
-        take_head(bytes, Position { segment, offset }, chained)
-    else {
+    take_at(bytes, Position { segment, offset }, chained)
+}
+
+/// The same for bytes that begin at a position.
+pub(super) fn take_at(
+    bytes: &[u8],
+    position: Position,
+    chained: bool,
+) -> Result<Option<Framed<'_>>, OtherVersion> {
+    let Ok(Some((crc, chain, kind, length))) = take_head(bytes, position, chained) else {
         return Ok(None);
     };
     let body = &bytes[HEAD..HEAD + length];
-    let end = offset + padded(HEAD + length) as u64;
+    let end = position.offset + padded(HEAD + length) as u64;
     if kind == KIND_HEADER {
         let version = Reader::new(body).u16();
         if let Ok(version) = version

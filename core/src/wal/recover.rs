@@ -494,7 +494,7 @@ impl WalRecovery {
                     Content::Entry(_) if self.mode == Mode::HardStates => {}
                     Content::Entry(head) => {
                         let position = Position { segment: scanned.number, offset: from };
-                        self.partition(head.partition).append(position, head);
+                        self.partition(head.partition).append(position, head, to - from);
                     }
                     Content::Other(at) => self.apply(&scanned.others[at as usize]),
                 },

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use super::load::LoggedEntry;
 use super::partition::PartitionLog;
+use super::places::Placed;
 use super::record::{Hole, Position, SnapshotFile, Tail};
 use super::scan::EntryHead;
 use super::{Entries, Outline, RecoveredPartition};
@@ -48,6 +49,8 @@ pub(super) struct Entry {
     term: Term,
     previous: Term,
     pub(super) position: Position,
+    /// The length of its record.
+    bytes: u64,
 }
 
 impl PartitionReplay {
@@ -68,12 +71,12 @@ impl PartitionReplay {
     }
 
     /// Adds an entry, which replaces those from its index on.
-    pub(super) fn append(&mut self, position: Position, head: EntryHead) {
+    pub(super) fn append(&mut self, position: Position, head: EntryHead, bytes: u64) {
         let EntryHead { term, index, previous, .. } = head;
         while self.entries.last().is_some_and(|last| last.index >= index) {
             self.entries.pop();
         }
-        self.entries.push(Entry { index, term, previous, position });
+        self.entries.push(Entry { index, term, previous, position, bytes });
     }
 
     /// Removes the entries that are void or contained in the snapshot.
@@ -171,7 +174,8 @@ impl PartitionReplay {
             if entry.index > log.last.next() {
                 log.restart(entry.index.previous(), entry.previous);
             }
-            log.append(entry.position.segment, entry.term, entry.index);
+            let &Entry { position: at, term, index, bytes, .. } = entry;
+            log.append(Placed { at, term, index, bytes });
         }
         let [entries, beyond] = self.kept;
         (log.logged, log.durable) = (self.snapshot, self.snapshot);

@@ -10,7 +10,7 @@ use crate::outputs::{DiskBatch, FileId};
 /// Replaces the length of a chunk in the footer.
 const FOOTER: u32 = u32::MAX;
 /// The length and the checksum before a chunk.
-const FRAME_HEAD: usize = 8;
+pub(super) const FRAME_HEAD: usize = 8;
 
 /// A snapshot file that is being written.
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +32,11 @@ impl SnapshotWriter {
     /// The id of the file.
     pub(super) fn file_id(&self) -> FileId {
         self.description.file_id(self.partition)
+    }
+
+    /// The description of the chunks so far.
+    pub(super) fn description(&self) -> SnapshotFile {
+        self.description
     }
 
     /// Bytes written so far.
@@ -193,7 +198,7 @@ pub(super) fn salvage(
 }
 
 /// The chunk with this number, if `bytes` begin with it.
-fn chunk_at<'f>(
+pub(super) fn chunk_at<'f>(
     partition: PartitionId,
     description: &SnapshotFile,
     number: u32,

@@ -221,15 +221,19 @@ impl Wal {
             log.installing -= 1;
         }
         log.trim();
-        let file = replaced.map(|replaced| replaced.file_id(partition));
-        if let Some(file) = file
-            && !self.known_snapshots(partition).any(|snapshot| snapshot.file_id(partition) == file)
-            && !self.is_open(partition, file)
-        {
-            disk.ops.push(DiskOp::Remove { file });
+        if let Some(replaced) = replaced {
+            self.retire_snapshot(partition, replaced, disk);
         }
         self.trim_due = true;
         self.sum_snapshots();
+    }
+
+    /// Removes the file of a replaced snapshot, unless another one has that name by now.
+    pub(super) fn remove_snapshot(&self, id: PartitionId, file: FileId, disk: &mut DiskBatch) {
+        let is_known = self.known_snapshots(id).any(|snapshot| snapshot.file_id(id) == file);
+        if !is_known && !self.is_open(id, file) {
+            disk.ops.push(DiskOp::Remove { file });
+        }
     }
 
     /// The position before which all entries of a partition are void or will be.

@@ -5,7 +5,10 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::kept::Kept;
 use super::partition::PartitionLog;
+use super::places::Placed;
+use super::reads::Reads;
 use super::record::{COPY_DISTANCE, Header, Hole, Position, Record, SnapshotFile, Tail};
 use super::snapshot::SnapshotWriter;
 use super::sync::Syncs;
@@ -80,6 +83,8 @@ pub struct Wal {
     /// Writes of snapshots until then. A disk with snapshots but no log would look as if it had
     /// lost its log.
     pub(super) deferred: DiskBatch,
+    pub(super) kept: Kept,
+    pub(crate) reads: Reads,
 }
 
 /// A completion that waits until the log is durable up to `end`.
@@ -167,8 +172,9 @@ impl Wal {
         self.records += 1;
         let record = self.records;
         self.prepare_segment();
-        let number = self.number;
-        let previous = self.partition(partition).append(number, term, index);
+        let (number, at) = (self.number, self.end());
+        let bytes = shared.map_or(entry.len(), |shared| shared.len()) as u64;
+        let previous = self.partition(partition).append(Placed { at, term, index, bytes });
         self.put_with(
             &Record::Entry { partition, term, index, previous, committed, bytes: entry },
             shared,
@@ -313,6 +319,8 @@ impl Wal {
             trim_due: false,
             begun: false,
             deferred: DiskBatch::default(),
+            kept: Kept::default(),
+            reads: Reads::default(),
         }
     }
 
@@ -548,7 +556,7 @@ impl Wal {
         {
             self.segments.pop_front();
             self.bytes -= bytes;
-            disk.ops.push(DiskOp::Remove { file: FileId::Segment(number) });
+            self.retire_segment(number, bytes, disk);
         }
         self.holes.retain(|hole| hole.segment >= oldest);
     }

@@ -159,6 +159,11 @@ impl Disk for Directory {
         read_piece(&opened, file, from, most)
     }
 
+    fn read_at(&mut self, file: FileId, offset: u64, most: usize) -> io::Result<Vec<u8>> {
+        let opened = File::open(self.path.join(file_name(file)))?;
+        Ok(read_piece(&opened, file, offset, most)?.0.bytes.into_owned())
+    }
+
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.write_pieces(file, offset, &mut [IoSlice::new(bytes)])
     }

@@ -6,6 +6,7 @@ mod keeping;
 pub mod live;
 mod names;
 mod private;
+mod reader;
 mod retention;
 mod stopped;
 mod sweeper;
@@ -28,6 +29,7 @@ pub use directory::Directory;
 pub use keeping::Keeping;
 pub use names::{file_name, parse_name};
 pub use private::{create_directory, private_draft, private_file};
+pub(crate) use reader::FileReader;
 pub(crate) use stopped::engine_folder;
 pub use stopped::{Owner, Stopped, directories_in};
 pub use worker::DiskQueue;
@@ -55,6 +57,11 @@ pub trait Disk: Send {
         _most: usize,
     ) -> io::Result<(FileContent<'static>, bool)> {
         Ok((self.read(file)?, true))
+    }
+    /// Reads at most `most` bytes of a file that is in use, perhaps from a cache.
+    fn read_at(&mut self, file: FileId, offset: u64, most: usize) -> io::Result<Vec<u8>> {
+        let whole = self.read(file)?;
+        Ok(whole.bytes.iter().skip(offset as usize).take(most).copied().collect())
     }
     /// Writes at an offset. The first write creates the file.
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()>;

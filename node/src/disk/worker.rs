@@ -11,7 +11,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use driftless_core::config::Fsync;
-use driftless_core::extra::SyncedEnd;
+use driftless_core::extra::{DiskRead, SyncedEnd};
 use driftless_core::latency::Histogram;
 use driftless_core::ring::Level;
 use driftless_core::{DiskBatch, DiskOp, FileId, Span, SyncToken};
@@ -55,6 +55,8 @@ pub struct DiskQueue {
     room: AtomicU64,
     /// The queue of snapshot files, if they have one of their own.
     snapshots: Option<Arc<Self>>,
+    /// A handle for the thread of a [`FileReader`](super::FileReader), until that starts.
+    reading: Mutex<Option<Box<dyn Disk>>>,
     /// Whether another queue uses the same disk.
     has_sibling: bool,
     /// Whether the calling thread writes the log, and leaves only its syncs to the worker.
@@ -89,8 +91,8 @@ impl DiskQueue {
         fsync: Fsync,
         log_end: Arc<LogEnd>,
     ) -> Arc<Self> {
-        let second = disk.second_handle();
-        let log = Self { log_end, ..Self::in_order(disk) };
+        let (second, reading) = (disk.second_handle(), Mutex::new(disk.second_handle()));
+        let log = Self { log_end, reading, ..Self::in_order(disk) };
         let Some(second) = second else { return Arc::new(log) };
         let snapshots = Some(Arc::new(Self { has_sibling: true, ..Self::in_order(second) }));
         Arc::new(Self {
@@ -120,6 +122,7 @@ impl DiskQueue {
             level,
             room,
             snapshots,
+            reading: Mutex::new(None),
             has_sibling: false,
             writes_at_once,
         }
@@ -203,6 +206,15 @@ impl DiskQueue {
             state.is_awaited = is_busy(&mut state);
             drop(self.idle.wait_timeout_while(state, most, is_busy));
         }
+    }
+
+    pub(super) fn take_reading_handle(&self) -> Option<Box<dyn Disk>> {
+        self.reading.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    /// Carries out a read on the calling thread.
+    pub(super) fn read_at(&self, read: DiskRead) -> io::Result<Vec<u8>> {
+        self.disk()?.read_at(read.file, read.offset, read.length)
     }
 
     /// Duration of the syncs so far.

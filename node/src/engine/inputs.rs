@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use driftless_core::command::connection::{NodeAddress, Saves};
+use driftless_core::extra::ReadToken;
 use driftless_core::ring::Level;
 use driftless_core::{EngineId, Liveness, NodeId, SecretOutcome, Span, SyncToken, WorkDone};
-use driftless_recording::{Input, RecordedTurn};
+use driftless_recording::{ExtraInput, Input, RecordedTurn};
 
 #[derive(Debug, Default)]
 pub(super) struct Inputs {
     pub(super) synced: Vec<SyncToken>,
+    pub(super) read: Option<(ReadToken, Vec<u8>)>,
     pub(super) liveness: Vec<(NodeId, Liveness)>,
     pub(super) handoffs: Vec<(EngineId, Vec<u8>)>,
     pub(super) secrets: Vec<(u64, Option<Vec<SecretOutcome>>)>,
@@ -48,5 +50,22 @@ impl Inputs {
         for done in self.worked.drain(..) {
             turn.work_done(done);
         }
+        if let Some((token, bytes)) = self.read.take() {
+            turn.give_extra(&ExtraInput::DiskRead(token, bytes));
+        }
+    }
+
+    /// Whether any of them needs a turn now.
+    #[inline]
+    pub(super) fn are_due(&self) -> bool {
+        self.retire.is_some()
+            || self.addresses.is_some()
+            || self.saves.is_some()
+            || self.read.is_some()
+            || !(self.synced.is_empty()
+                && self.liveness.is_empty()
+                && self.handoffs.is_empty()
+                && self.secrets.is_empty()
+                && self.worked.is_empty())
     }
 }

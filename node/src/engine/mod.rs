@@ -38,7 +38,7 @@ pub use recover::{plant, recover};
 
 use crate::clock::Clock;
 pub use crate::compat::engine::*;
-use crate::disk::DiskQueue;
+use crate::disk::{DiskQueue, FileReader};
 use crate::error::NodeError;
 use crate::events::{self, PartitionChanges};
 use crate::inbox::Token;
@@ -161,6 +161,7 @@ struct Driver {
     inbox: Arc<Inbox>,
     engines: Vec<Arc<Inbox>>,
     disk: Arc<DiskQueue>,
+    reader: FileReader,
     disk_error: Option<std::io::Error>,
     disk_stopped: bool,
     batching: Batching,
@@ -223,6 +224,7 @@ impl Driver {
             recorder,
             clock: parts.clock,
             acceptor: parts.listener.map(|it| Acceptor::new(it, parts.inbox.ready_queue())),
+            reader: FileReader::new(parts.disk.clone(), parts.inbox.clone()),
             inbox: parts.inbox,
             engines: parts.engines,
             disk: parts.disk,
@@ -344,6 +346,7 @@ impl Driver {
     fn gather_notes(&mut self) -> bool {
         self.inbox.take(&mut self.notes);
         self.peers.refused(self.inbox.take_refusals());
+        self.inputs.read = self.inputs.read.take().or_else(|| self.inbox.take_read());
         for note in self.notes.drain(..) {
             match note {
                 Note::Synced(token) => self.inputs.synced.push(token),
@@ -417,14 +420,7 @@ impl Driver {
             || self.clients.has_input()
             || self.peers.has_input()
             || self.disk_error.is_some()
-            || self.inputs.retire.is_some()
-            || self.inputs.addresses.is_some()
-            || self.inputs.saves.is_some()
-            || !(self.inputs.synced.is_empty()
-                && self.inputs.liveness.is_empty()
-                && self.inputs.handoffs.is_empty()
-                && self.inputs.secrets.is_empty()
-                && self.inputs.worked.is_empty())
+            || self.inputs.are_due()
     }
 
     fn take_turn(&mut self, now: Now) {
@@ -481,6 +477,9 @@ impl Driver {
         let submit = |()| self.disk.submit(&mut self.out.disk, &mut self.inputs.synced);
         if let Err(error) = self.disk.allow(self.engine.stored_level()).and_then(submit) {
             self.disk_error = Some(error);
+        }
+        if let Some(read) = self.engine.extra_outputs().read {
+            self.reader.begin(read);
         }
         self.out.sends.drain(|node, bytes| {
             let traffic = &self.links.traffic;

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use driftless_core::command::connection::{NodeAddress, Saves};
+use driftless_core::extra::ReadToken;
 use driftless_core::ring::Level;
 use driftless_core::{EngineId, Liveness, NodeId, SecretOutcome, SyncToken, WorkDone};
 use tokio::io::DuplexStream;
@@ -94,6 +95,8 @@ pub struct Inbox {
     notes: Mutex<Vec<Note>>,
     /// The nodes whose ports have refused a connection.
     refusals: Mutex<BTreeSet<NodeId>>,
+    /// The result of the one read that an engine has under way.
+    read: Mutex<Option<(ReadToken, Vec<u8>)>>,
     waker: Arc<ReadyWaker>,
     ready_queue: Arc<ReadyQueue>,
     /// Datagrams of gossip so far. They do not wake the engine.
@@ -105,8 +108,8 @@ impl Inbox {
     pub fn new() -> Arc<Self> {
         let ready_queue = Arc::new(ReadyQueue::default());
         let waker = ready_queue.waker(Token::Inbox);
-        let (notes, refusals, datagrams) = Default::default();
-        Arc::new(Self { notes, refusals, waker, ready_queue, datagrams })
+        let (notes, refusals, read, datagrams) = Default::default();
+        Arc::new(Self { notes, refusals, read, waker, ready_queue, datagrams })
     }
 
     /// Leaves a note.
@@ -130,6 +133,17 @@ impl Inbox {
     /// Those nodes since the last call. Call it after [`Inbox::take`].
     pub(crate) fn take_refusals(&self) -> BTreeSet<NodeId> {
         std::mem::take(&mut self.refusals.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Reports the bytes of a read.
+    pub(crate) fn push_read(&self, token: ReadToken, bytes: Vec<u8>) {
+        *self.read.lock().unwrap_or_else(PoisonError::into_inner) = Some((token, bytes));
+        self.waker.notify();
+    }
+
+    /// That read, if it has ended since the last call. Call it after [`Inbox::take`].
+    pub(crate) fn take_read(&self) -> Option<(ReadToken, Vec<u8>)> {
+        self.read.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
     /// Counts a datagram of gossip.

@@ -52,6 +52,7 @@ pub(super) fn extra(settings: &Settings, extras: &Extras, budget: Budget) -> Ext
     clients.sentinel_port = extras.sentinel_port;
     let mut extra = ExtraConfig::default();
     (extra.budget, extra.syncs_overlap, extra.clients) = (budget, true, Some(clients));
+    extra.reads_files = true;
     extra.shares_from = Some(SHARES_FROM);
     extra.shortest_lease = Some(Span::millis(extras.shortest_lease_ms));
     extra

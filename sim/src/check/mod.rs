@@ -69,11 +69,11 @@ pub use answers::{
 pub(crate) use answers::{
     guarded, retry_is_safe, sizes, stays_connected, strictly_serializable, ttl_kept, victims,
 };
+pub(crate) use cluster::{catches_up, older_node, within_budget};
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,
     one_owner, restraint, rings,
 };
-pub(crate) use cluster::{older_node, within_budget};
 pub use consensus::{
     applied_monotonic, best_copy_leads, commit_is_final, committed_immutable, config_overlap,
     damage_remembered, durable_quorum, election_safety, leader_completeness, learner_not_ahead,

@@ -30,6 +30,31 @@ impl Disk {
         self.read(id)
     }
 
+    /// Reads a part of a file as a running node does. An unreadable file has no bytes.
+    pub(crate) fn read_part(&self, id: FileId, offset: usize, most: usize) -> Vec<u8> {
+        let Some(file) = self.files.iter().find(|file| file.id == id && !file.unreadable) else {
+            return Vec::new();
+        };
+        let mut part = file.seen().iter().skip(offset).take(most).copied().collect();
+        for write in &file.pending {
+            let start = write.offset as usize;
+            let (from, to) = (start.max(offset), (start + write.bytes.len()).min(offset + most));
+            if from < to {
+                put(&mut part, from - offset, &write.bytes[from - start..to - start]);
+            }
+        }
+        part
+    }
+
+    /// Bytes of all files, without the zeros ahead of the log.
+    pub(crate) fn recorded_bytes(&self) -> u64 {
+        let size = |file: &File| {
+            let writes = file.pending.iter().filter(|write| !write.is_padding);
+            writes.map(|it| it.offset + it.bytes.len() as u64).fold(file.synced as u64, u64::max)
+        };
+        self.files.iter().map(size).sum()
+    }
+
     /// For a planted bug: the unsynced writes can be read, but never become durable.
     pub(crate) fn skip_syncs(&mut self) {
         for file in self.files.iter_mut().filter(|file| !file.pending.is_empty()) {

@@ -12,6 +12,7 @@ mod length;
 mod modelled;
 mod pressure;
 mod scripts;
+mod slow_links;
 mod small;
 pub mod stream;
 mod streams;
@@ -34,6 +35,9 @@ use crate::queue::{MS, SECOND, Time};
 /// The configuration of a seed.
 pub fn draw(seed: u64) -> Options {
     let root = Seed::from_number(seed);
+    if let Some(options) = slow_links::draw(&mut Chance::new(root, stream::SLOW_LINKS), seed) {
+        return options;
+    }
     let shape = &mut Chance::new(root, stream::SHAPE);
     let nodes = pick(shape, &[3, 3, 3, 3, 3, 5, 5, 5, 5, 5, 5, 5, 4, 4, 1, 2, 7, 7]);
     let mut options = Options::quiet(seed, nodes);

@@ -28,6 +28,10 @@ pub const FSYNC: u64 = 12;
 pub const LARGE: u64 = 13;
 /// Whether syncs overlap.
 pub(crate) const OVERLAP: u64 = 100;
+/// Whether the seed has slow links, and which.
+pub(crate) const SLOW_LINKS: u64 = 760;
+/// Which node has to catch up over them.
+pub(crate) const CATCH_UP: u64 = 761;
 /// Whether workers use a stream.
 pub const STREAMS: u64 = 50;
 /// Events at the end of leases.

@@ -21,6 +21,8 @@ pub(crate) enum SimEvent {
     Synced { node: u8, thread: u8, boot: u32, token: SyncToken },
     /// The thread of a disk has been woken.
     Worker { node: u8, thread: u8, boot: u32 },
+    /// A read returns.
+    Read { node: u8, thread: u8, boot: u32 },
     /// A write or sync returns an error.
     DiskError { node: u8, thread: u8, boot: u32 },
     /// Passwords have been hashed.
@@ -51,6 +53,7 @@ impl SimEvent {
                 | Self::Wake { .. }
                 | Self::Synced { .. }
                 | Self::Worker { .. }
+                | Self::Read { .. }
                 | Self::DiskError { .. }
                 | Self::Secrets { .. }
                 | Self::Worked { .. }

@@ -17,6 +17,7 @@ pub(crate) mod memory_corruption;
 pub(crate) mod node;
 mod passwords;
 mod process;
+pub(crate) mod reads;
 pub(crate) mod releases;
 pub(crate) mod reports;
 pub(crate) mod setup;

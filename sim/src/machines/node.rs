@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use driftless_core::cluster::Cluster;
+use driftless_core::extra::ReadToken;
 use driftless_core::{
     ClientId, Engine, EngineId, Instant, Liveness, NodeId, Now, Scans, SecretOutcome, SyncToken,
     Work, WorkDone,
@@ -13,6 +14,7 @@ use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::hash::ByteHash;
 use crate::machines::disks::Worker;
+use crate::machines::reads::Reader;
 use crate::machines::reports::Reported;
 use crate::pool::Pool;
 use crate::queue::Time;
@@ -81,6 +83,7 @@ pub(crate) struct Thread {
     pub(crate) disk: Disk,
     /// The threads that carry out the engine's disk operations.
     pub(crate) worker: Worker,
+    pub(crate) reader: Reader,
     pub(crate) inbox: VecDeque<Input>,
 
     /// Whether bytes were waiting to be sent at the last turn.
@@ -135,6 +138,7 @@ pub(crate) struct Gossip {
 #[derive(Debug)]
 pub(crate) enum Input {
     Synced(SyncToken),
+    Read(ReadToken, Vec<u8>),
     Failed,
     Liveness(NodeId, Liveness),
     Reset(NodeId),
@@ -159,9 +163,10 @@ impl Input {
     /// Number of bytes that a turn has to read.
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            Self::Bytes(_, bytes, _) | Self::Handoff(_, bytes) | Self::Request(_, bytes) => {
-                bytes.len()
-            }
+            Self::Bytes(_, bytes, _)
+            | Self::Read(_, bytes)
+            | Self::Handoff(_, bytes)
+            | Self::Request(_, bytes) => bytes.len(),
             _ => 0,
         }
     }
@@ -231,6 +236,7 @@ impl Thread {
             engine: None,
             disk: Disk::default(),
             worker: Worker::default(),
+            reader: Reader::default(),
             inbox: VecDeque::new(),
 
             sends: false,

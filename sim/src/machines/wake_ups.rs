@@ -27,6 +27,7 @@ pub(crate) mod tag {
     pub(crate) const WAKE: u8 = 12;
     pub(crate) const SECRETS: u8 = 13;
     pub(crate) const WORK: u8 = 14;
+    pub(crate) const READ: u8 = 15;
 }
 
 impl Context<'_> {

@@ -81,6 +81,8 @@ pub(crate) struct Nemesis {
     next_leader_retires: bool,
     /// The limit of memory that a scenario has set.
     limit: Option<Limit>,
+    /// The room on all disks, if a scenario or a final check has set it.
+    pub(crate) disk: Option<u64>,
     /// After this number of messages, the kind of the next one is lost for this long.
     loses_kind: Option<(u64, Time)>,
     /// The fault that it draws at the moment.

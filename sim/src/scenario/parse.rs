@@ -11,7 +11,7 @@ use super::{Error, settings};
 use crate::network::{Links, MOST_NODES, NetworkSettings};
 use crate::queue::{MS, SECOND, Time};
 use crate::settings::Value as _;
-use crate::world::{self, NodeFault, Stock, Stop, World};
+use crate::world::{self, Absence, NodeFault, Stock, Stop, World};
 
 pub(super) type Parsed<T> = Result<T, String>;
 
@@ -112,6 +112,10 @@ impl Parser<'_> {
             "upgrade" => Action::Apply(world::Action::Upgrade),
             "export" => self.export()?,
             "visit" => self.visit()?,
+            "catch-up" => self.catch_up()?,
+            "limit-disks" => {
+                number(&self.word()?).map(|it| on_world(move |world| world.limit_disks(it)))?
+            }
             _ if lasts => {
                 self.words = tokens(&text.replace(',', " , "));
                 self.lasting_fault(&verb)?
@@ -229,6 +233,20 @@ impl Parser<'_> {
         Ok(Action::Fill { client, count, bytes, at_once })
     }
 
+    fn catch_up(&mut self) -> Parsed<Action> {
+        let target = self.target()?;
+        self.expect("after")?;
+        let absence = match self.word()?.as_str() {
+            "short-absence" => Absence::Short,
+            "long-absence" => Absence::Long,
+            "wipe" => Absence::Wipe,
+            other => {
+                return Err(format!("expected short-absence, long-absence or wipe, not `{other}`"));
+            }
+        };
+        Ok(on_node(target, move |world, node| world.catch_up(node, absence)))
+    }
+
     fn sides(&mut self) -> Parsed<Vec<Side>> {
         let mut sides = vec![self.side()?];
         while self.optional("|") {
@@ -260,6 +278,7 @@ impl Parser<'_> {
         let fault = match self.word()?.as_str() {
             name if let Some(how) = damage(name) => return Ok(Action::Damage { target, how }),
             "stall" => NodeFault::StallDisk(span(&self.word()?)?),
+            "bad-read" => return Ok(on_node(target, World::spoil_next_read)),
             "copy" => NodeFault::CopyDisk,
             "sync-error" => NodeFault::SyncError,
             "no-space" => NodeFault::NoSpace,

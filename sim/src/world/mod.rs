@@ -30,6 +30,7 @@ macro_rules! clients {
     };
 }
 
+mod catch_up;
 mod delegates;
 mod eventual;
 mod faults;
@@ -67,6 +68,7 @@ use crate::world::turn::Turns;
 pub use crate::machines::counts::Counts;
 pub(crate) use crate::nemesis::action::{Action, LinkFault, NodeFault};
 pub use crate::workload::eventual::KEYSPACES as EVENTUAL_KEYSPACES;
+pub(crate) use catch_up::Absence;
 pub use eventual::Stock;
 pub use process::Stop;
 
@@ -247,6 +249,9 @@ impl World {
             }
             SimEvent::Worker { node, thread, boot } => {
                 context!(self).worker_woken(node.into(), thread.into(), boot);
+            }
+            SimEvent::Read { node, thread, boot } => {
+                context!(self).end_read(node.into(), thread.into(), boot);
             }
             SimEvent::Secrets { node, thread, boot } => {
                 self.machines.secrets_done(node.into(), thread.into(), boot);

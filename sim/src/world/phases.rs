@@ -14,6 +14,7 @@ use crate::trace::{Kind, Party, tell};
 use crate::workload::mixed::not_served;
 use crate::workload::queues::waits_until_end;
 use crate::world::World;
+use crate::world::catch_up::check_catch_up;
 use crate::world::faults::accepted_loss::accept_loss;
 use crate::world::faults::lasting::{abandon_some, leave_links_broken, lose_datagrams};
 use crate::world::faults::long_split::split_for_long;
@@ -63,6 +64,7 @@ impl World {
         });
         self.settle();
         check_restraint(self);
+        check_catch_up(self);
         check_memory(self);
         accept_loss(self);
         lose_majority(self);

@@ -41,6 +41,10 @@ impl Player<'_, '_> {
                 self.hash.number(tag::INPUT, token.0);
                 self.turn.disk_synced(token);
             }
+            Input::Read(token, bytes) => {
+                self.hash.bytes(tag::READ, (0, 0), &bytes);
+                self.turn.disk_read(token, &bytes);
+            }
             Input::Failed => {
                 self.hash.number(tag::INPUT, 1 << 56);
                 self.turn.disk_failed();

@@ -86,6 +86,7 @@ impl World {
         let mut extra = ExtraConfig::default();
         extra.budget = within_budget::limit(within_budget::of_process(limits), limits);
         extra.syncs_overlap = self.options.disk.snapshot_sync() > 0;
+        extra.reads_files = extra.syncs_overlap;
         extra.shares_from = limits.shares_entries.then_some(SHARES_FROM);
         // Other leases keep their length, so that faults can aim at their end.
         extra.shortest_lease =

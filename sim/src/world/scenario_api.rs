@@ -111,6 +111,16 @@ impl World {
         if no_space { faults.fail_write = true } else { faults.fail_sync = true }
     }
 
+    /// Lets the next read of each engine of a node return wrong bits.
+    pub(crate) fn spoil_next_read(&mut self, node: usize) {
+        self.machines.nodes[node].threads.iter_mut().for_each(|it| it.reader.fails_next = true);
+    }
+
+    /// Gives the disks of all nodes this many bytes.
+    pub(crate) fn limit_disks(&mut self, bytes: u64) {
+        self.nemesis.disk = Some(bytes);
+    }
+
     /// The state of another node in the view of a node.
     pub fn opinion(&self, node: usize, other: usize) -> Option<Liveness> {
         let machine = self.machines.nodes[node].gossip.machine.as_ref()?;

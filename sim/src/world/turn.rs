@@ -45,6 +45,8 @@ pub(super) struct Turns {
     pub(super) last_commits: Vec<u64>,
     /// The most bytes of answers that a snapshot has carried. They travel in one message.
     answers_in_snapshots: usize,
+    /// The copies that leaders have begun.
+    pub(super) copies: u64,
 }
 
 impl World {
@@ -154,7 +156,10 @@ impl World {
         bytes +=
             out.replies.filled().map(|(client, _)| out.replies.whole(client).len()).sum::<usize>();
         for event in &out.events {
-            if let Event::SnapshotSending { partition, .. } = *event {
+            // A copy may come from a snapshot on disk.
+            if let Event::SnapshotSending { partition, .. }
+            | Event::SnapshotMade { partition, .. } = *event
+            {
                 let answers =
                     self.machines.view(node, partition).map_or(0, |view| view.answer_bytes());
                 self.turns.answers_in_snapshots = self.turns.answers_in_snapshots.max(answers);
@@ -213,6 +218,7 @@ impl World {
             self.nemesis.trigger_on_append(node, &mut context!(self));
             context!(self).carry_out_disk(node, thread, &out.disk);
         }
+        context!(self).carry_out_extra(node, thread);
         let wake = out.wake_at.map(|(at, _)| at);
         self.hash.number(tag::WAKE, wake.map_or(0, |at| at.0));
         self.machines.nodes[node].threads[thread].wake = wake;
@@ -290,6 +296,7 @@ impl World {
                 Event::PeerMalformed { from } => malformed = Some(from.0 as usize - 1),
                 Event::Leading { .. } => self.counts.elections += 1,
                 Event::SnapshotMade { .. } => self.counts.snapshots += 1,
+                Event::SnapshotSending { .. } => self.turns.copies += 1,
                 Event::SnapshotInstalled { .. } => self.counts.installs += 1,
                 Event::TornTail { .. } => self.counts.torn += 1,
                 Event::Damaged { .. } => self.counts.damage += 1,

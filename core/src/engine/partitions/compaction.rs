@@ -4,7 +4,6 @@
 use crate::config::Size;
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
-use crate::ids::PartitionId;
 use crate::room::Occupancy;
 
 /// Files of less than this part of the disk are not worth an early snapshot.
@@ -29,6 +28,7 @@ impl Partitions {
             partition.replica.as_ref().is_some_and(|it| it.operation_bytes() >= LARGE_WRITE)
         });
         self.cheap_log = LOG_TO_KEYS * with_large_writes.map(Partition::data).sum::<u64>();
+        self.fit_kept_files(room, context);
         self.replace_outdated_snapshot(room, context);
         if context.books.budget().process().is_some() && !context.wal.has_snapshot_under_way() {
             self.shorten_replay(context);
@@ -65,20 +65,11 @@ impl Partitions {
             self.begin_snapshot(id, context);
         }
     }
-
-    /// Whether the disk can hold a new snapshot of a partition. A write that fails would stop the
-    /// node, and then no client could delete a key.
-    pub(super) fn has_room_for_snapshot(&self, id: PartitionId, context: &Context<'_>) -> bool {
-        let Some(room) = context.peers.rooms.of(context.config.node) else { return true };
-        let free = room.disk.saturating_sub(room.used.files());
-        let fits_alone = || self.get(id).is_some_and(|partition| partition.data() < free);
-        room.used.data < free || (!context.wal.has_snapshot_under_way() && fits_alone())
-    }
 }
 
 impl Partition {
     /// Bytes of the keys of its replica.
-    fn data(&self) -> u64 {
+    pub(super) fn data(&self) -> u64 {
         let eventual = || Some(self.eventual.as_ref()?.replica()?.crdt().live_memory());
         let consensus = self.replica.as_ref().map(|replica| replica.store.live_memory());
         consensus.or_else(eventual).unwrap_or(0) as u64

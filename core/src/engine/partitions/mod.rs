@@ -2,6 +2,7 @@
 
 mod compaction;
 mod events;
+mod feeding;
 pub(super) mod leads;
 mod partition;
 pub(super) mod rebalance;
@@ -18,7 +19,7 @@ use crate::eventual::EventualPartition;
 use crate::ids::{NodeId, PartitionId};
 use crate::message::{Answer, Forward};
 use crate::placement::Partitioning;
-use crate::replica::{Replica, forwarding};
+use crate::replica::{Replica, forwarding, has_room_on_disk};
 use crate::time::Instant;
 use crate::wal::Durable;
 
@@ -44,6 +45,7 @@ pub(super) struct Partitions {
     log_limit: u64,
     /// Bytes of log that are cheaper to keep than to replace by snapshots.
     cheap_log: u64,
+    keeping: feeding::Keeping,
     pub(super) shadows: shadows::Shadows,
     pub(super) stranded: forwarding::Stranded,
 }
@@ -402,7 +404,7 @@ impl Partitions {
 
     #[cold]
     fn begin_snapshot(&mut self, id: PartitionId, context: &mut Context<'_>) {
-        if !self.has_room_for_snapshot(id, context) {
+        if !has_room_on_disk(self.get(id).map_or(0, Partition::data), context) {
             return;
         }
         let eventual = self.get_mut(id).and_then(|partition| partition.eventual.as_mut());

@@ -12,7 +12,7 @@ use crate::message::{self, InstallSnapshot, Message};
 use crate::outputs::Buffers;
 use crate::peers::Peers;
 use crate::quorum::Config;
-use crate::raft::{Context, Leading, Raft};
+use crate::raft::{Context, Leading, Progress, Raft, State};
 use crate::rng::{Chance, Seed};
 use crate::time::{Instant, Span, Stamp};
 
@@ -193,7 +193,9 @@ impl Node {
 
     /// Sends a snapshot to a follower that the log cannot help. It is one message without keys.
     fn send_snapshot(&mut self) {
-        let Some(to) = self.raft.wants_snapshot(None, &self.peers) else { return };
+        let needs_one = |it: &&Progress| it.state == State::Snapshot;
+        let first = self.raft.stragglers(&self.peers).find(needs_one).map(|it| it.node);
+        let Some(to) = first.filter(|_| self.raft.may_send_snapshots()) else { return };
         let (term, index) = (self.raft.term(), self.raft.commit());
         if self.snapshot.replace((to, term, index)) == Some((to, term, index)) {
             return;

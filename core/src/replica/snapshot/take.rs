@@ -4,16 +4,56 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::Taking;
+use super::Snapshots;
 use crate::bytes::Malformed;
-use crate::config::planted;
+use crate::config::{EngineConfig, planted};
 use crate::context::Context;
 use crate::event::Event;
-use crate::ids::{Index, NodeId, Term};
+use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::message::{self, InstallSnapshot, InstallSnapshotReply, Message};
+use crate::raft::Raft;
 use crate::replica::Replica;
 use crate::replica::freshness::Freshness;
 use crate::replica::state::Snapshot;
+use crate::store::Store;
+use crate::time::{Instant, Span};
+
+/// The periods of [`Silence`] after which a snapshot is given up: over a minute in all, or a few in a
+/// row while its sender is in reach. That leader has then given it up itself.
+const MOST_PERIODS: u32 = 48;
+const MOST_PERIODS_IN_REACH: u32 = 4;
+
+/// A snapshot that this replica takes in.
+#[derive(Debug)]
+pub(super) struct Taking {
+    partition: PartitionId,
+    from: NodeId,
+    term: Term,
+    run: u32,
+    pub(super) index: Index,
+    index_term: Term,
+    pub(super) force: bool,
+    /// The number of the next chunk, and the one that the sender has last been asked for.
+    next: u32,
+    asked: u32,
+    /// The answer to the last chunk is due, but the disk is busy.
+    owes: bool,
+    pub(super) snapshot: Snapshot,
+    /// All chunks are here, and on their way to the disk.
+    pub(super) complete: bool,
+    pub(super) silence: Silence,
+    /// Chunks after a gap, by number, and whether each is the last. Without them, every chunk that
+    /// overtakes another would be lost and sent again.
+    ahead: BTreeMap<u32, (Vec<u8>, bool)>,
+}
+
+/// The time since the last chunk. It counts periods, so that a pause of this process is only one.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Silence {
+    since: Instant,
+    periods: u32,
+    periods_in_reach: u32,
+}
 
 impl Replica {
     /// Takes a chunk of a snapshot from a leader.
@@ -27,171 +67,17 @@ impl Replica {
             self.raft.tell_term(from, &mut context.raft());
             return Ok(());
         }
-        if chunk.number == 0 && !self.takes(from, chunk) {
-            // A repeated snapshot may be older than the last one made here, and the log between
-            // them is gone.
-            let newest = context.wal.snapshot_index(self.id).max(self.snapshot.newest);
-            if chunk.force && newest > chunk.index {
-                if planted!(true, context.config.bug, OldKeysRefusedSilently => false) {
-                    self.reply(from, (chunk.term, chunk.run), 0, true, context);
-                }
-                return Ok(());
-            }
-            self.begin_taking(from, chunk, context);
-        }
-        if !self.takes(from, chunk) {
-            if chunk.number > 0 {
-                // This process lacks the earlier chunks, so the leader has to begin again.
-                self.reply(from, (chunk.term, chunk.run), 0, false, context);
-            }
+        if !self.snapshot.admits(from, chunk, &mut self.raft, &mut self.store, context) {
             return Ok(());
         }
         // A deposed leader first applies what is committed, because its clients need the replies.
         let owes_replies =
             !self.waiters.is_empty() && self.applied < self.raft.commit() && !self.is_corrupt();
-        let taking = self.snapshot.taking.as_mut().expect("it takes this snapshot");
-        taking.heard_at = context.now.mono;
         if self.memory.portion.lacks_snapshot_room || chunk.done && owes_replies {
             // The leader sends the chunk again, and later a new snapshot, which may be smaller.
             return Ok(());
         }
-        if chunk.number > taking.next {
-            taking.keep(chunk, context.config.limits.snapshot_bytes);
-        } else if chunk.number == taking.next && !taking.complete {
-            self.add_chunk(chunk.bytes, chunk.done, context)?;
-            while let Some((bytes, done)) = self.snapshot.taking.as_mut().and_then(Taking::kept) {
-                self.add_chunk(&bytes, done, context)?;
-            }
-        }
-        if let Some(taking) = &mut self.snapshot.taking {
-            taking.owes = true;
-        }
-        self.tell_taken(context);
-        Ok(())
-    }
-
-    /// Adds the next chunk of the snapshot on its way in.
-    fn add_chunk(
-        &mut self,
-        bytes: &[u8],
-        done: bool,
-        context: &mut Context<'_>,
-    ) -> Result<(), Malformed> {
-        let taking = self.snapshot.taking.as_mut().expect("it takes a snapshot");
-        taking.snapshot.add(taking.next, bytes)?;
-        if done && !taking.snapshot.store.is_loaded() {
-            return Err(Malformed);
-        }
-        taking.next += 1;
-        taking.complete = done;
-        let (force, index, index_term) = (taking.force, taking.index, taking.index_term);
-        context.wal.snapshot_chunk(self.id, bytes, &mut context.out.disk);
-        if done {
-            // Newer entries may have arrived meanwhile. The snapshot must not void them.
-            let news = self.raft.snapshot_is_news(index, index_term, context.config.bug);
-            let late = !force && !news;
-            if planted!(late, context.config.bug, SnapshotVoidsNewer => false) {
-                self.snapshot.taking = None;
-                context.wal.abort_snapshot(self.id, &mut context.out.disk);
-                return Ok(());
-            }
-            if !force {
-                let floor = self.raft.next_vote_floor(context.config.bug);
-                context.wal.raise_vote_floor(self.id, floor);
-            }
-            self.raft.installing = !force;
-            context.wal.end_snapshot(self.id, !force, &mut context.out.disk);
-        }
-        Ok(())
-    }
-
-    /// Asks the sender of a snapshot for the next chunk, once the disk has room for it.
-    pub(super) fn tell_taken(&mut self, context: &mut Context<'_>) {
-        let Some(taking) = self.snapshot.taking.as_mut().filter(|taking| taking.owes) else {
-            return;
-        };
-        if taking.complete || context.wal.snapshot_has_room(self.id) {
-            taking.owes = false;
-            let (from, snapshot, next) = (taking.from, (taking.term, taking.run), taking.next);
-            self.reply(from, snapshot, next, false, context);
-        }
-    }
-
-    fn reply(
-        &self,
-        to: NodeId,
-        (term, run): (Term, u32),
-        wanted: u32,
-        refused: bool,
-        context: &mut Context<'_>,
-    ) {
-        let reply = InstallSnapshotReply { partition: self.id, term, run, wanted, refused };
-        message::send(&mut context.out.sends, to.0, &Message::InstallSnapshotReply(reply));
-    }
-
-    /// Whether a chunk belongs to the snapshot on its way in.
-    fn takes(&self, from: NodeId, chunk: &InstallSnapshot<'_>) -> bool {
-        self.snapshot.taking.as_ref().is_some_and(|taking| {
-            (taking.from, taking.term, taking.run) == (from, chunk.term, chunk.run)
-        })
-    }
-
-    fn begin_taking(
-        &mut self,
-        from: NodeId,
-        chunk: &InstallSnapshot<'_>,
-        context: &mut Context<'_>,
-    ) {
-        let busy = self.snapshot.taking.as_ref().is_some_and(|taking| taking.complete);
-        let held = self.raft.log.term(chunk.index) == Some(chunk.index_term);
-        let news = if chunk.force {
-            held
-        } else {
-            self.raft.snapshot_is_news(chunk.index, chunk.index_term, context.config.bug)
-        };
-        if busy || !news {
-            return;
-        }
-        let own = self.snapshot.making.take().is_some_and(|making| making.to.is_none());
-        let partial = self.snapshot.taking.take().is_some();
-        if own || partial {
-            context.wal.abort_snapshot(self.id, &mut context.out.disk);
-        }
-        self.store.abort_snapshot();
-        // A snapshot on disk of the same index may hold the wrong keys.
-        context.wal.begin_snapshot(self.id, chunk.index, chunk.index_term, chunk.force);
-        let config = self.raft.config().clone();
-        self.snapshot.taking = Some(Taking {
-            from,
-            term: chunk.term,
-            run: chunk.run,
-            index: chunk.index,
-            index_term: chunk.index_term,
-            force: chunk.force,
-            next: 0,
-            owes: false,
-            snapshot: Snapshot::empty(context.config, config),
-            complete: false,
-            heard_at: context.now.mono,
-            ahead: BTreeMap::new(),
-        });
-    }
-
-    /// Drops a snapshot on its way in if its term is over, if entries have made it superfluous, or
-    /// if no more of it comes.
-    pub(super) fn drop_stale_taking(&mut self, context: &mut Context<'_>) {
-        let term = self.raft.term();
-        let commit = self.raft.commit();
-        let (overruled, bug) = (self.raft.overruled(), context.config.bug);
-        let stale = |taking: &mut Taking| {
-            let superfluous = commit >= taking.index && !taking.force && !overruled;
-            let superfluous = planted!(superfluous, bug, SnapshotDropsNewer => false);
-            let silent = taking.until(context.config) <= context.now.mono;
-            !taking.complete && (taking.term != term || superfluous || silent)
-        };
-        if self.snapshot.taking.take_if(stale).is_some() {
-            context.wal.abort_snapshot(self.id, &mut context.out.disk);
-        }
+        self.snapshot.take_chunk(chunk, &mut self.raft, context)
     }
 
     /// A snapshot is on disk and named in the log. Installs it if it came from a leader.
@@ -207,7 +93,7 @@ impl Replica {
         };
         let overruled = self.raft.overruled();
         self.raft.installing = false;
-        let Taking { mut snapshot, force, index_term: term, .. } = taking;
+        let Taking { mut snapshot, force, index_term: term, .. } = *taking;
         let right = snapshot.has_right_keys();
         let Snapshot { store, answers, config, stamp, .. } = snapshot;
         if force {
@@ -241,21 +127,189 @@ impl Replica {
         self.log_clock.replace(self.last_stamp(), context.now.mono);
         context.out.events.push(Event::SnapshotInstalled { partition: self.id, index });
     }
+}
 
-    /// Drops an incomplete snapshot, because its sender is gone.
-    pub(crate) fn sender_gone(&mut self, node: NodeId, context: &mut Context<'_>) {
-        let partial = self
-            .snapshot
-            .taking
-            .take_if(|taking| taking.from == node && !taking.complete)
-            .is_some();
-        if partial {
-            context.wal.abort_snapshot(self.id, &mut context.out.disk);
+impl Snapshots {
+    /// Asks for more chunks, or drops the snapshot on its way in: if its term is over, if entries
+    /// have made it superfluous, or if no more of it comes.
+    pub(in crate::replica) fn review_taking(&mut self, raft: &Raft, context: &mut Context<'_>) {
+        let Some(taking) = &mut self.taking else { return };
+        let superfluous = raft.commit() >= taking.index && !taking.force && !raft.overruled();
+        let superfluous = planted!(superfluous, context.config.bug, SnapshotDropsNewer => false);
+        let is_over = taking.term != raft.term() || superfluous;
+        if !taking.complete && (is_over || taking.silence.is_too_long(taking.from, context)) {
+            self.abort_taking(context);
+        } else {
+            taking.ask_for_more(context);
+        }
+    }
+
+    /// Drops an incomplete snapshot from a node that has restarted.
+    pub(in crate::replica) fn sender_gone(&mut self, node: NodeId, context: &mut Context<'_>) {
+        if self.taking.as_ref().is_some_and(|taking| taking.from == node && !taking.complete) {
+            self.abort_taking(context);
+        }
+    }
+
+    /// Whether a chunk belongs to the snapshot on its way in. A first chunk may begin a new one.
+    fn admits(
+        &mut self,
+        from: NodeId,
+        chunk: &InstallSnapshot<'_>,
+        raft: &mut Raft,
+        store: &mut Store,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let is_same =
+            |it: &&mut Box<Taking>| (it.from, it.term, it.run) == (from, chunk.term, chunk.run);
+        if let Some(taking) = self.taking.as_mut().filter(is_same) {
+            taking.silence = Silence::begin(context.now.mono);
+            return true;
+        }
+        let InstallSnapshot { partition, term, run, index, index_term, force, .. } = *chunk;
+        let anew = InstallSnapshotReply { partition, term, run, wanted: 0, refused: false };
+        if chunk.number > 0 {
+            // This process lacks the earlier chunks, so the leader has to begin again.
+            reply(from, anew, context);
+            return false;
+        }
+        // A repeated snapshot may be older than the last one made here, and the log between them is
+        // gone.
+        if force && context.wal.snapshot_index(partition).max(self.newest) > index {
+            if planted!(true, context.config.bug, OldKeysRefusedSilently => false) {
+                reply(from, InstallSnapshotReply { refused: true, ..anew }, context);
+            }
+            return false;
+        }
+        let is_news = if force {
+            raft.log.term(index) == Some(index_term)
+        } else {
+            raft.snapshot_is_news(index, index_term, context.config.bug)
+        };
+        if !is_news || self.taking.as_ref().is_some_and(|taking| taking.complete) {
+            return false;
+        }
+        self.abort_taking(context);
+        if let Some(saving) = self.saving.take() {
+            saving.chunks.abort(store);
+            context.wal.abort_snapshot(partition, &mut context.out.disk);
+        }
+        // A snapshot on disk of the same index may hold the wrong keys.
+        context.wal.begin_snapshot(partition, index, index_term, force);
+        self.taking = Some(Box::new(Taking::begin(from, chunk, raft, context)));
+        true
+    }
+
+    /// Takes a chunk of the snapshot on its way in.
+    fn take_chunk(
+        &mut self,
+        chunk: &InstallSnapshot<'_>,
+        raft: &mut Raft,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        let taking = self.taking.as_mut().expect("it takes this snapshot");
+        taking.owes = true;
+        if chunk.number > taking.next {
+            taking.keep(chunk, context.config.limits.snapshot_bytes);
+        } else if chunk.number == taking.next && !taking.complete {
+            taking.add(chunk.bytes, chunk.done, context)?;
+            while let Some((bytes, done)) = taking.kept() {
+                taking.add(&bytes, done, context)?;
+            }
+            if taking.complete && !taking.finish(raft, context) {
+                self.abort_taking(context);
+                return Ok(());
+            }
+        } else if chunk.number <= taking.asked && !context.wal.snapshot_has_room(taking.partition) {
+            // The leader repeats itself, and must not take a slow disk for a refusal.
+            taking.ask(taking.asked, context);
+        }
+        taking.ask_for_more(context);
+        Ok(())
+    }
+
+    fn abort_taking(&mut self, context: &mut Context<'_>) {
+        if let Some(taking) = self.taking.take() {
+            context.wal.abort_snapshot(taking.partition, &mut context.out.disk);
         }
     }
 }
 
 impl Taking {
+    fn begin(
+        from: NodeId,
+        chunk: &InstallSnapshot<'_>,
+        raft: &Raft,
+        context: &Context<'_>,
+    ) -> Self {
+        Self {
+            partition: chunk.partition,
+            from,
+            term: chunk.term,
+            run: chunk.run,
+            index: chunk.index,
+            index_term: chunk.index_term,
+            force: chunk.force,
+            next: 0,
+            asked: 0,
+            owes: false,
+            snapshot: Snapshot::empty(context.config, raft.config().clone()),
+            complete: false,
+            silence: Silence::begin(context.now.mono),
+            ahead: BTreeMap::new(),
+        }
+    }
+
+    /// Adds the next chunk.
+    fn add(
+        &mut self,
+        bytes: &[u8],
+        done: bool,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        self.snapshot.add(self.next, bytes)?;
+        if done && !self.snapshot.store.is_loaded() {
+            return Err(Malformed);
+        }
+        self.next += 1;
+        self.complete = done;
+        context.wal.snapshot_chunk(self.partition, bytes, &mut context.out.disk);
+        Ok(())
+    }
+
+    /// Completes the file after the last chunk. Returns false if newer entries have arrived
+    /// meanwhile, which the snapshot must not void.
+    fn finish(&self, raft: &mut Raft, context: &mut Context<'_>) -> bool {
+        let bug = context.config.bug;
+        let is_late = !raft.snapshot_is_news(self.index, self.index_term, bug) && !self.force;
+        if planted!(is_late, bug, SnapshotVoidsNewer => false) {
+            return false;
+        }
+        if !self.force {
+            context.wal.raise_vote_floor(self.partition, raft.next_vote_floor(bug));
+        }
+        raft.installing = !self.force;
+        context.wal.end_snapshot(self.partition, !self.force, &mut context.out.disk);
+        true
+    }
+
+    /// Asks the sender for the next chunk, once the disk has room for it.
+    fn ask_for_more(&mut self, context: &mut Context<'_>) {
+        if self.owes && (self.complete || context.wal.snapshot_has_room(self.partition)) {
+            (self.owes, self.asked) = (false, self.next);
+            self.ask(self.next, context);
+        }
+    }
+
+    fn ask(&self, wanted: u32, context: &mut Context<'_>) {
+        let Self { partition, term, run, .. } = *self;
+        reply(
+            self.from,
+            InstallSnapshotReply { partition, term, run, wanted, refused: false },
+            context,
+        );
+    }
+
     /// Keeps a chunk that has overtaken others, up to a limit in bytes.
     fn keep(&mut self, chunk: &InstallSnapshot<'_>, most: usize) {
         let kept: usize = self.ahead.values().map(|(bytes, _)| bytes.len()).sum();
@@ -268,4 +322,29 @@ impl Taking {
     fn kept(&mut self) -> Option<(Vec<u8>, bool)> {
         self.ahead.remove(&self.next)
     }
+}
+
+impl Silence {
+    fn begin(now: Instant) -> Self {
+        Self { since: now, periods: 0, periods_in_reach: 0 }
+    }
+
+    /// The end of this period, in which a leader repeats a chunk at least once.
+    pub(super) fn until(self, config: &EngineConfig) -> Instant {
+        let way = config.way_of(config.limits.snapshot_bytes as u64);
+        self.since.plus(Span(4 * (config.timing.resend_every.0 + way.0)))
+    }
+
+    fn is_too_long(&mut self, sender: NodeId, context: &Context<'_>) -> bool {
+        if self.until(context.config) <= context.now.mono {
+            let in_reach = context.peers.connected(sender);
+            self.periods_in_reach = if in_reach { self.periods_in_reach + 1 } else { 0 };
+            (self.since, self.periods) = (context.now.mono, self.periods + 1);
+        }
+        self.periods >= MOST_PERIODS || self.periods_in_reach >= MOST_PERIODS_IN_REACH
+    }
+}
+
+fn reply(to: NodeId, reply: InstallSnapshotReply, context: &mut Context<'_>) {
+    message::send(&mut context.out.sends, to.0, &Message::InstallSnapshotReply(reply));
 }

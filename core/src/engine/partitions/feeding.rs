@@ -1,0 +1,92 @@
+//! What the [feeds](crate::replica::feed) of an engine share: its reads, and the room for the files
+//! that it keeps for them.
+
+use crate::context::Context;
+use crate::engine::partitions::{Partition, Partitions};
+use crate::extra::ReadToken;
+use crate::room::Occupancy;
+use crate::time::Instant;
+use crate::wal::{Block, KeptRoom, Needs};
+
+/// Kept files leave this part of the disk free, for the writes until they are removed.
+const FREE_PART: u64 = 32;
+
+/// The state of the files that are kept for followers.
+#[derive(Debug)]
+pub(super) struct Keeping {
+    /// Bytes that all files of this engine may take.
+    room: u64,
+    /// When to ask the replicas again what they need.
+    review_at: Instant,
+}
+
+impl Default for Keeping {
+    fn default() -> Self {
+        Self { room: u64::MAX, review_at: Instant(0) }
+    }
+}
+
+impl Partitions {
+    /// Ends a turn: asks for the next read, and removes the kept files that can go.
+    #[inline]
+    pub(in crate::engine) fn serve_feeds(&mut self, context: &mut Context<'_>) {
+        // Two blocks fill the smallest window.
+        context.extra.read = context.wal.reads.request(context.config.limits.snapshot_bytes / 2);
+        if context.wal.keeps_files() {
+            self.review_kept_files(context);
+        }
+    }
+
+    /// Gives the result of a read to all feeds that wait for a part of it.
+    pub(in crate::engine) fn on_read(
+        &mut self,
+        token: ReadToken,
+        bytes: &[u8],
+        context: &mut Context<'_>,
+    ) {
+        let Some(spot) = context.wal.reads.end(token, bytes) else { return };
+        let block = Block::new(spot, bytes);
+        for follower in context.wal.reads.take_served(&block) {
+            self.with_replica(follower.partition, context, |replica, context| {
+                replica.on_read(follower.node, &block, context);
+            });
+        }
+    }
+
+    /// Gives this engine a part of the free disk, by its part of the keys.
+    pub(super) fn fit_kept_files(&mut self, room: &Occupancy, context: &Context<'_>) {
+        let free = (room.disk - room.disk / FREE_PART).saturating_sub(room.used.files());
+        let data = self.data().min(room.used.data);
+        let part = (u128::from(free) * u128::from(data)).checked_div(room.used.data.into());
+        let part = part.map_or(free / u64::from(context.config.engines), |part| part as u64);
+        self.keeping.room = part.saturating_add(context.wal.bytes() + context.wal.snapshot_bytes());
+    }
+
+    #[cold]
+    fn review_kept_files(&mut self, context: &mut Context<'_>) {
+        let (config, now) = (context.config, context.now.mono);
+        // A driver that reports a capacity knows of a volume that has grown since the start.
+        let has_capacity = context.peers.rooms.of(config.node).is_some();
+        let files = if has_capacity { self.keeping.room } else { config.limits.volume_bytes };
+        if now < self.keeping.review_at && !context.wal.must_release(files) {
+            return;
+        }
+        self.keeping.review_at = now.plus(config.timing.heartbeat_every);
+        let mut needs = Needs::default();
+        for replica in self.replicas() {
+            replica.feeds.add_needs(
+                replica.id,
+                (replica.raft(), &replica.store),
+                &mut needs,
+                context,
+            );
+        }
+        let absent = self.data().max(config.limits.wal_bytes);
+        context.wal.release(&needs, KeptRoom { files, absent }, &mut context.out.disk);
+    }
+
+    /// Bytes of the keys of all replicas.
+    fn data(&self) -> u64 {
+        self.iter().map(Partition::data).sum()
+    }
+}

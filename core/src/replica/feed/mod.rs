@@ -1,0 +1,441 @@
+#![doc = include_str!("README.md")]
+
+mod brake;
+mod copy;
+mod flow;
+mod log;
+mod source;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use crate::budget::Holder;
+use crate::config::{EngineConfig, Flaw, planted};
+use crate::context::Context;
+use crate::extra::ExtraEvent;
+use crate::ids::{Index, NodeId, PartitionId, Term};
+use crate::message::InstallSnapshotReply;
+use crate::peers::Peers;
+use crate::raft::{Progress, Raft, State};
+use crate::replica::snapshot::{Contents, has_room_on_disk};
+use crate::store::Store;
+use crate::time::{Instant, Span};
+use crate::wal::{Block, Follower, Needs, Spot, Unreadable, Wal};
+
+pub(super) use brake::holds_back;
+
+use copy::{Copy, End};
+use flow::Flow;
+use log::LogFeed;
+use source::Source;
+
+/// A silent follower keeps its feed for this many [`resend_every`](crate::config::Timing): a minute.
+const PATIENCE: u64 = 240;
+/// A log of this many [`log_bytes`](crate::config::Limits) is cheap, however few the keys are.
+const CHEAP_LOGS: u64 = 4;
+/// A replica of at most this part of [`log_bytes`](crate::config::Limits) is copied from memory.
+const SMALL_PART: u64 = 8;
+/// A snapshot is too old for a copy if the log behind it exceeds this part of the keys.
+const STALE_PART: u64 = 4;
+
+/// The feeds of a leader.
+#[derive(Debug, Default)]
+pub(crate) struct Feeds {
+    list: Vec<Feed>,
+    /// The term in which they began.
+    term: Term,
+    /// The number of copies begun so far.
+    runs: u32,
+}
+
+/// What a leader does for one follower, until its memory has all that the follower lacks.
+#[derive(Debug)]
+struct Feed {
+    to: Follower,
+    log: LogFeed,
+    copy: Option<Box<Copy>>,
+    flow: Flow,
+    /// Whether the follower's keys are wrong, so that it needs a copy whatever its log has.
+    needs_repair: bool,
+    uses_files: bool,
+    /// Whether it has finished a copy, so that the log behind that is worth more.
+    has_copied: bool,
+    /// See [`ExtraEvent::FeedLacksDisk`].
+    lacks_disk_bytes: u64,
+}
+
+/// The parts of a replica that its feeds use.
+pub(super) struct Leader<'a> {
+    pub(super) raft: &'a mut Raft,
+    pub(super) contents: Contents<'a>,
+    /// The replicas that share the memory of the node.
+    pub(super) replicas: u64,
+    /// Set by a feed that needs a new snapshot on disk.
+    pub(super) wants_snapshot: bool,
+}
+
+/// How far a follower has come.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Standing {
+    pub(crate) taken_bytes: u64,
+    /// The rest of its copy, and the entry at which that ends.
+    pub(crate) copy: Option<(u64, Index)>,
+    pub(crate) lacks_disk_bytes: u64,
+}
+
+impl Feeds {
+    /// Whether [`Feeds::advance`] has anything to do.
+    #[inline]
+    pub(super) fn are_due(&self, raft: &Raft, peers: &Peers) -> bool {
+        !self.list.is_empty() || raft.stragglers(peers).next().is_some()
+    }
+
+    /// Begins, continues and ends feeds. Each turn does a small part.
+    pub(super) fn advance(&mut self, leader: &mut Leader<'_>, context: &mut Context<'_>) {
+        self.begin_term(leader.raft, leader.contents.store, context);
+        let nodes: Vec<_> = leader.raft.stragglers(context.peers).map(|it| it.node).collect();
+        for node in nodes {
+            self.open(
+                Follower { partition: leader.contents.partition, node },
+                leader.raft,
+                context,
+            );
+        }
+        self.list.retain_mut(|feed| {
+            let goes_on = feed.advance(leader, &mut self.runs, context);
+            if !goes_on {
+                feed.end(leader.contents.store, context);
+            }
+            goes_on
+        });
+    }
+
+    /// A follower's keys are wrong, so it gets a copy even if its log is complete.
+    pub(super) fn repair(
+        &mut self,
+        to: Follower,
+        raft: &Raft,
+        store: &mut Store,
+        context: &mut Context<'_>,
+    ) {
+        self.begin_term(raft, store, context);
+        let feed = self.open(to, raft, context);
+        feed.needs_repair |= !feed.copy.as_ref().is_some_and(|copy| copy.is_repair());
+    }
+
+    /// Whether a follower gets a copy because its keys are wrong, now or soon.
+    pub(super) fn repairs(&self, node: NodeId) -> bool {
+        let has_copy = |feed: &Feed| feed.copy.as_ref().is_some_and(|copy| copy.is_repair());
+        self.of(node).is_some_and(|feed| feed.needs_repair || has_copy(feed))
+    }
+
+    /// Takes the number of the chunk that a follower waits for.
+    pub(super) fn on_reply(&mut self, from: NodeId, reply: &InstallSnapshotReply, now: Instant) {
+        let feed = self.list.iter_mut().find(|feed| feed.to.node == from);
+        if let Some(Feed { copy: Some(copy), flow, .. }) = feed {
+            copy.on_reply(reply, flow, now);
+        }
+    }
+
+    /// Takes the bytes that were read for a follower. Returns false if they show a bad file.
+    pub(super) fn on_read(
+        &mut self,
+        node: NodeId,
+        block: &Block<'_>,
+        raft: &mut Raft,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let is_current = raft.leading_term() == Some(self.term);
+        let feed = self.list.iter_mut().find(|feed| feed.to.node == node && is_current);
+        let Some(feed) = feed else { return true };
+        let read = match feed.copy.as_mut().filter(|copy| !copy.is_repair()) {
+            Some(copy) => copy.on_read(block, context),
+            None => feed.log.on_read(feed.to, block, &mut feed.flow, raft, context),
+        };
+        if read == Err(Unreadable) {
+            let Spot { file, offset } = block.spot;
+            context.extra.events.push(ExtraEvent::ReadFailed { file, offset });
+            feed.uses_files = false;
+        }
+        read.is_ok()
+    }
+
+    /// Adds the files that the followers of this replica need, if it leads.
+    pub(crate) fn add_needs(
+        &self,
+        id: PartitionId,
+        (raft, store): (&Raft, &Store),
+        needs: &mut Needs,
+        context: &Context<'_>,
+    ) {
+        let Some(leading) = raft.leading().filter(|_| !Flaw::NoFileKept.active(context.flaw))
+        else {
+            return;
+        };
+        for follower in &leading.progress {
+            let feed = self.of(follower.node).filter(|_| self.term == raft.term());
+            let is_active =
+                feed.is_some_and(|it| it.flow.has_moved(patience(context.config), context));
+            let copy = feed.and_then(|feed| feed.copy.as_deref()).filter(|it| !it.is_repair());
+            if let Some(copy) = copy {
+                copy.file().inspect(|file| needs.add_snapshot(*file));
+                needs.add_log(context.wal, id, copy.index(), is_active);
+            } else if follower.state != State::Snapshot {
+                // A follower that has not replied may lack more, but hardly less.
+                let least = lacks(id, raft, follower.next.previous(), context.wal);
+                if is_active || least <= cheap_log(store, context.config) {
+                    needs.add_log(context.wal, id, follower.matched, is_active);
+                }
+            }
+        }
+    }
+
+    /// The bytes of log to hold in memory, instead of `most`: without files, a follower needs the
+    /// entries behind its copy from there.
+    #[inline]
+    pub(super) fn log_to_hold(&self, most: u64, store: &Store, context: &Context<'_>) -> u64 {
+        let waits = |feed: &Feed| {
+            let has_copied =
+                planted!(feed.has_copied, context.config.bug, LogDroppedAfterSnapshot => false);
+            !feed.uses_files
+                && (has_copied || feed.copy.is_some())
+                && feed.is_present(context.peers)
+        };
+        if self.list.iter().any(waits) {
+            most.saturating_mul(CHEAP_LOGS).max(store.live_memory() as u64)
+        } else {
+            most
+        }
+    }
+
+    /// Bytes of the old values that copies from memory keep until they are sent.
+    pub(super) fn memory(&self, store: &Store) -> usize {
+        self.list.iter().filter_map(|feed| feed.copy.as_ref()).map(|it| it.memory(store)).sum()
+    }
+
+    /// A follower that a copy is on its way to.
+    pub(crate) fn receiver(&self) -> Option<NodeId> {
+        self.list.iter().find(|feed| feed.copy.is_some()).map(|feed| feed.to.node)
+    }
+
+    /// How far a follower has come, if it has a feed.
+    pub(crate) fn standing(&self, node: NodeId) -> Option<Standing> {
+        self.of(node).map(|feed| Standing {
+            taken_bytes: feed.flow.taken_bytes(),
+            copy: feed.copy.as_ref().map(|copy| (copy.left_bytes(), copy.index())),
+            lacks_disk_bytes: feed.lacks_disk_bytes,
+        })
+    }
+
+    #[inline]
+    pub(super) fn deadline(&self, context: &Context<'_>) -> Option<Instant> {
+        self.list.iter().map(|feed| feed.flow.wake(context)).min()
+    }
+
+    /// Ends the feeds of an earlier term.
+    fn begin_term(&mut self, raft: &Raft, store: &mut Store, context: &mut Context<'_>) {
+        if raft.leading_term() != Some(self.term) {
+            self.list.drain(..).for_each(|mut feed| feed.end(store, context));
+            self.term = raft.term();
+        }
+    }
+
+    fn open(&mut self, to: Follower, raft: &Raft, context: &Context<'_>) -> &mut Feed {
+        let place = self.list.iter().position(|feed| feed.to == to).unwrap_or_else(|| {
+            self.list.push(Feed {
+                to,
+                log: LogFeed::default(),
+                copy: None,
+                flow: Flow::new(raft, context),
+                needs_repair: false,
+                uses_files: context.wal.reads.are_on,
+                has_copied: false,
+                lacks_disk_bytes: 0,
+            });
+            self.list.len() - 1
+        });
+        &mut self.list[place]
+    }
+
+    fn of(&self, node: NodeId) -> Option<&Feed> {
+        self.list.iter().find(|feed| feed.to.node == node)
+    }
+}
+
+impl Feed {
+    /// Returns whether the follower still needs it.
+    fn advance(
+        &mut self,
+        leader: &mut Leader<'_>,
+        runs: &mut u32,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let Follower { partition, node } = self.to;
+        let is_gone = !self.is_present(context.peers)
+            && !self.flow.has_moved(patience(context.config), context);
+        if is_gone || leader.raft.follower(node).is_none() {
+            return false;
+        }
+        self.flow.begin_turn(context);
+        self.review_copy(leader, context);
+        self.review_log(leader, context);
+        if self.copy.is_none() && context.peers.connected(node) {
+            self.begin_copy(leader, runs, context);
+        }
+        let follower = *leader.raft.follower(node).expect("it was a follower a moment ago");
+        let for_log = self.log.advance(partition, &follower, &mut self.flow, context);
+        let copy = self.copy.as_mut();
+        let for_copy = copy.and_then(|copy| copy.advance(leader, &mut self.flow, context));
+        context.wal.reads.want(self.to, for_copy.or(for_log));
+        let is_near = |bytes| bytes <= context.config.limits.log_bytes as u64 / 2;
+        let has_caught_up =
+            follower.state == State::Pipeline && leader.raft.lacks(node).is_some_and(is_near);
+        !has_caught_up || self.copy.is_some() || self.needs_repair
+    }
+
+    /// Ends the copy if the follower has it, or if it is of no use any more.
+    fn review_copy(&mut self, leader: &mut Leader<'_>, context: &mut Context<'_>) {
+        let (Some(copy), Follower { partition, node }) = (&self.copy, self.to) else { return };
+        let (raft, store) = (&mut *leader.raft, &mut *leader.contents.store);
+        let follower = raft.follower(node).expect("a feed has a follower");
+        let behind = lacks(partition, raft, copy.index(), context.wal);
+        let waits = self.is_present(context.peers)
+            || (copy.memory(store) as u64 <= small_bytes(leader.replicas, context)
+                && !Flaw::PauseRestartsCopy.active(context.flaw));
+        let is_of_use = waits
+            && (self.uses_files || copy.file().is_none())
+            && (copy.is_repair() || behind <= 2 * cheap_log(store, context.config));
+        let end = copy.end(follower, raft, context).or((!is_of_use).then_some(End::GivenUp));
+        let Some(end) = end else { return };
+        if follower.state == State::Snapshot && !copy.is_repair() {
+            raft.snapshot_over(node, context.now.mono);
+        }
+        self.has_copied = end == End::Taken;
+        if end == End::Removed {
+            self.note_removal(store, context);
+        }
+        self.end(store, context);
+    }
+
+    /// Gives up the log if a copy is cheaper.
+    fn review_log(&mut self, leader: &mut Leader<'_>, context: &mut Context<'_>) {
+        let (Follower { partition, node }, store) = (self.to, &*leader.contents.store);
+        let follower = *leader.raft.follower(node).expect("a feed has a follower");
+        if follower.state == State::Files {
+            // A feed that has begun gets more room, so that a burst of writes does not undo it.
+            let times = if self.has_copied || self.log.has_begun() { 2 } else { 1 };
+            let bytes = lacks(partition, leader.raft, follower.next.previous(), context.wal);
+            let is_cheap = bytes <= times * cheap_log(store, context.config);
+            // Wrong keys need a copy anyway.
+            if !is_cheap || !self.uses_files || follower.barred {
+                self.log = LogFeed::default();
+                leader.raft.demand_snapshot(node);
+            } else if self.log.begin() {
+                context.extra.events.push(ExtraEvent::LogSending { partition, to: node, bytes });
+            }
+        } else if follower.state == State::Snapshot && core::mem::take(&mut self.log).has_begun() {
+            let has_moved = self.flow.has_moved(patience(context.config), context);
+            if has_moved && follower.matched > Index(0) {
+                self.note_removal(store, context);
+            }
+        }
+    }
+
+    /// The files that the follower was reading have given way.
+    fn note_removal(&mut self, store: &Store, context: &mut Context<'_>) {
+        // Writes that are slower than the follower add less log during a copy than it has bytes.
+        let bytes = (store.live_memory() as u64).max(context.config.limits.segment_bytes);
+        let Follower { partition, node } = self.to;
+        self.lacks_disk_bytes = bytes;
+        context.extra.events.push(ExtraEvent::FeedLacksDisk { partition, to: node, bytes });
+    }
+
+    fn begin_copy(&mut self, leader: &mut Leader<'_>, runs: &mut u32, context: &mut Context<'_>) {
+        let follower = *leader.raft.follower(self.to.node).expect("a feed has a follower");
+        let source = match follower.state {
+            State::Snapshot if leader.raft.may_send_snapshots() => {
+                self.choose_source(&follower, leader, context)
+            }
+            State::Pipeline if self.needs_repair => {
+                // A new leader may have applied fewer entries than the follower's own snapshot
+                // holds. To replace that snapshot would leave a gap on the follower's disk.
+                let inherited = leader.raft.leading().map(|leading| leading.inherited);
+                let has_applied = leader.contents.settled.map(|(index, _)| index) >= inherited;
+                has_applied.then(|| Source::of_memory(self.to.node, leader)).flatten()
+            }
+            State::Probe | State::Pipeline | State::Files | State::Snapshot => None,
+        };
+        let Some(source) = source else { return };
+        let (term, is_repair) = (leader.raft.term(), follower.state == State::Pipeline);
+        *runs = runs.wrapping_add(1);
+        self.copy = Some(Box::new(Copy::begin(self.to, term, *runs, source, is_repair, context)));
+        (self.needs_repair, self.has_copied) = (false, false);
+        self.flow = Flow::new(leader.raft, context);
+    }
+
+    /// The source of a copy, unless that has to wait.
+    fn choose_source(
+        &self,
+        follower: &Progress,
+        leader: &mut Leader<'_>,
+        context: &Context<'_>,
+    ) -> Option<Source> {
+        let (id, raft, wal) = (self.to.partition, &*leader.raft, &*context.wal);
+        let data = leader.contents.store.live_memory() as u64;
+        if self.uses_files && data > small_bytes(leader.replicas, context) {
+            let newest = wal.stored_snapshots(id).next();
+            let fresh = (data / STALE_PART).max(context.config.limits.log_bytes as u64);
+            let usable = newest.filter(|snapshot| {
+                let (index, term) = snapshot.last();
+                let is_fresh = !snapshot.is_complete || lacks(id, raft, index, wal) <= fresh;
+                is_fresh && index >= follower.next && term_at(id, raft, index, wal) == Some(term)
+            });
+            if let Some(snapshot) = usable {
+                return Some(Source::of_file(&snapshot, data));
+            }
+            let (settled, _) = leader.contents.settled?;
+            let is_newer = newest.map_or(Index(0), |snapshot| snapshot.last().0) < settled;
+            if is_newer && has_room_on_disk(data, context) {
+                leader.wants_snapshot = true;
+                return None;
+            }
+        }
+        Source::of_memory(self.to.node, leader)
+    }
+
+    fn end(&mut self, store: &mut Store, context: &mut Context<'_>) {
+        self.copy.take().inspect(|copy| copy.release(store));
+        context.wal.reads.want(self.to, None);
+    }
+
+    /// Whether the follower is in reach, and its disk answers.
+    fn is_present(&self, peers: &Peers) -> bool {
+        peers.connected(self.to.node) && peers.fit(self.to.node)
+    }
+}
+
+/// The approximate bytes of the entries after `index`, as far as memory or files have them.
+pub(crate) fn lacks(id: PartitionId, raft: &Raft, index: Index, wal: &Wal) -> u64 {
+    let in_memory = raft.log.bytes_after(index.max(raft.log.before()));
+    if index < raft.log.before() { wal.stored_bytes(id, index).max(in_memory) } else { in_memory }
+}
+
+/// The term of an entry, if the leader can send all later ones.
+fn term_at(id: PartitionId, raft: &Raft, index: Index, wal: &Wal) -> Option<Term> {
+    raft.log.term(index).or_else(|| wal.stored_term(id, index))
+}
+
+/// The most bytes of log that are cheaper to send than a copy.
+fn cheap_log(store: &Store, config: &EngineConfig) -> u64 {
+    (config.limits.log_bytes as u64).saturating_mul(CHEAP_LOGS).max(store.live_memory() as u64)
+}
+
+/// The bytes of old values that a copy from memory may always keep.
+fn small_bytes(replicas: u64, context: &Context<'_>) -> u64 {
+    let share = context.books.budget().share(Holder::Snapshots) as u64;
+    (share / replicas).min(context.config.limits.log_bytes as u64 / SMALL_PART)
+}
+
+fn patience(config: &EngineConfig) -> Span {
+    Span(config.timing.resend_every.0 * PATIENCE)
+}

@@ -1,0 +1,79 @@
+//! Writes a snapshot of the keys in memory to the disk here.
+
+use super::{Chunks, Contents, Snapshots};
+use crate::context::Context;
+use crate::ids::Index;
+use crate::raft::Raft;
+use crate::store::Owner;
+
+/// A snapshot on its way to the disk.
+#[derive(Debug)]
+pub(super) struct Saving {
+    pub(super) chunks: Chunks,
+    /// The next chunk has to wait, because the disk is busy.
+    pub(super) waits: bool,
+}
+
+impl Snapshots {
+    /// Whether a snapshot is wanted, and no other one keeps it from beginning.
+    pub(in crate::replica) fn may_begin(&self) -> bool {
+        self.wanted && self.taking.is_none()
+    }
+
+    /// Begins the wanted snapshot, if the keys contain an entry from `least` on.
+    pub(in crate::replica) fn begin_saving(
+        &mut self,
+        least: Index,
+        contents: &mut Contents<'_>,
+        raft: &Raft,
+        context: &mut Context<'_>,
+    ) {
+        let is_due = |index: &Index| self.may_begin() && *index > self.newest && *index >= least;
+        let Some(index) = contents.settled.map(|(index, _)| index).filter(is_due) else { return };
+        let Some(term) = raft.log.term(index).filter(|_| self.saving.is_none()) else { return };
+        (self.wanted, self.newest, self.replay_items) = (false, index, 0);
+        let id = contents.partition;
+        context.wal.begin_snapshot(id, index, term, false);
+        if context.wal.knows_snapshot(id) {
+            return context.wal.end_snapshot(id, false, &mut context.out.disk);
+        }
+        let chunks = Chunks::begin(Owner::Replica, contents, raft);
+        self.saving = Some(Saving { chunks, waits: false });
+        self.save_chunk(contents, context);
+    }
+
+    /// Writes the next chunk, if the disk has room and this turn has time for it.
+    pub(in crate::replica) fn save(
+        &mut self,
+        contents: &mut Contents<'_>,
+        context: &mut Context<'_>,
+    ) {
+        let Some(saving) = &mut self.saving else { return };
+        saving.waits = !context.wal.snapshot_has_room(contents.partition);
+        if !saving.waits && context.may_copy() {
+            self.save_chunk(contents, context);
+        }
+    }
+
+    fn save_chunk(&mut self, contents: &mut Contents<'_>, context: &mut Context<'_>) {
+        let saving = self.saving.as_mut().expect("a snapshot is under way");
+        let mut is_last = false;
+        context.wal.snapshot_chunk_with(contents.partition, &mut context.out.disk, |out| {
+            let start = out.len();
+            is_last = saving.chunks.next(contents.store, context.config, out);
+            *context.copied += out.len() - start;
+        });
+        if is_last {
+            self.saving = None;
+            context.wal.end_snapshot(contents.partition, false, &mut context.out.disk);
+        }
+    }
+}
+
+/// Whether the disk can hold a new snapshot of `data` bytes. A write that fails would stop the node,
+/// and then no client could delete a key.
+pub(crate) fn has_room_on_disk(data: u64, context: &Context<'_>) -> bool {
+    let Some(room) = context.peers.rooms.of(context.config.node) else { return true };
+    let free = room.disk.saturating_sub(room.used.files());
+    room.used.data < free || (!context.wal.has_snapshot_under_way() && data < free)
+}

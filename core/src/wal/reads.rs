@@ -1,0 +1,97 @@
+//! The reads of files that a running engine asks its driver for, one at a time.
+//!
+//! The oldest wanted bytes come first. So the readers of the log meet, and then share each block,
+//! however many partitions a follower lacks.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use super::block::Block;
+use super::record::{ALIGN, HEAD};
+use crate::bytes::Reader;
+use crate::extra::{DiskRead, ReadToken};
+use crate::ids::{NodeId, PartitionId};
+use crate::outputs::FileId;
+
+/// The shortest read: a sector.
+const LEAST_BYTES: usize = 512;
+/// The longest read. A longer record counts as unreadable.
+const MOST_BYTES: usize = 8 << 20;
+
+/// The start of a record or a chunk in a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Spot {
+    pub(crate) file: FileId,
+    pub(crate) offset: u64,
+}
+
+/// A follower that bytes are read for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Follower {
+    pub(crate) partition: PartitionId,
+    pub(crate) node: NodeId,
+}
+
+/// The wanted reads of an engine, and the one under way.
+#[derive(Debug, Default)]
+pub(crate) struct Reads {
+    /// See [`crate::extra::ExtraConfig::reads_files`].
+    pub(crate) are_on: bool,
+    wanted: BTreeMap<Follower, Spot>,
+    open: Option<DiskRead>,
+    /// The last read again, with the length of its first record.
+    longer: Option<DiskRead>,
+    last_token: ReadToken,
+    /// Whether the last read was of a snapshot. The next one is of the log.
+    snapshot_was_last: bool,
+}
+
+impl Reads {
+    /// Replaces what a follower waits for.
+    pub(crate) fn want(&mut self, follower: Follower, spot: Option<Spot>) {
+        assert!(self.are_on || spot.is_none(), "the driver would not answer");
+        match spot {
+            Some(spot) => self.wanted.insert(follower, spot),
+            None => self.wanted.remove(&follower),
+        };
+    }
+
+    /// The next read of `length` bytes, if one is wanted and none is under way.
+    #[inline]
+    pub(crate) fn request(&mut self, length: usize) -> Option<DiskRead> {
+        let is_due = !self.wanted.is_empty() && self.open.is_none();
+        is_due.then(|| self.begin(length))
+    }
+
+    #[cold]
+    fn begin(&mut self, length: usize) -> DiskRead {
+        let is_snapshot = |spot: &Spot| matches!(spot.file, FileId::Snapshot { .. });
+        let rank = |spot: &Spot| (is_snapshot(spot) == self.snapshot_was_last, *spot);
+        let spot = self.wanted.values().copied().min_by_key(rank).expect("a read is wanted");
+        self.snapshot_was_last = is_snapshot(&spot);
+        self.last_token.0 += 1;
+        let (token, Spot { file, offset }) = (self.last_token, spot);
+        let usual = DiskRead { token, file, offset, length: length.clamp(LEAST_BYTES, MOST_BYTES) };
+        let read = self.longer.take().map_or(usual, |longer| DiskRead { token, ..longer });
+        *self.open.insert(read)
+    }
+
+    /// Ends the read under way, and returns its spot. `None` if it has to be longer.
+    pub(crate) fn end(&mut self, token: ReadToken, bytes: &[u8]) -> Option<Spot> {
+        let read = self.open.take_if(|read| read.token == token);
+        let read = read.expect("the token is that of the read under way");
+        // Records and chunks both begin with the length of their body.
+        let first = Reader::new(bytes).u32().map_or(0, |body| body as usize + HEAD + ALIGN);
+        if bytes.len() == read.length && (read.length + 1..=MOST_BYTES).contains(&first) {
+            self.longer = Some(DiskRead { length: first, ..read });
+            return None;
+        }
+        Some(Spot { file: read.file, offset: read.offset })
+    }
+
+    /// Takes out the followers that wait for a spot in this block.
+    pub(crate) fn take_served(&mut self, block: &Block<'_>) -> Vec<Follower> {
+        let served = self.wanted.extract_if(.., |_, spot| block.has(*spot));
+        served.map(|(follower, _)| follower).collect()
+    }
+}

@@ -1,0 +1,42 @@
+//! Draws the seeds in which a replica has to catch up: a calm cluster whose limits, links and disks
+//! are those of a cloud, at a thousandth of their size.
+
+use driftless_core::config::Limits;
+use driftless_core::rng::Chance;
+
+use super::pick;
+use crate::options::{Elastic, Options};
+use crate::queue::{MS, SECOND};
+
+/// One of this number of seeds is of that kind.
+const ONE_IN: u64 = 32;
+
+pub(super) fn draw(chance: &mut Chance, seed: u64) -> Option<Options> {
+    if !chance.chance(1, ONE_IN) {
+        return None;
+    }
+    let mut options = Options::quiet(seed, pick(chance, &[3, 3, 3, 5]));
+    options.partitions = pick(chance, &[1, 1, 2, 4]);
+    options.engines = if options.partitions > 1 && chance.chance(1, 3) { 2 } else { 1 };
+    options.elastic =
+        chance.chance(1, 2).then(|| Elastic { gap: 0, ..Elastic::new(options.nodes) });
+    options.limits = Limits {
+        append_bytes: 4 << 10,
+        entry_bytes: 4 << 10,
+        chunk_bytes: 2 << 10,
+        snapshot_bytes: 4 << 10,
+        in_flight_bytes: 16 << 10,
+        log_bytes: 16 << 10,
+        peer_bytes: 128 << 10,
+        segment_bytes: 32 << 10,
+        wal_bytes: 128 << 10,
+        ..options.limits
+    };
+    options.network.latency = pick(chance, &[MS / 5, 5 * MS, 35 * MS]);
+    options.network.bytes = pick(chance, &[64, 128]);
+    options.timing.slow_bytes = 32;
+    options.disk.bytes = pick(chance, &[1_000, 200_000]);
+    options.disk.set_snapshot_sync(MS);
+    options.phases.faults = SECOND;
+    Some(options)
+}
