@@ -162,7 +162,7 @@ pub struct Limits {
     /// Bytes of uncommitted entries of a partition, before it is Busy.
     pub uncommitted_bytes: usize,
     /// Bytes of entries that a partition keeps in memory for slow followers. A follower that needs
-    /// older entries gets a snapshot.
+    /// older entries gets them from the disk, or a snapshot.
     pub log_bytes: usize,
     /// Bytes of a log segment.
     pub segment_bytes: u64,
@@ -177,7 +177,8 @@ pub struct Limits {
     pub entry_bytes: usize,
     /// Bytes of a snapshot chunk, and of all snapshot data that a turn copies.
     pub chunk_bytes: usize,
-    /// Bytes of snapshot chunks that are sent to a follower and not acknowledged yet.
+    /// Bytes of chunks, or of entries from the disk, that may always be on their way to a follower.
+    /// For a follower that takes more, the window grows up to a quarter of `peer_bytes`.
     pub snapshot_bytes: usize,
     /// Unanswered commands of a client, before it is Busy.
     pub client_pending: usize,

@@ -401,6 +401,12 @@ impl Options {
         self.elastic.as_ref().is_some_and(|elastic| elastic.calm)
     }
 
+    /// Whether links carry at most a megabyte a second, and no client uses them. Such a run ends
+    /// with a node that has to catch up.
+    pub fn has_slow_links(&self) -> bool {
+        self.network.bytes <= 1_000 && self.workload.clients == 0 && self.nodes >= 3
+    }
+
     /// Whether a fault may happen at all.
     pub fn may(&self, fault: Fault) -> bool {
         self.faults.weights[fault as usize] > 0

@@ -41,6 +41,9 @@ pub(crate) struct Swarm {
     /// Plays only the seeds in which nodes run short of memory and disk.
     #[arg(long)]
     full_nodes: bool,
+    /// Plays only the seeds in which a node catches up over slow links.
+    #[arg(long)]
+    slow_links: bool,
     /// Plays only the seeds in which workers use a stream.
     #[arg(long)]
     streams: bool,
@@ -118,6 +121,7 @@ impl Swarm {
         let is_own = self.shard.is_none_or(|Shard { number, of }| seed % of == number - 1);
         is_own.then(|| self.changes.world(seed)).filter(|options| {
             (!self.full_nodes || options.pressure.is_some())
+                && (!self.slow_links || options.has_slow_links())
                 && (!self.older_nodes || options.older_node)
                 && (!self.streams || options.workload.stream)
                 && (!self.caches || options.workload.caches > 0)
@@ -163,6 +167,7 @@ impl Swarm {
             && !chooses.contains(&true)
             && !self.lost_writes
             && !self.older_nodes
+            && !self.slow_links
     }
 
     fn reproduce(&self, seed: u64) -> String {

@@ -115,14 +115,14 @@ impl Progress {
         true
     }
 
-    /// Probes again, since messages to the follower may be lost. Without a `matchIndex`,
-    /// `nextIndex` stays as it is: the reply will name the end of the follower's log. A probe from
-    /// the front would send entries that the follower has, or need a snapshot.
+    /// Probes again, since messages to the follower may be lost. Within a probe, or without a
+    /// `matchIndex`, `nextIndex` stays as it is: the reply will name the end of the follower's log.
+    /// A probe from the front would send entries that the follower has, or need a snapshot.
     pub(super) fn start_over(&mut self, now: Instant) {
-        self.state = State::Probe;
-        if self.matched > Index(0) {
+        if self.matched > Index(0) && self.state != State::Probe {
             self.next = self.matched.next();
         }
+        self.state = State::Probe;
         self.waiting = false;
         self.moved_at = now;
     }

@@ -73,6 +73,7 @@ pub(crate) use tracking::CHANGES_HOLD;
 
 use apart::LongCommands;
 use apply::Applying;
+use feed::brake;
 use forwarding::Answers;
 use freshness::Freshness;
 use queries::WaitingQuery;
@@ -376,9 +377,7 @@ impl Replica {
             self.follow_closing(context);
             self.note_offset(context);
         }
-        if !feed::holds_back(self, context) {
-            self.raft.acknowledge(&mut context.raft());
-        }
+        brake::acknowledge(self, context);
         self.raft.has_duties = self.reads.needs_leader() || self.owes_events(context.flaw);
         self.raft.send_appends(&mut context.raft());
         self.continue_snapshot(context);
@@ -457,7 +456,9 @@ impl Replica {
         if let Some(snapshot) = self.snapshot.deadline(context) {
             sooner(snapshot);
         }
-        if let Some(feed) = self.feeds.deadline(context) {
+        if let Some(feed) =
+            Instant::earlier(self.feeds.deadline(context), brake::deadline(self, context))
+        {
             sooner(feed);
         }
         at

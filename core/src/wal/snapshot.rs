@@ -19,6 +19,8 @@ pub(super) struct SnapshotWriter {
     description: SnapshotFile,
     /// Bytes of the file that are synced.
     synced: u64,
+    /// Whether the chunks come from a leader.
+    pub(super) is_received: bool,
 }
 
 impl SnapshotWriter {
@@ -26,7 +28,7 @@ impl SnapshotWriter {
     pub(super) fn new(partition: PartitionId, index: Index, second: bool, term: Term) -> Self {
         let (bytes, chunks, check, vote_floor) = (0, 0, 0, Term(0));
         let description = SnapshotFile { index, second, term, bytes, chunks, check, vote_floor };
-        Self { partition, description, synced: 0 }
+        Self { partition, description, synced: 0, is_received: false }
     }
 
     /// The id of the file.

@@ -43,6 +43,24 @@ impl Wal {
         self.open.insert(partition, open);
     }
 
+    /// The chunks of the snapshot in progress come from a leader, at the speed of a link.
+    pub(crate) fn note_received(&mut self, partition: PartitionId) {
+        if let Some(OpenSnapshot::Writing(writer)) = self.open.get_mut(&partition) {
+            writer.is_received = true;
+        }
+    }
+
+    /// Whether only the end of such a snapshot can free the oldest segment.
+    #[inline]
+    pub(crate) fn awaits_leader(&self) -> bool {
+        let holds_oldest = |(id, open): (&PartitionId, &OpenSnapshot)| {
+            matches!(open, OpenSnapshot::Writing(writer) if writer.is_received)
+                && self.partitions.get(id).and_then(PartitionLog::oldest_needed)
+                    == Some(self.oldest)
+        };
+        !self.open.is_empty() && self.open.iter().any(holds_oldest)
+    }
+
     /// The index of the newest snapshot that is on disk or on its way there. Earlier entries may be
     /// removed.
     pub fn snapshot_index(&self, partition: PartitionId) -> Index {

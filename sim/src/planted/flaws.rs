@@ -138,6 +138,10 @@ const WITNESSES: &[Witness] = &[
         "export_may_lack_the_writes_of_a_removed_node"
     ),
     witness!(NoProbe, "AsDocumented", "eventual_probe_finds_a_lost_piece"),
+    witness!(PauseRestartsCopy, "CatchesUp", "a_copy_survives_pauses"),
+    witness!(NoFileKept, "CatchesUp", "a_short_absence_needs_no_copy"),
+    witness!(ReplacedEntrySent, "LogMatching", "a_replaced_entry_is_not_fed"),
+    witness!(ReadNotVerified, "expect", "a_bad_read_spreads_nothing"),
 ];
 
 thread_local! {

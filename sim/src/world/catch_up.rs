@@ -14,8 +14,6 @@ use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 use crate::world::process::Stop;
 
-/// A seed whose links carry at most this many bytes in a millisecond ends with a trial.
-const SLOW_LINK: u64 = 1_000;
 /// The keys take this many times the log that a leader holds in memory, each with an eighth of it.
 const KEYS_TO_LOG: u64 = 32;
 const VALUES_IN_LOG: u64 = 8;
@@ -51,7 +49,7 @@ struct Trial {
 
 /// Plays a trial if the links of the seed are slow.
 pub(super) fn check_catch_up(world: &mut World) {
-    if world.options.network.bytes > SLOW_LINK || world.violation().is_some() {
+    if !world.options.has_slow_links() || world.violation().is_some() {
         return;
     }
     let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::CATCH_UP);

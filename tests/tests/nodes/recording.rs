@@ -48,7 +48,7 @@ const COMMANDS: &[&str] = &[
 ];
 
 /// A new folder for recordings.
-fn folder(name: &str) -> PathBuf {
+pub(crate) fn folder(name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("recordings").join(name);
     let _ = fs::remove_dir_all(&folder);
     folder
@@ -77,7 +77,7 @@ fn many_commands(cluster: &Cluster, at: usize) {
 }
 
 /// The exit code of `driftless-sim replay`, and all that it prints.
-fn replay(path: &Path, flags: &[&str]) -> (i32, String) {
+pub(crate) fn replay(path: &Path, flags: &[&str]) -> (i32, String) {
     static SIMULATOR: OnceLock<PathBuf> = OnceLock::new();
     let mut command = Command::new(SIMULATOR.get_or_init(|| build("driftless-sim")));
     let output = command.arg("replay").arg(path).args(flags).output().unwrap();

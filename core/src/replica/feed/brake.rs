@@ -1,16 +1,47 @@
-//! The follower's side of a feed. Its leader may send gigabytes as fast as they are synced, while the
+//! The follower's side of a feed. A leader may send gigabytes as fast as they are synced, while the
 //! follower applies or compacts them more slowly. Its node would then report that it is full, and
-//! writes would wait at all nodes. So the follower stops acknowledging, which stops the feed.
+//! writes would wait at all nodes. So the follower stops acknowledging, which stops its leader.
 //!
 //! **Invariant: it waits only for work that ends without further entries.**
 
 use crate::context::Context;
 use crate::replica::Replica;
+use crate::time::{Instant, Span};
 
-/// Whether a follower keeps its acknowledgement for a later turn.
+/// A follower that holds back looks again after this part of
+/// [`resend_every`](crate::config::Timing).
+const LOOK_PART: u64 = 4;
+
+/// Ends a follower's turn: acknowledges its entries, unless that has to wait.
 #[inline]
-pub(in crate::replica) fn holds_back(replica: &Replica, context: &Context<'_>) -> bool {
-    replica.raft.trails() && (has_much_to_apply(replica, context) || awaits_compaction(context))
+pub(in crate::replica) fn acknowledge(replica: &mut Replica, context: &mut Context<'_>) {
+    if !holds_back(replica, context) {
+        replica.raft.acknowledge(&mut context.raft());
+    } else if replica.raft.leads() {
+        // As a follower, it can keep further entries off this disk.
+        replica.raft.transfer(&mut context.raft());
+    }
+}
+
+/// When to look again at an acknowledgement that waits.
+#[inline]
+pub(in crate::replica) fn deadline(replica: &Replica, context: &Context<'_>) -> Option<Instant> {
+    let pause = Span(context.config.timing.resend_every.0 / LOOK_PART);
+    (!replica.raft.leads() && holds_back(replica, context)).then(|| context.now.mono.plus(pause))
+}
+
+#[inline]
+fn holds_back(replica: &Replica, context: &Context<'_>) -> bool {
+    let trails = replica.raft.trails();
+    // A partition that takes a copy cannot compact, so its old entries keep the whole log on disk.
+    let awaits_snapshot =
+        context.wal.awaits_leader() || (trails && context.wal.has_snapshot_under_way());
+    (awaits_snapshot && has_long_log(context)) || (trails && has_much_to_apply(replica, context))
+}
+
+fn has_long_log(context: &Context<'_>) -> bool {
+    let room = context.peers.rooms.of(context.config.node);
+    room.is_some_and(|room| room.used.log > room.log_limit())
 }
 
 fn has_much_to_apply(replica: &Replica, context: &Context<'_>) -> bool {
@@ -18,10 +49,4 @@ fn has_much_to_apply(replica: &Replica, context: &Context<'_>) -> bool {
     let waiting = log.position(replica.raft.commit()) - log.position(replica.applied);
     // Without its keys, it applies nothing until a copy has come.
     waiting > most.min(context.config.limits.log_bytes) as u64 && !replica.scrub.has_dropped_keys()
-}
-
-fn awaits_compaction(context: &Context<'_>) -> bool {
-    let room = context.peers.rooms.of(context.config.node);
-    room.is_some_and(|room| room.used.log > room.log_limit())
-        && context.wal.has_snapshot_under_way()
 }

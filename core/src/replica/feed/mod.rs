@@ -1,6 +1,6 @@
 #![doc = include_str!("README.md")]
 
-mod brake;
+pub(super) mod brake;
 mod copy;
 mod flow;
 mod log;
@@ -21,8 +21,6 @@ use crate::replica::snapshot::{Contents, has_room_on_disk};
 use crate::store::Store;
 use crate::time::{Instant, Span};
 use crate::wal::{Block, Follower, Needs, Spot, Unreadable, Wal};
-
-pub(super) use brake::holds_back;
 
 use copy::{Copy, End};
 use flow::Flow;
@@ -307,8 +305,10 @@ impl Feed {
             && (copy.is_repair() || behind <= 2 * cheap_log(store, context.config));
         let end = copy.end(follower, raft, context).or((!is_of_use).then_some(End::GivenUp));
         let Some(end) = end else { return };
-        if follower.state == State::Snapshot && !copy.is_repair() {
+        // A probe tells whether the follower has the copy. Without the log behind it, that is no help.
+        if follower.state == State::Snapshot && !copy.is_repair() && end != End::Removed {
             raft.snapshot_over(node, context.now.mono);
+            self.flow.wake_at(context.now.mono);
         }
         self.has_copied = end == End::Taken;
         if end == End::Removed {

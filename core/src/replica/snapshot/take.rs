@@ -196,6 +196,7 @@ impl Snapshots {
         }
         // A snapshot on disk of the same index may hold the wrong keys.
         context.wal.begin_snapshot(partition, index, index_term, force);
+        context.wal.note_received(partition);
         self.taking = Some(Box::new(Taking::begin(from, chunk, raft, context)));
         true
     }

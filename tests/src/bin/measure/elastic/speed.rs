@@ -90,7 +90,7 @@ pub(super) fn under_writes(program: &Program, report: &mut Report) -> Result<(),
         .matches("sends a snapshot to a replica that is far behind engine=0 partition=1 ")
         .count();
     let rate = f64::from(written) / seconds;
-    report.check(sent == 1, format!("{sent} snapshots under {rate:.0} MB/s of writes"));
+    report.check(sent <= 1, format!("{sent} snapshots under {rate:.0} MB/s of writes"));
     Report::took("the longest wait is", longest, LONGEST);
     Ok(())
 }
