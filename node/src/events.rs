@@ -407,7 +407,7 @@ pub(crate) fn report_extra(event: &ExtraEvent, status: &NodeStatus) {
         }
         &ExtraEvent::ReadFailed { file, offset, .. } => {
             let file = file_name(file);
-            tracing::warn!(%file, offset, "cannot read a file for a replica, and copies from memory");
+            tracing::warn!(%file, offset, "cannot read a file for a replica, and sends a new snapshot");
             status.record_event(format!("cannot read {file} at offset {offset}"));
         }
         other => tracing::warn!(event = ?other, "an engine reports an event without a text"),

@@ -48,7 +48,7 @@ pub enum ExtraEvent {
         /// The further bytes of disk with which the next try succeeds.
         bytes: u64,
     },
-    /// A leader cannot read one of its files for a follower, which gets a copy from memory instead.
+    /// A leader cannot read one of its files for a follower, which gets a new snapshot instead.
     #[non_exhaustive]
     ReadFailed {
         /// The file.

@@ -7,7 +7,7 @@ use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, AppendEntries, AppendRefused, AppendReply, Message, take_entry};
 use crate::quorum::{Config, Configs};
 use crate::raft::{Context, Journal, Log, Raft, Role};
-use crate::time::Instant;
+use crate::time::{Instant, Span};
 
 /// A follower's view of this term's leader.
 #[derive(Debug, Default)]
@@ -23,8 +23,9 @@ pub(crate) struct Following {
     pub(super) repair_asked: bool,
     /// Damaged: when the replica last reported it to the leader.
     pub(super) told_at: Instant,
-    /// The leader has committed entries beyond `agreed`.
-    trails: bool,
+    /// The highest commit index that the leader has named, and since when.
+    leader_commit: Index,
+    leader_commit_at: Instant,
 }
 
 impl Following {
@@ -75,7 +76,10 @@ impl Raft {
         self.following.agreed = self.following.agreed.max(agreed);
         let bound = planted!(self.following.agreed, bug, CommitUnbounded => self.log.last());
         self.commit = self.commit.max(append.commit.min(bound));
-        self.following.trails = append.commit > self.following.agreed;
+        if append.commit > self.following.leader_commit {
+            self.following.leader_commit = append.commit;
+            self.following.leader_commit_at = context.now;
+        }
         self.following.round = self.following.round.max(append.round);
         self.following.reply_due |= append.reply;
         if append.heal > Index(0) && self.damaged {
@@ -89,7 +93,12 @@ impl Raft {
     /// next acknowledgement.
     #[inline]
     pub(crate) fn trails(&self) -> bool {
-        self.following.trails
+        self.following.leader_commit > self.following.agreed
+    }
+
+    /// For how long its leader has named no higher commit index.
+    pub(crate) fn commit_age(&self, now: Instant) -> Span {
+        now.since(self.following.leader_commit_at)
     }
 
     /// Whether this replica follows a node, and has the end of its log from there.

@@ -30,7 +30,7 @@ impl Replica {
         let is_intact = self.feeds.on_read(node, block, &mut self.raft, context);
         // The next start would need the bad file, unless a snapshot replaces it.
         if !is_intact && super::has_room_on_disk(self.store.live_memory() as u64, context) {
-            self.want_snapshot();
+            self.snapshot.want_again();
         }
     }
 }
@@ -49,8 +49,8 @@ fn advance(replica: &mut Replica, context: &mut Context<'_>) {
     let mut leader = Leader { raft, contents, replicas, wants_snapshot: false };
     feeds.advance(&mut leader, context);
     let Leader { raft, mut contents, wants_snapshot, .. } = leader;
-    if let Some((index, _)) = settled.filter(|_| wants_snapshot) {
-        snapshot.want(index);
+    if wants_snapshot {
+        snapshot.want_again();
     }
     if !scrub.is_corrupt() {
         snapshot.begin_saving(least.unwrap_or(Index(0)), &mut contents, raft, context);

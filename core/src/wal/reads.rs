@@ -5,6 +5,7 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use super::block::Block;
 use super::record::{ALIGN, HEAD};
@@ -12,7 +13,10 @@ use crate::bytes::Reader;
 use crate::extra::{DiskRead, ReadToken};
 use crate::ids::{NodeId, PartitionId};
 use crate::outputs::FileId;
+use crate::time::Instant;
 
+/// The copies from files that one node gets at a time.
+const COPIES: usize = 3;
 /// The shortest read: a sector.
 const LEAST_BYTES: usize = 512;
 /// The longest read. A longer record counts as unreadable.
@@ -38,6 +42,8 @@ pub(crate) struct Reads {
     /// See [`crate::extra::ExtraConfig::reads_files`].
     pub(crate) are_on: bool,
     wanted: BTreeMap<Follower, Spot>,
+    /// The followers whose copies from files are under way, and until when that holds.
+    copies: BTreeMap<Follower, Instant>,
     open: Option<DiskRead>,
     /// The last read again, with the length of its first record.
     longer: Option<DiskRead>,
@@ -54,6 +60,21 @@ impl Reads {
             Some(spot) => self.wanted.insert(follower, spot),
             None => self.wanted.remove(&follower),
         };
+    }
+
+    /// Whether a copy from a file may be under way for a time. The others wait, so that they hold
+    /// neither files nor memory, and get a snapshot that is fresh.
+    pub(crate) fn admit_copy(&mut self, follower: Follower, time: Range<Instant>) -> bool {
+        self.copies.retain(|other, until| *until > time.start && *other != follower);
+        let has_room = self.copies.keys().filter(|it| it.node == follower.node).count() < COPIES;
+        self.copies.extend(has_room.then_some((follower, time.end)));
+        has_room
+    }
+
+    /// A follower waits for nothing, and has no copy.
+    pub(crate) fn forget(&mut self, follower: Follower) {
+        self.wanted.remove(&follower);
+        self.copies.remove(&follower);
     }
 
     /// The next read of `length` bytes, if one is wanted and none is under way.

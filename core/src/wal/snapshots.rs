@@ -61,6 +61,12 @@ impl Wal {
         !self.open.is_empty() && self.open.iter().any(holds_oldest)
     }
 
+    /// Whether all complete snapshots of a partition are durable.
+    pub(crate) fn is_settled(&self, id: PartitionId) -> bool {
+        let is_named = self.partitions.get(&id).is_none_or(|log| log.logged == log.durable);
+        is_named && self.finished.iter().all(|finished| finished.partition != id)
+    }
+
     /// The index of the newest snapshot that is on disk or on its way there. Earlier entries may be
     /// removed.
     pub fn snapshot_index(&self, partition: PartitionId) -> Index {

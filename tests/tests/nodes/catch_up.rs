@@ -1,5 +1,6 @@
 //! A leader feeds a lagging follower from its files.
 
+use std::fs;
 use std::ops::Range;
 
 use driftless_tests::cluster::{Cluster, until};
@@ -63,6 +64,7 @@ fn a_follower_gets_what_it_missed_from_the_log_files_and_the_recording_replays()
     assert_eq!(cluster.stop(leader), Some(0));
     let (code, said) = replay(&folder.join(format!("node{}-run1", leader + 1)), &[]);
     assert_eq!(code, 0, "{said}");
+    fs::remove_dir_all(folder).unwrap();
 }
 
 #[test]

@@ -55,7 +55,10 @@ impl Partitions {
 
     /// Gives this engine a part of the free disk, by its part of the keys.
     pub(super) fn fit_kept_files(&mut self, room: &Occupancy, context: &Context<'_>) {
-        let free = (room.disk - room.disk / FREE_PART).saturating_sub(room.used.files());
+        // Another engine may be taking in keys that no report counts yet.
+        let incoming = room.data_limit().saturating_sub(room.used.data);
+        let used = room.used.files() + if context.config.engines > 1 { incoming } else { 0 };
+        let free = (room.disk - room.disk / FREE_PART).saturating_sub(used);
         let data = self.data().min(room.used.data);
         let part = (u128::from(free) * u128::from(data)).checked_div(room.used.data.into());
         let part = part.map_or(free / u64::from(context.config.engines), |part| part as u64);

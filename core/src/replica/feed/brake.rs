@@ -2,9 +2,13 @@
 //! follower applies or compacts them more slowly. Its node would then report that it is full, and
 //! writes would wait at all nodes. So the follower stops acknowledging, which stops its leader.
 //!
-//! **Invariant: it waits only for work that ends without further entries.**
+//! **Invariant: it waits only for work that ends without further entries, and for its disk only
+//! while the other replicas can commit.**
 
+use crate::config::Bug;
 use crate::context::Context;
+use crate::ids::NodeId;
+use crate::raft::Raft;
 use crate::replica::Replica;
 use crate::time::{Instant, Span};
 
@@ -32,16 +36,28 @@ pub(in crate::replica) fn deadline(replica: &Replica, context: &Context<'_>) -> 
 
 #[inline]
 fn holds_back(replica: &Replica, context: &Context<'_>) -> bool {
-    let trails = replica.raft.trails();
-    // A partition that takes a copy cannot compact, so its old entries keep the whole log on disk.
-    let awaits_snapshot =
-        context.wal.awaits_leader() || (trails && context.wal.has_snapshot_under_way());
-    (awaits_snapshot && has_long_log(context)) || (trails && has_much_to_apply(replica, context))
+    (context.wal.has_snapshot_under_way() && spares_disk(&replica.raft, context))
+        || (replica.raft.trails() && has_much_to_apply(replica, context))
 }
 
-fn has_long_log(context: &Context<'_>) -> bool {
-    let room = context.peers.rooms.of(context.config.node);
-    room.is_some_and(|room| room.used.log > room.log_limit())
+/// Whether further entries would fill the disk before a snapshot has made room. A partition that
+/// takes a copy cannot compact, so its old entries may keep the log of all others.
+fn spares_disk(raft: &Raft, context: &Context<'_>) -> bool {
+    has_long_log(context.config.node, context)
+        && (raft.trails() || context.wal.awaits_leader())
+        && !is_needed(raft, context)
+}
+
+/// Whether the other voters cannot commit by themselves: too few run, or they seem to hold back too.
+fn is_needed(raft: &Raft, context: &Context<'_>) -> bool {
+    let stands = raft.commit_age(context.now.mono) >= context.config.timing.resend_every;
+    let holds_back = |node| stands && Some(node) != raft.leader() && has_long_log(node, context);
+    let helps = |node| node != context.config.node && context.peers.fit(node) && !holds_back(node);
+    !raft.config().quorum(Bug::None, helps)
+}
+
+fn has_long_log(node: NodeId, context: &Context<'_>) -> bool {
+    context.peers.rooms.of(node).is_some_and(|room| room.used.log > room.log_limit())
 }
 
 fn has_much_to_apply(replica: &Replica, context: &Context<'_>) -> bool {

@@ -15,6 +15,7 @@ use crate::context::Context;
 use crate::extra::ExtraEvent;
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::message::InstallSnapshotReply;
+use crate::outputs::FileId;
 use crate::peers::Peers;
 use crate::raft::{Progress, Raft, State};
 use crate::replica::snapshot::{Contents, has_room_on_disk};
@@ -56,10 +57,22 @@ struct Feed {
     /// Whether the follower's keys are wrong, so that it needs a copy whatever its log has.
     needs_repair: bool,
     uses_files: bool,
+    /// The first read that has failed. After a second one, the feed uses no files.
+    bad: Option<BadFile>,
+    /// When the follower was last in reach, with a disk that answers.
+    present_at: Instant,
     /// Whether it has finished a copy, so that the log behind that is worth more.
     has_copied: bool,
     /// See [`ExtraEvent::FeedLacksDisk`].
     lacks_disk_bytes: u64,
+}
+
+/// A file that cannot be read.
+#[derive(Clone, Copy, Debug)]
+struct BadFile {
+    file: FileId,
+    /// The last entry that had to come from files then.
+    last: Index,
 }
 
 /// The parts of a replica that its feeds use.
@@ -153,7 +166,8 @@ impl Feeds {
         if read == Err(Unreadable) {
             let Spot { file, offset } = block.spot;
             context.extra.events.push(ExtraEvent::ReadFailed { file, offset });
-            feed.uses_files = false;
+            feed.uses_files &=
+                feed.bad.replace(BadFile { file, last: raft.log.before() }).is_none();
         }
         read.is_ok()
     }
@@ -247,6 +261,8 @@ impl Feeds {
                 flow: Flow::new(raft, context),
                 needs_repair: false,
                 uses_files: context.wal.reads.are_on,
+                bad: None,
+                present_at: context.now.mono,
                 has_copied: false,
                 lacks_disk_bytes: 0,
             });
@@ -269,8 +285,10 @@ impl Feed {
         context: &mut Context<'_>,
     ) -> bool {
         let Follower { partition, node } = self.to;
-        let is_gone = !self.is_present(context.peers)
-            && !self.flow.has_moved(patience(context.config), context);
+        if self.is_present(context.peers) {
+            self.present_at = context.now.mono;
+        }
+        let is_gone = context.now.mono.since(self.present_at) >= patience(context.config);
         if is_gone || leader.raft.follower(node).is_none() {
             return false;
         }
@@ -285,6 +303,9 @@ impl Feed {
         let copy = self.copy.as_mut();
         let for_copy = copy.and_then(|copy| copy.advance(leader, &mut self.flow, context));
         context.wal.reads.want(self.to, for_copy.or(for_log));
+        if self.copy.as_ref().is_some_and(|copy| copy.file().is_some()) {
+            self.take_turn(context);
+        }
         let is_near = |bytes| bytes <= context.config.limits.log_bytes as u64 / 2;
         let has_caught_up =
             follower.state == State::Pipeline && leader.raft.lacks(node).is_some_and(is_near);
@@ -298,10 +319,10 @@ impl Feed {
         let follower = raft.follower(node).expect("a feed has a follower");
         let behind = lacks(partition, raft, copy.index(), context.wal);
         let waits = self.is_present(context.peers)
-            || (copy.memory(store) as u64 <= small_bytes(leader.replicas, context)
+            || (copy.memory(store) as u64 <= part_of_share(leader.replicas, context)
                 && !Flaw::PauseRestartsCopy.active(context.flaw));
         let is_of_use = waits
-            && (self.uses_files || copy.file().is_none())
+            && copy.file().is_none_or(|file| self.trusts(file))
             && (copy.is_repair() || behind <= 2 * cheap_log(store, context.config));
         let end = copy.end(follower, raft, context).or((!is_of_use).then_some(End::GivenUp));
         let Some(end) = end else { return };
@@ -327,7 +348,7 @@ impl Feed {
             let bytes = lacks(partition, leader.raft, follower.next.previous(), context.wal);
             let is_cheap = bytes <= times * cheap_log(store, context.config);
             // Wrong keys need a copy anyway.
-            if !is_cheap || !self.uses_files || follower.barred {
+            if !is_cheap || !self.trusts_log(follower.next.previous()) || follower.barred {
                 self.log = LogFeed::default();
                 leader.raft.demand_snapshot(node);
             } else if self.log.begin() {
@@ -378,34 +399,58 @@ impl Feed {
         &self,
         follower: &Progress,
         leader: &mut Leader<'_>,
-        context: &Context<'_>,
+        context: &mut Context<'_>,
     ) -> Option<Source> {
-        let (id, raft, wal) = (self.to.partition, &*leader.raft, &*context.wal);
+        let (id, raft, limits) = (self.to.partition, &*leader.raft, &context.config.limits);
         let data = leader.contents.store.live_memory() as u64;
-        if self.uses_files && data > small_bytes(leader.replicas, context) {
-            let newest = wal.stored_snapshots(id).next();
-            let fresh = (data / STALE_PART).max(context.config.limits.log_bytes as u64);
-            let usable = newest.filter(|snapshot| {
-                let (index, term) = snapshot.last();
-                let is_fresh = !snapshot.is_complete || lacks(id, raft, index, wal) <= fresh;
-                is_fresh && index >= follower.next && term_at(id, raft, index, wal) == Some(term)
-            });
-            if let Some(snapshot) = usable {
-                return Some(Source::of_file(&snapshot, data));
-            }
-            let (settled, _) = leader.contents.settled?;
-            let is_newer = newest.map_or(Index(0), |snapshot| snapshot.last().0) < settled;
-            if is_newer && has_room_on_disk(data, context) {
-                leader.wants_snapshot = true;
-                return None;
-            }
+        let small =
+            part_of_share(leader.replicas, context).min(limits.log_bytes as u64 / SMALL_PART);
+        if !self.uses_files || data <= small {
+            return Source::of_memory(self.to.node, leader);
+        }
+        if !self.take_turn(context) {
+            return None;
+        }
+        let (wal, fresh) = (&*context.wal, (data / STALE_PART).max(limits.log_bytes as u64));
+        let newest = wal.stored_snapshots(id).next().filter(|it| self.trusts(it.file_id()));
+        let usable = newest.filter(|snapshot| {
+            let (index, term) = snapshot.last();
+            let is_fresh = !snapshot.is_complete || lacks(id, raft, index, wal) <= fresh;
+            let has_log = self.trusts_log(index) && term_at(id, raft, index, wal) == Some(term);
+            is_fresh && has_log && index >= follower.next
+        });
+        if let Some(snapshot) = usable {
+            return Some(Source::of_file(&snapshot, data));
+        }
+        let (settled, _) = leader.contents.settled?;
+        let helps = newest.map_or(Index(0), |snapshot| snapshot.last().0) < settled;
+        if helps && has_room_on_disk(data, context) {
+            leader.wants_snapshot = true;
+            return None;
         }
         Source::of_memory(self.to.node, leader)
     }
 
+    /// Whether it is among the few feeds of this engine that may copy a file to this follower.
+    fn take_turn(&self, context: &mut Context<'_>) -> bool {
+        // A feed has a turn in each `resend_every`, unless its replica is deleted.
+        let until = context.now.mono.plus(Span(4 * context.config.timing.resend_every.0));
+        context.wal.reads.admit_copy(self.to, context.now.mono..until)
+    }
+
+    fn trusts(&self, snapshot: FileId) -> bool {
+        self.uses_files && self.bad.is_none_or(|bad| bad.file != snapshot)
+    }
+
+    /// Whether it may read the entries after `index` from the segments.
+    fn trusts_log(&self, index: Index) -> bool {
+        let is_later = |bad: BadFile| !matches!(bad.file, FileId::Segment(_)) || index >= bad.last;
+        self.uses_files && self.bad.is_none_or(is_later)
+    }
+
     fn end(&mut self, store: &mut Store, context: &mut Context<'_>) {
         self.copy.take().inspect(|copy| copy.release(store));
-        context.wal.reads.want(self.to, None);
+        context.wal.reads.forget(self.to);
     }
 
     /// Whether the follower is in reach, and its disk answers.
@@ -430,10 +475,9 @@ fn cheap_log(store: &Store, config: &EngineConfig) -> u64 {
     (config.limits.log_bytes as u64).saturating_mul(CHEAP_LOGS).max(store.live_memory() as u64)
 }
 
-/// The bytes of old values that a copy from memory may always keep.
-fn small_bytes(replicas: u64, context: &Context<'_>) -> u64 {
-    let share = context.books.budget().share(Holder::Snapshots) as u64;
-    (share / replicas).min(context.config.limits.log_bytes as u64 / SMALL_PART)
+/// The bytes of old values that a copy from memory may keep without borrowing from the keys.
+fn part_of_share(replicas: u64, context: &Context<'_>) -> u64 {
+    context.books.budget().share(Holder::Snapshots) as u64 / replicas
 }
 
 fn patience(config: &EngineConfig) -> Span {

@@ -25,6 +25,8 @@ pub(crate) struct Snapshots {
     taking: Option<Box<Taking>>,
     /// Whether the disk should get a snapshot.
     wanted: bool,
+    /// Whether that may have the index of the newest one, which cannot be read.
+    rewrites: bool,
     /// The last entry in the disk's newest snapshot. Another one of the same index would free no
     /// log.
     newest: Index,
@@ -38,6 +40,13 @@ impl Snapshots {
     /// Requests a snapshot for the disk, if entries up to `applied` make it worth while.
     pub(crate) fn want(&mut self, applied: Index) {
         self.wanted |= self.saving.is_none() && self.taking.is_none() && applied > self.newest;
+    }
+
+    /// Requests a snapshot even if no entry is newer than the last one.
+    pub(super) fn want_again(&mut self) {
+        if self.saving.is_none() && self.taking.is_none() {
+            (self.wanted, self.rewrites) = (true, true);
+        }
     }
 
     /// Requests a snapshot that replaces the damaged one up to `index`.

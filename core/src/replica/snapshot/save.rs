@@ -28,12 +28,15 @@ impl Snapshots {
         raft: &Raft,
         context: &mut Context<'_>,
     ) {
-        let is_due = |index: &Index| self.may_begin() && *index > self.newest && *index >= least;
+        let first = if self.rewrites { self.newest.max(Index(1)) } else { self.newest.next() };
+        let is_due = |index: &Index| self.may_begin() && *index >= first.max(least);
         let Some(index) = contents.settled.map(|(index, _)| index).filter(is_due) else { return };
         let Some(term) = raft.log.term(index).filter(|_| self.saving.is_none()) else { return };
         (self.wanted, self.newest, self.replay_items) = (false, index, 0);
         let id = contents.partition;
-        context.wal.begin_snapshot(id, index, term, false);
+        // Two files of one index are the most, so the last one has to be durable first.
+        let rewrites = core::mem::take(&mut self.rewrites) && context.wal.is_settled(id);
+        context.wal.begin_snapshot(id, index, term, rewrites);
         if context.wal.knows_snapshot(id) {
             return context.wal.end_snapshot(id, false, &mut context.out.disk);
         }
