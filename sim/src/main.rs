@@ -363,10 +363,9 @@ fn bugs(only: Option<&str>, seeds: u64, jobs: Option<usize>) -> Result<ExitCode,
     for Planted { bug, finders, scenario, .. } in bugs {
         let name = format!("{bug:?}");
         if let Some(scenario) = scenario {
-            let failed = planted::play(bug, scenario).is_some();
-            let note = if failed { "its scenario fails" } else { "its scenario does not fail" };
-            say!("{name:<26} {:>8}  {note}", "-");
-            missed += u32::from(!failed);
+            let problem = planted::check_scenario(bug, scenario).err();
+            say!("{name:<26} {:>8}  {}", "-", problem.as_deref().unwrap_or("its scenario fails"));
+            missed += u32::from(problem.is_some());
             continue;
         }
         let bar = progress(seeds, &name);

@@ -4,6 +4,7 @@ pub mod flaws;
 mod needs;
 pub mod record;
 pub mod refresh;
+mod witness;
 
 use std::ops::Range;
 
@@ -12,7 +13,7 @@ use driftless_core::config::Bug;
 use crate::check::planted::{Planted, all};
 use crate::draw::draw_with;
 use crate::options::Options;
-use crate::scenario::replay;
+use crate::scenario::{finding, replay};
 use crate::swarm::{Summary, swarm_some};
 
 /// The bugs that a name selects, in any spelling; all of them without a name.
@@ -39,20 +40,14 @@ pub fn play(bug: Bug, scenario: &str) -> Option<String> {
     replay(&lines.join("\n")).expect("scenarios are well formed").failed
 }
 
+/// Checks that a scenario passes, and that it fails with a planted bug, if need be at another seed.
+pub fn check_scenario(bug: Bug, scenario: &str) -> Result<(), String> {
+    witness::show(scenario, |text| finding(text, bug), |_| true).map(drop)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn scenarios_fail_with_their_bugs() {
-        for planted in all() {
-            if let Some(scenario) = planted.scenario {
-                let failed = replay(scenario).map(|report| report.failed);
-                assert_eq!(failed, Ok(None), "{:?}", planted.bug);
-                assert!(play(planted.bug, scenario).is_some(), "{:?}", planted.bug);
-            }
-        }
-    }
 
     #[test]
     fn bugs_are_selected_by_name_in_any_spelling() {

@@ -87,6 +87,8 @@ crate::tally::counted! {
         PastExportCompared,
         /// An export finishes a transaction across partitions.
         ExportAppliedPiece,
+        /// A sole voter commits and applies its own entries while it recovers.
+        CommittedInRecovery,
     }
 }
 

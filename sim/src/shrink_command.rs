@@ -108,7 +108,7 @@ impl Refresh {
         old: &Record,
         new: &Mutex<Record>,
     ) -> Result<bool, String> {
-        let Err(why) = old.check(planted.bug) else { return Ok(true) };
+        let Some(why) = old.why_outdated(planted.bug) else { return Ok(true) };
         let name = format!("{:?}", planted.bug);
         let effort = Effort { first_seed: self.from, seeds: self.seeds, events: self.events };
         let Some(entry) = refresh(old, planted, effort)? else {

@@ -1,7 +1,7 @@
 //! Named counts of a run: excuses and rare states.
 //!
 //! A run stays on one thread, so the thread keeps its counts, and code that only reads the world
-//! can count too. Nothing in a run reads them. [`crate::run::report`] copies them to its outcome.
+//! can count too. They never steer the cluster. [`crate::run::report`] copies them to its outcome.
 
 use std::cell::RefCell;
 

@@ -15,6 +15,7 @@ use super::{
     match_index, promise_is_durable, repair_is_new, state_equal, state_machine_safety,
     term_monotonic, term_start_kept,
 };
+use crate::rare::Rare;
 
 /// The checkers that read the bytes of entries.
 struct Readers<'a> {
@@ -133,13 +134,10 @@ fn follow_log(
     if !change.fresh && keep < partition.replicas[change.place].terms.last() {
         committed_immutable::given_up(change, partition, keep.next(), found);
     }
-    // A sole voter may commit and apply its own entries while it recovers.
-    let itself = || partition.nodes_where(|it| it.node == partition.replicas[change.place].node);
-    let has_committed = change.fresh
-        && new.before > partition.commit()
-        && partition.voters_of(new).is_quorum(itself());
+    let replica = &partition.replicas[change.place];
+    let has_committed = change.fresh && partition.commits_alone(replica, new, new.before);
     let terms = &mut partition.replicas[change.place].terms;
-    if has_committed && terms.at(new.before).is_some() {
+    if Rare::CommittedInRecovery.count_if(has_committed) {
         terms.cut(new.before.next());
     } else if change.fresh || new.before > terms.last() {
         terms.restart(new.before);

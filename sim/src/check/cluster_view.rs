@@ -269,6 +269,19 @@ impl Partition {
         self.replicas.iter().filter(|replica| holds(replica)).map(|replica| replica.node).collect()
     }
 
+    /// Whether a replica is the sole voter and had this entry, whose commit nobody has seen. It may
+    /// commit and apply such entries while it recovers.
+    pub(super) fn commits_alone(
+        &self,
+        replica: &Replica,
+        state: &ReplicaState,
+        index: Index,
+    ) -> bool {
+        index > self.commit()
+            && replica.terms.at(index).is_some()
+            && self.voters_of(state).is_quorum(self.nodes_where(|it| it.node == replica.node))
+    }
+
     /// The last index known to be committed.
     pub fn commit(&self) -> Index {
         Index(self.committed.len() as u64)

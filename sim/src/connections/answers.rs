@@ -59,6 +59,9 @@ impl Clients<'_> {
         if is_named {
             self.connections.clients[client].last_answer = Some(reply::show(bytes));
         }
+        if let Some(place) = pending.place {
+            self.trace.transcript.answered(place, on_one_line(&reply::show(bytes)));
+        }
         if self.trace.shows_answers() || (self.trace.enabled() && !is_named) {
             let Pending { since, partition, ref text, .. } = *pending;
             let (unit, name) = if is_named { (MS, "ms") } else { (1_000, "us") };

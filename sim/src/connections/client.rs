@@ -16,6 +16,7 @@ use crate::connections::commands::UsersInForce;
 use crate::connections::exchange::Excerpt;
 use crate::connections::features::Uses;
 use crate::queue::Time;
+use crate::trace::transcript::Place;
 
 /// The bits of a client's role. They key its random numbers, so a change alters all seeds.
 pub(crate) mod role {
@@ -152,6 +153,8 @@ pub(crate) struct Pending {
     pub(crate) partition: Option<PartitionId>,
     /// The command as text, for the trace.
     pub(crate) text: String,
+    /// Its place in the transcript, if it is a line of a scenario.
+    pub(crate) place: Option<Place>,
     /// The command for a violation.
     pub(crate) excerpt: Excerpt,
     /// Its purpose, if it is about permanent keys.

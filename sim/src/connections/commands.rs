@@ -70,6 +70,7 @@ impl Clients<'_> {
             operations,
             partition,
             text,
+            place: None,
             excerpt: Excerpt::of(parts),
             purpose: None,
             tag,

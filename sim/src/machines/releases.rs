@@ -15,6 +15,9 @@ const RELEASE_0_2: Level = Level(11);
 const RELEASE_0_3: Level = Level(12);
 const RELEASE_0_4: Level = Level(13);
 
+/// Seeds at this distance choose the same older nodes, with the same release.
+pub(crate) const SEED_PERIOD: u64 = 5 * 7 * Level::SPOKEN.0 as u64;
+
 /// The releases of a run.
 #[derive(Debug)]
 pub(crate) struct Releases {

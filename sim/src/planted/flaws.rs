@@ -2,9 +2,10 @@
 
 use std::cell::Cell;
 
-use driftless_core::config::Flaw;
+use driftless_core::config::{Bug, Flaw};
 
-use crate::scenario::replay;
+use super::witness;
+use crate::scenario::{EXPECTATION, finding};
 
 /// A planted bug and how to find it.
 #[derive(Clone, Copy, Debug)]
@@ -159,19 +160,19 @@ pub(crate) fn planted() -> Flaw {
 }
 
 impl Witness {
-    /// Plays the scenario with the bug and without. `Err` says which run went wrong.
+    /// Plays the scenario with the bug and without, if need be at other seeds. `Err` says which run
+    /// went wrong.
     pub fn check(&self) -> Result<(), String> {
-        let failure = |flaw| {
-            let before = PLANTED.replace(flaw);
-            let report = replay(self.scenario);
-            plant(before);
-            report.map(|report| report.failed).map_err(|error| error.to_string())
+        let play = |text: &str| {
+            plant(self.flaw);
+            let found = finding(text, Bug::None);
+            plant(Flaw::None);
+            found
         };
-        match (failure(Flaw::None)?, failure(self.flaw)?) {
-            (Some(what), _) => Err(format!("its scenario fails without it: {what}")),
-            (_, None) => Err("its scenario does not fail".into()),
-            (_, Some(what)) if what.contains(self.finder) => Ok(()),
-            (_, Some(what)) => Err(format!("an unexpected checker finds it: {what}")),
-        }
+        let finder = if self.finder == "expect" { EXPECTATION } else { self.finder };
+        let before = PLANTED.replace(Flaw::None);
+        let shown = witness::show(self.scenario, play, |checker| checker == finder);
+        plant(before);
+        shown.map(drop)
     }
 }

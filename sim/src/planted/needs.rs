@@ -4,12 +4,22 @@ use driftless_core::config::{Bug, Fsync, Reads};
 use driftless_core::ring::Ack;
 
 use crate::check::planted::{is_eventual, is_of_eviction, is_of_moves, is_of_scripts};
+use crate::draw::draw_with;
 use crate::fault::Fault;
 use crate::options::Options;
 use crate::queue::MS;
 
 /// One of this many seeds counts as promising whatever it draws, since a hint may be wrong.
 const ANYWAY: u64 = 256;
+/// A hunt looks at this many seeds for each one that it may play.
+const SKIPPED: u64 = 1_000;
+
+/// Up to `count` promising seeds with a bug, from `first` on.
+pub(super) fn promising(bug: Bug, first: u64, count: u64) -> impl Iterator<Item = Options> {
+    let seeds = first..first.saturating_add(SKIPPED * count);
+    let drawn = seeds.map(move |seed| draw_with(seed, bug));
+    drawn.filter(move |options| is_promising(bug, options)).take(count as usize)
+}
 
 /// Whether a seed has the features that a bug needs.
 pub(super) fn may_show(bug: Bug, options: &Options) -> bool {
@@ -23,7 +33,7 @@ pub(super) fn may_show(bug: Bug, options: &Options) -> bool {
 }
 
 /// Whether it also has those that make the bug far more likely.
-pub(super) fn is_promising(bug: Bug, options: &Options) -> bool {
+fn is_promising(bug: Bug, options: &Options) -> bool {
     let hints = [has_clients_for, has_cluster_for, has_faults_for];
     may_show(bug, options)
         && (hints.iter().all(|hint| hint(bug, options)) || options.seed % ANYWAY == ANYWAY - 1)

@@ -2,19 +2,23 @@
 //! each entry, so a checker that goes blind fails a test.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs, iter};
 
 use driftless_core::config::Bug;
 
+use super::needs::promising;
 use super::select;
+use super::witness::{self, OTHER_SEEDS};
 use crate::draw::draw_with;
-use crate::run::{Finding, run};
-use crate::scenario::attempt;
+use crate::run::run;
+use crate::scenario::finding;
 
 /// The command that brings the record up to date.
 pub const REFRESH: &str = "cargo run --release -p driftless-sim -- refresh-planted";
+
+/// The names of the scenarios that a refresh writes begin with this. It changes no others.
+pub(super) const PREFIX: &str = "planted/";
 
 const FILE: &str = "sim/planted.txt";
 
@@ -86,18 +90,38 @@ impl Record {
         write(&self.root.join(FILE), &(head + &self.entries.iter().map(line).collect::<String>()))
     }
 
-    /// Plays the entry of a bug. The error says why it does not show the bug.
+    /// Plays the entry of a bug, if need be at other seeds. The error says why it does not show the
+    /// bug.
     pub fn check(&self, bug: Bug) -> Result<(), String> {
-        let Entry { checker, witness } = self.entries.get(&bug).ok_or("it has no entry")?;
-        let found = match witness {
-            Witness::Seed(seed) => run(draw_with(*seed, bug)).failed,
-            Witness::Scenario(name) => finding_in(&read(&self.path_of(name))?, bug)?,
-        };
-        match found.map(|found| found.checker) {
-            Some(found) if found == *checker => Ok(()),
-            Some(found) => Err(format!("{found} finds it instead of {checker}")),
-            None => Err(format!("{checker} no longer finds it")),
+        self.play(bug).map(drop)
+    }
+
+    /// Why a refresh should replace the entry of a bug, if it should.
+    pub fn why_outdated(&self, bug: Bug) -> Option<String> {
+        match self.play(bug) {
+            Ok(Standing::Current) => None,
+            Ok(Standing::Reseeded) => Some("only another seed shows it".into()),
+            Err(why) => Some(why),
         }
+    }
+
+    fn play(&self, bug: Bug) -> Result<Standing, String> {
+        let Entry { checker, witness } = self.entries.get(&bug).ok_or("it has no entry")?;
+        let is_current = match witness {
+            Witness::Seed(seed) => {
+                let others = promising(bug, seed + 1, OTHER_SEEDS as u64);
+                let mut runs = iter::once(draw_with(*seed, bug)).chain(others).map(run);
+                let tries =
+                    runs.position(|run| run.failed.is_some_and(|it| it.checker == *checker));
+                tries.ok_or_else(|| format!("{checker} no longer finds it"))? == 0
+            }
+            Witness::Scenario(name) => {
+                let text = read(&self.path_of(name))?;
+                let shown = witness::show(&text, |text| finding(text, bug), |it| it == checker)?;
+                shown.scenario == text || !name.starts_with(PREFIX)
+            }
+        };
+        Ok(if is_current { Standing::Current } else { Standing::Reseeded })
     }
 
     /// The file of a scenario.
@@ -106,14 +130,11 @@ impl Record {
     }
 }
 
-/// The violation of a scenario with a bug. It is an error if it fails without the bug too.
-pub(super) fn finding_in(scenario: &str, bug: Bug) -> Result<Option<Finding>, String> {
-    let play = |bug| attempt(scenario, bug).map(|it| it.finding).map_err(|it| it.to_string());
-    let Some(found) = play(bug)? else { return Ok(None) };
-    match play(Bug::None)? {
-        Some(other) => Err(format!("its scenario fails without it too: {}", other.what)),
-        None => Ok(Some(found)),
-    }
+/// An entry that works.
+enum Standing {
+    Current,
+    /// It needs further tries, which a refresh can save.
+    Reseeded,
 }
 
 pub(super) fn read(path: &Path) -> Result<String, String> {

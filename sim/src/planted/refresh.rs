@@ -4,23 +4,18 @@ use std::fs;
 
 use driftless_core::config::Bug;
 
-use super::needs::is_promising;
-use super::record::{Entry, Record, Witness, finding_in, read, write};
+use super::needs::promising;
+use super::record::{Entry, PREFIX, Record, Witness, read, write};
+use super::witness::{self, Shown};
 use crate::check::planted::Planted;
-use crate::draw::draw_with;
 use crate::run::Finding;
+use crate::scenario;
 use crate::shrink::{Shrunk, shrink, wrap};
 
 /// The most lines of a scenario that is kept, with its comments.
 pub const MOST_LINES: usize = 40;
 /// The most words of a paragraph of those comments.
 const MOST_WORDS: usize = 45;
-/// The names of the scenarios that a refresh writes begin with this. It changes no others.
-const PREFIX: &str = "planted/";
-/// The seeds with which a stale scenario is tried.
-const OTHER_SEEDS: u64 = 100;
-/// A hunt looks at this many seeds for each one that it may play.
-const SKIPPED: u64 = 1_000;
 
 /// How much a refresh may spend on one bug.
 #[derive(Clone, Copy, Debug)]
@@ -46,12 +41,11 @@ pub fn refresh(
         write(&path, &text)?;
         Ok(Some(Entry { checker, witness: Witness::Scenario(name.clone()) }))
     };
-    if let Some((text, found)) = read(&path).ok().and_then(|old| revive(record, planted, &old)) {
-        return keep(story(record, bug, &found)? + &text, found.checker);
+    let revived = read(&path).and_then(|old| revive(record, planted, &old));
+    if let Ok(Shown { scenario, finding }) = revived {
+        return keep(story(record, bug, &finding)? + &scenario, finding.checker);
     }
-    let seeds = effort.first_seed..effort.first_seed.saturating_add(SKIPPED * effort.seeds);
-    let fit = seeds.map(|seed| draw_with(seed, bug)).filter(|options| is_promising(bug, options));
-    for options in fit.take(effort.seeds as usize) {
+    for options in promising(bug, effort.first_seed, effort.seeds) {
         // That is an error if the seed passes, or fails without the bug too.
         let Ok(Shrunk { text, finding, .. }) = shrink(&options, effort.events) else { continue };
         let text = story(record, bug, &finding)? + &text;
@@ -65,17 +59,13 @@ pub fn refresh(
 }
 
 /// A stale scenario without its comments, and with a seed by which a known checker finds its bug.
-fn revive(record: &Record, planted: &Planted, stale: &str) -> Option<(String, Finding)> {
+fn revive(record: &Record, planted: &Planted, stale: &str) -> Result<Shown, String> {
     let lines = stale.lines().filter(|line| !line.starts_with('#'));
     let same: String = lines.flat_map(|line| [line, "\n"]).collect();
     let recorded = record.entries.get(&planted.bug).map(|entry| &entry.checker);
     let is_known =
-        |it: &Finding| recorded == Some(&it.checker) || planted.finders.contains(&&*it.checker);
-    let others = (1..=OTHER_SEEDS).map(|seed| with_seed(&same, seed));
-    std::iter::once(same.clone()).chain(others).find_map(|text| {
-        let found = finding_in(&text, planted.bug).ok()?.filter(is_known)?;
-        Some((text, found))
-    })
+        |name: &str| recorded.is_some_and(|it| it == name) || planted.finders.contains(&name);
+    witness::show(&same, |text| scenario::finding(text, planted.bug), is_known)
 }
 
 /// The name of a bug's scenario, such as `planted/quorum_is_half`.
@@ -85,18 +75,6 @@ fn name_of(bug: Bug) -> String {
         name.extend(letter.is_uppercase().then_some('_').into_iter().chain(letter.to_lowercase()));
     }
     format!("{PREFIX}{}", &name[1..])
-}
-
-/// A scenario with another seed in its `cluster` line.
-fn with_seed(scenario: &str, seed: u64) -> String {
-    let line = |line: &str| {
-        if !line.starts_with("cluster ") {
-            return format!("{line}\n");
-        }
-        let words: Vec<_> = line.split(' ').filter(|word| !word.starts_with("seed=")).collect();
-        format!("{} seed={seed}\n", words.join(" "))
-    };
-    scenario.lines().map(line).collect()
 }
 
 /// The first comment of a bug's scenario: the documentation of the bug, and what the checker sees.
@@ -134,7 +112,7 @@ mod tests {
         let mut record = Record { root: root.clone(), entries: <_>::default() };
         let path = record.path_of("planted/life_reused");
         let effort = Effort { first_seed: 0, seeds: 20, events: 100_000 };
-        for why in ["it has no entry", "LifeGrows no longer finds it"] {
+        for why in ["it has no entry", "its scenario does not fail"] {
             assert_eq!(record.check(bug), Err(why.into()));
             let entry = refresh(&record, &planted, effort).expect("it can write");
             record.entries.insert(bug, entry.expect("any restart shows it"));

@@ -11,7 +11,7 @@ use crate::run::{self, Finding};
 use crate::world::{Action, World};
 
 /// The name of the checker where an expectation is not met.
-const EXPECTATION: &str = "Expectation";
+pub(crate) const EXPECTATION: &str = "Expectation";
 
 /// What happened in a scenario.
 #[derive(Clone, Debug, Default)]

@@ -7,15 +7,17 @@ mod faults;
 mod parse;
 mod play;
 mod settings;
+mod state;
 mod syntax;
 
 use std::fmt;
 
 use driftless_core::config::Bug;
 
-pub(crate) use attempt::{Attempt, attempt};
+pub(crate) use attempt::{Attempt, EXPECTATION, attempt};
 
-use crate::run;
+use crate::options::Options;
+use crate::run::{self, Finding};
 use crate::settings::{Setting, changed};
 use crate::trace::Trace;
 use crate::world::World;
@@ -55,10 +57,23 @@ pub fn check(text: &str) -> Result<(), Error> {
 
 /// The settings of a scenario that differ from the defaults.
 pub fn settings_of(text: &str) -> Result<Vec<Setting>, Error> {
+    options_of(text).map(|options| changed(&options))
+}
+
+pub(crate) fn seed_of(text: &str) -> Result<u64, Error> {
+    options_of(text).map(|options| options.seed)
+}
+
+fn options_of(text: &str) -> Result<Options, Error> {
     match &parse::parse(text)?[0].action {
-        syntax::Action::Cluster { options, .. } => Ok(changed(options)),
+        syntax::Action::Cluster { options, .. } => Ok(Options::clone(options)),
         _ => unreachable!("a scenario begins with `cluster`"),
     }
+}
+
+/// The violation or unmet expectation of a scenario with a planted bug.
+pub(crate) fn finding(text: &str, bug: Bug) -> Result<Option<Finding>, Error> {
+    attempt(text, bug).map(|attempt| attempt.finding)
 }
 
 /// Plays a scenario.

@@ -6,6 +6,7 @@ use driftless_core::time::Span;
 
 use super::dialog::step;
 use super::faults::damage;
+use super::state::State;
 use super::syntax::{Action, Expectation, Line, Side, Target};
 use super::{Error, settings};
 use crate::network::{Links, MOST_NODES, NetworkSettings};
@@ -283,6 +284,7 @@ impl Parser<'_> {
                 };
                 Expectation::Leader { partition, target }
             }
+            "reached" => Expectation::Reached(State::named(&self.word()?)?),
             "seen" | "unseen" => {
                 let text = self.until_within();
                 Expectation::Seen { text, seen: word == "seen" }

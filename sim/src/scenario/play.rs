@@ -256,12 +256,12 @@ impl Runner<'_> {
 
     fn ask(
         &mut self,
-        client: &str,
+        name: &str,
         at: Option<&Target>,
         words: &[String],
         waits: bool,
     ) -> Result<(), String> {
-        let client = self.world.named_client(client);
+        let client = self.world.named_client(name);
         let node = match at {
             Some(target) => self.node(target)?,
             None => self.world.connection(client).unwrap_or(self.any_up()?),
@@ -272,7 +272,7 @@ impl Runner<'_> {
         }
         self.world.take_answer(client);
         let words: Vec<_> = words.iter().map(String::as_str).collect();
-        self.world.send_words(client, &words);
+        self.world.send_line(client, name, &words);
         if waits {
             let until = self.world.now() + ANSWER_WAIT;
             self.world.run_while(until, |world| !world.waits(client));
@@ -410,6 +410,10 @@ impl Runner<'_> {
                 let fits = |world: &World| world.opinion(target, other) == Some(*liveness);
                 let there = self.world.run_while(until, fits);
                 (!there).then(|| format!("its view is {:?}", self.world.opinion(target, other)))
+            }
+            Expectation::Reached(state) => {
+                let there = self.world.run_while(until, |world| state.was_reached(world));
+                (!there).then(|| "the run has missed that state".to_string())
             }
             Expectation::Seen { text, seen } => {
                 let has = |world: &World| world.trace.has_line_with(text);

@@ -3,6 +3,7 @@
 use driftless_core::Liveness;
 
 use super::dialog::step::Step;
+use super::state::State;
 use crate::disk::Damage;
 use crate::options::Options;
 use crate::queue::Time;
@@ -170,6 +171,8 @@ pub(super) enum Expectation {
     Has { target: Option<Target>, count: u64, stock: Stock },
     /// Running nodes have at least this number of filled replicas of each eventual partition.
     Copies(usize),
+    /// The run has been in a rare state.
+    Reached(State),
     /// The trace so far has a line with this text, or has none.
     Seen { text: String, seen: bool },
 }

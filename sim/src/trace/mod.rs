@@ -1,6 +1,6 @@
-//! The trace: a typed record for each change. Its text is meant for people, and stable enough for
-//! snapshot tests. A detailed trace also keeps messages, commands and the lasting effects of
-//! faults. A [`Filter`] chooses records, and [`Trace::page`] draws them.
+//! The trace: a typed record for each change. Its text is meant for people. A detailed trace also
+//! keeps messages, commands and the lasting effects of faults. A [`Filter`] chooses records, and
+//! [`Trace::page`] draws them.
 
 mod events;
 mod filter;
@@ -9,6 +9,7 @@ mod frames;
 mod keys;
 mod page;
 mod record;
+pub(crate) mod transcript;
 
 use std::collections::BTreeSet;
 use std::fmt::{Arguments, Write as _};
@@ -26,6 +27,7 @@ pub(crate) use keys::Comparison;
 pub use keys::{Keys, show_value};
 use record::Names;
 pub use record::{Delivery, Kind, Party, Process, Record};
+use transcript::Transcript;
 
 /// [`Trace::tell`] at the present moment, for a part that has a `trace` and `machines`.
 macro_rules! tell {
@@ -50,6 +52,7 @@ pub struct Trace {
     conditions: Vec<(Party, String)>,
     /// The times at which the state is still to be dumped.
     dumps: BTreeSet<Time>,
+    pub(crate) transcript: Transcript,
     pub(crate) comparison: Option<Comparison>,
 }
 
@@ -138,6 +141,13 @@ impl Trace {
             let what = format_args!("{}", show_words(words.iter().copied()));
             self.tell_of(at, Party::Client(client), Kind::Command, Party::Node(node), what);
         }
+    }
+
+    /// A scripted client gets a message that is no reply.
+    pub(crate) fn hears(&mut self, at: Time, client: usize, message: &str) {
+        let party = Party::client(client);
+        self.tell(at, party, Kind::Note, format_args!("hears {message}"));
+        self.transcript.heard(&self.names.of(party).to_string(), message);
     }
 
     /// A node sends frames. Each counts as lost until it arrives.
@@ -238,6 +248,11 @@ impl Trace {
     /// All lines but those of details.
     pub fn text(&self) -> &str {
         &self.text
+    }
+
+    /// The commands of scripted clients with their replies, without times.
+    pub fn transcript(&self) -> String {
+        self.transcript.to_string()
     }
 
     /// Takes these lines. The records stay.

@@ -16,7 +16,6 @@ mod subscribers;
 use crate::connections::client::{Hangup, Tag, role};
 use crate::connections::{Clients, Connections, reply};
 use crate::options::Options;
-use crate::trace::{Kind, Party};
 
 /// A kind of clients.
 pub(crate) trait Workload {
@@ -153,8 +152,7 @@ impl Workloads {
         self.tell_hangups(clients.connections);
         clients.note_reply(client, value);
         if let (Some(_), [b'>', ..]) = (clients.connections[client].name(), value) {
-            let what = format_args!("hears {}", reply::show(value));
-            clients.trace.tell(clients.machines.now, Party::client(client), Kind::Note, what);
+            clients.trace.hears(clients.machines.now, client, &reply::show(value));
             return true;
         }
         self.offer(client, value, clients)

@@ -8,7 +8,6 @@ use crate::connections::Clients;
 use crate::coverage::Situation;
 use crate::machines::chances::Indices as _;
 use crate::queue::MS;
-use crate::trace::{Kind, Party};
 use crate::workload::Workload;
 use crate::workload::mixed::collections::TAG;
 use crate::workload::mixed::other_commands::OnAnswer;
@@ -71,8 +70,7 @@ impl Workload for Subscribers {
             return false;
         }
         if clients.connections[client].name().is_some() {
-            let what = format_args!("hears {message} in {name}");
-            clients.trace.tell(clients.machines.now, Party::client(client), Kind::Note, what);
+            clients.trace.hears(clients.machines.now, client, &format!("{message} in {name}"));
             return true;
         }
         if message.starts_with(TAG) || place_of(message.as_bytes()).is_some() {

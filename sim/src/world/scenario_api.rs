@@ -132,6 +132,13 @@ impl World {
         self.connection(client) == Some(node)
     }
 
+    /// Sends the command of a `client` or `send` line, and adds it to the transcript.
+    pub(crate) fn send_line(&mut self, client: usize, name: &str, words: &[&str]) {
+        self.send_words(client, words);
+        let pending = self.connections[client].pending.back_mut().expect("it was just sent");
+        pending.place = Some(self.trace.transcript.sent(name, &pending.text));
+    }
+
     /// Sends a command of a scenario. The history records it if it knows its kind.
     pub fn send_words(&mut self, client: usize, words: &[&str]) {
         let parts: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();

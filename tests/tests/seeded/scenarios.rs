@@ -1,27 +1,127 @@
-//! Plays every scenario in `scenarios/`. Each must succeed, and its trace must equal its snapshot.
-//! Those of planted bugs have no snapshot: `sim/tests/runs/planted.rs` plays them.
+//! Plays every scenario in `scenarios/` twice. It must succeed, and both runs must be equal. Its
+//! snapshot is the transcript of its scripted clients, or the whole trace if it is a story.
+//! Those in `scenarios/planted/` have no snapshot: `sim/tests/runs/planted.rs` plays them.
 
 use std::fs;
+use std::path::Path;
 
-use driftless_sim::scenario::replay;
+use driftless_sim::scenario::{replay, replay_traced};
+use driftless_sim::trace::Trace;
+use driftless_tests::cargo::root;
+
+/// The scenarios whose whole traces are worth reading: one or two for each protocol.
+const STORIES: [&str; 20] = [
+    "a_crashed_leader_is_replaced_at_once",
+    "a_dead_node_is_replaced",
+    "a_drained_leader_hands_over",
+    "accepted_loss_keeps_the_last_copy",
+    "across_coordinator_dies_after_its_decision",
+    "away_long_enough_for_a_snapshot",
+    "colocation_brings_keys_together",
+    "damaged_record_is_repaired",
+    "eventual_split",
+    "false_suspicion_is_refuted",
+    "from_one_node_to_three",
+    "gossip_split_and_heal",
+    "leader_crash_after_commit",
+    "leader_crash_before_commit",
+    "minority_leader_steps_down",
+    "paused_leader_wakes_up",
+    "power_cut_of_all_nodes",
+    "torn_tail",
+    "ttl_across_a_failover",
+    "wiped_disk_is_filled_again",
+];
+
+fn name_of(path: &Path) -> &str {
+    path.file_stem().and_then(|name| name.to_str()).expect("a scenario has a name")
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    fs::read_to_string(root().join(path)).expect("it is a text file")
+}
+
+/// Returns the text for the snapshot of a scenario.
+fn play(name: &str, text: &str) -> Result<String, String> {
+    let played = replay_traced(text, None, Trace::new(true));
+    let (report, trace) = played.map_err(|error| error.to_string())?;
+    if let Some(what) = report.failed {
+        return Err(what);
+    }
+    if replay(text).as_ref() != Ok(&report) {
+        return Err("it differs the second time".into());
+    }
+    Ok(if STORIES.contains(&name) { report.trace } else { trace.transcript() })
+}
 
 #[test]
-fn scenarios_keep_their_traces() {
+fn scenarios_succeed_and_match_their_snapshots() {
+    let mut failed = Vec::new();
     insta::with_settings!({ omit_expression => true, prepend_module_to_snapshot => false }, {
         insta::glob!("../../../scenarios", "*.scn", |path| {
-            let text = fs::read_to_string(path).expect("a scenario is text");
-            let name = path.display();
-            let report = replay(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
-            assert_eq!(report.failed, None, "{name} failed:\n{}", report.trace);
-            assert_eq!(replay(&text).as_ref(), Ok(&report), "{name} differs the second time");
-            insta::assert_snapshot!(report.trace);
+            let name = name_of(path);
+            let file = root().join(format!("tests/tests/seeded/snapshots/scenario@{name}.scn.snap"));
+            match play(name, &read(path)) {
+                Ok(text) if text.is_empty() && !file.exists() => {}
+                Ok(text) => insta::assert_snapshot!("scenario", text),
+                Err(what) => {
+                    // A changed snapshot ends the test before it gets to the list.
+                    eprintln!("{name} FAILED: {what}");
+                    failed.push(name.to_owned());
+                }
+            }
         });
     });
+    assert!(failed.is_empty(), "`driftless-sim replay` prints the traces of {failed:?}");
+}
+
+#[test]
+fn each_scenario_of_the_readme_is_a_story() {
+    let readme = read("README.md");
+    let named = readme.split("scenarios/").filter_map(|rest| Some(rest.split_once(".scn")?.0));
+    for name in named.filter(|name| !name.contains(' ')) {
+        assert!(STORIES.contains(&name), "{name}");
+    }
+    for name in STORIES {
+        assert!(root().join(format!("scenarios/{name}.scn")).exists(), "{name}");
+    }
+}
+
+/// A shrunk seed meets its rare state by chance. After a change of timing it may miss that state,
+/// and would then pass for ever.
+#[test]
+fn each_timeline_shows_that_it_reaches_its_state() {
+    let lists = ["planted.txt", "src/planted/flaws.rs", "src/check/planted/scenarios.rs"];
+    let witnesses = lists.map(|list| read(Path::new("sim").join(list))).concat();
+    for entry in fs::read_dir(root().join("scenarios")).expect("it is a folder") {
+        let path = entry.expect("it is readable").path();
+        if path.extension().is_some_and(|it| it == "scn") {
+            let (name, text) = (name_of(&path), read(&path));
+            let asserts = ["expect reached", "expect seen", " -> :"].map(|it| text.contains(it));
+            assert!(
+                !text.contains("cluster timeline")
+                    || asserts.contains(&true)
+                    || witnesses.contains(name),
+                "{name} needs `expect reached`, or a planted bug that it shows"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_transcript_has_the_order_of_the_script() {
+    let text = "cluster nodes=1\nclient s: SUBSCRIBE news\nsend a: BLPOP list 0\nrun 1s\n\
+                client b: RPUSH list x\nclient b: PUBLISH news hi\nsend a: BLPOP list 0\nrun 1s";
+    let transcript = "s: SUBSCRIBE news -> [subscribe, news, 1]\ns hears hi in news\n\
+                      a: BLPOP list 0 -> [list, x]\nb: RPUSH list x -> 1\n\
+                      b: PUBLISH news hi -> 1\na: BLPOP list 0 -> (no reply)\n";
+    assert_eq!(play("", text).as_deref(), Ok(transcript));
 }
 
 #[test]
 fn a_scenario_can_fail() {
-    let text = "cluster nodes=3 seed=1\nclient c1: SET a 1\nclient c1: GET a\nexpect c1 says 2\n";
-    let failed = replay(text).map(|report| report.failed.is_some());
-    assert_eq!(failed, Ok(true), "an unmet expectation is a failure");
+    for unmet in ["c1 says 2", "reached KeysEvicted", "reached ScriptMissing"] {
+        let text = format!("cluster nodes=3\nclient c1: SET a 1\nclient c1: GET a\nexpect {unmet}");
+        assert!(play("", &text).is_err_and(|what| what.starts_with("line 4: `expect")), "{unmet}");
+    }
 }

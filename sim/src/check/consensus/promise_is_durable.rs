@@ -319,7 +319,9 @@ fn durable(partition: &Partition, replica: &Replica, there: &Log<'_>, found: &mu
         return;
     }
     let place = there.place;
-    if there.before > replica.state.commit {
+    if there.before > replica.state.commit
+        && !partition.commits_alone(replica, &replica.state, there.before)
+    {
         // The replica has installed a leader's snapshot, which holds all committed entries. It has
         // replaced a log that lacked the snapshot's last entry. Entries beyond that, acknowledged
         // to an earlier leader, will never be committed.

@@ -31,6 +31,7 @@ mod s3;
 mod same_as_redis;
 mod same_lua;
 mod table;
+mod traces;
 mod types;
 mod upgrade;
 
@@ -78,6 +79,8 @@ enum Command {
     Elastic(elastic::Elastic),
     /// Replaces three nodes of the last release one by one. Writers may get no error.
     Upgrade(upgrade::Upgrade),
+    /// Compares the traces of all scenarios with those of another commit.
+    Traces(traces::Traces),
     /// Publishes to many subscribers, also while a leader dies. Each message must arrive once.
     Channels(presets::Channels),
     /// Cuts the power of a volume while nodes write to it, and checks the promise of each `--fsync`
@@ -162,6 +165,7 @@ impl Command {
             Self::Routine(_)
             | Self::JobQueues(_)
             | Self::Upgrade(_)
+            | Self::Traces(_)
             | Self::Transfers(_)
             | Self::PowerCuts(_)
             | Self::Ipv6
@@ -209,6 +213,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::OrderedPipelines(arguments) => across::ordered_pipelines(&arguments),
         Command::Elastic(arguments) => elastic::run(&arguments),
         Command::Upgrade(arguments) => upgrade::run(&arguments),
+        Command::Traces(arguments) => traces::run(&arguments),
         Command::Channels(preset) => preset.run(),
         Command::PowerCuts(arguments) => power_cuts::run(&arguments),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),

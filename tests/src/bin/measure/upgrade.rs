@@ -43,7 +43,7 @@ pub(crate) struct Upgrade {
 pub(crate) fn run(arguments: &Upgrade) -> Result<(), Failure> {
     let old = match &arguments.program {
         Some(program) => program.clone(),
-        None => build(&arguments.commit, arguments.optimized)?,
+        None => build("driftless", &arguments.commit, arguments.optimized)?,
     };
     let named = output(Command::new(&old).arg("--version"))?;
     println!("{NODES} nodes of {named} are replaced by {VERSION}, one by one");
@@ -196,9 +196,9 @@ fn wrong_keys(cluster: &Cluster, kept: &[Ledgers]) -> u64 {
     (0..NODES).map(through).max().unwrap_or_default()
 }
 
-/// Builds the node of a commit below `target/releases/`, and returns its path. A second call finds
-/// it built.
-fn build(commit: &str, optimized: bool) -> Result<PathBuf, Failure> {
+/// Builds the program of a package at a commit below `target/releases/`, and returns its path. A
+/// second call finds it built.
+pub(crate) fn build(package: &str, commit: &str, optimized: bool) -> Result<PathBuf, Failure> {
     let git = || {
         let mut git = Command::new("git");
         git.current_dir(root());
@@ -214,7 +214,7 @@ fn build(commit: &str, optimized: bool) -> Result<PathBuf, Failure> {
 
     println!("building {commit} in {}", folder.display());
     let mut build = cargo();
-    build.current_dir(&folder).args(["build", "--locked", "-p", "driftless"]);
+    build.current_dir(&folder).args(["build", "--locked", "-p", package]);
     build.args(["--target-dir", "target"]);
     if optimized {
         build.arg("--release");
@@ -224,7 +224,7 @@ fn build(commit: &str, optimized: bool) -> Result<PathBuf, Failure> {
     if !build.status()?.success() {
         return Err(format!("{commit} does not build").into());
     }
-    Ok(folder.join("target").join(if optimized { "release" } else { "debug" }).join("driftless"))
+    Ok(folder.join("target").join(if optimized { "release" } else { "debug" }).join(package))
 }
 
 /// What a program prints, if it succeeds.
@@ -240,5 +240,5 @@ fn output(command: &mut Command) -> Result<String, Failure> {
 
 /// The program of the last release.
 pub(crate) fn last_release() -> Result<PathBuf, Failure> {
-    build(RELEASE, true)
+    build("driftless", RELEASE, true)
 }

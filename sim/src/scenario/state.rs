@@ -1,0 +1,29 @@
+//! The rare states that a scenario can expect to reach: those that the swarm counts.
+
+use super::parse::Parsed;
+use crate::coverage::Situation;
+use crate::rare::Rare;
+use crate::tally::Tally;
+use crate::world::World;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum State {
+    Situation(Situation),
+    Rare(Rare),
+}
+
+impl State {
+    pub(super) fn named(name: &str) -> Parsed<Self> {
+        let situation = Situation::ALL.into_iter().find(|it| format!("{it:?}") == name);
+        let rare = Rare::ALL.iter().copied().find(|it| format!("{it:?}") == name);
+        let state = situation.map(Self::Situation).or(rare.map(Self::Rare));
+        state.ok_or_else(|| format!("unknown state `{name}`"))
+    }
+
+    pub(super) fn was_reached(self, world: &World) -> bool {
+        match self {
+            Self::Situation(situation) => world.counts.coverage.count(situation) > 0,
+            Self::Rare(rare) => Tally::of_run().rare[rare as usize] > 0,
+        }
+    }
+}
