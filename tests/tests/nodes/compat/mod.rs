@@ -1,6 +1,7 @@
 //! Programs and scripts that were written for an earlier release still work.
 
 mod client_0c079ce;
+mod client_b460a1a0;
 mod client_d6d92da3;
 mod interfaces;
 mod libraries;
@@ -24,4 +25,9 @@ fn a_client_of_0c079ce_works() {
 #[test]
 fn a_client_of_d6d92da3_works() {
     run(client_d6d92da3::main);
+}
+
+#[test]
+fn a_client_of_b460a1a0_works() {
+    run(client_b460a1a0::main);
 }

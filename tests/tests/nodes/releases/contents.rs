@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
+use std::path::Path;
 
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::http::get;
@@ -11,14 +12,14 @@ use driftless_tests::ring;
 use redis::{Commands as _, Connection, FromRedisValue, RedisResult, Value, cmd};
 use sha1_smol::Sha1;
 
-use crate::releases::{KEYSPACES, Unpacked};
+use crate::releases::{KEYSPACES, Unpacked, keys, load};
 
 /// The lists show a longer value by its hash.
 const LONGEST_VALUE: usize = 500;
 const NEWEST_FORMAT: u32 = 18;
 
-/// Compares all nodes, and again after `ring upgrade` and a crash.
-pub(super) fn check(unpacked: &Unpacked, nodes: usize, format: u32, expected: &str) {
+/// Compares all nodes, and again after `ring upgrade` and a crash. Returns the running nodes.
+pub(super) fn check(unpacked: &Unpacked, nodes: usize, format: u32, expected: &str) -> Cluster {
     let mut cluster = Cluster::start_on(Some(&unpacked.0), nodes, &[]);
     let check_nodes = |cluster: &Cluster, format: u32| {
         for at in 0..cluster.len() {
@@ -38,6 +39,15 @@ pub(super) fn check(unpacked: &Unpacked, nodes: usize, format: u32, expected: &s
     (0..cluster.len()).for_each(|at| cluster.kill(at));
     (0..cluster.len()).for_each(|at| cluster.restart(at));
     check_nodes(&cluster, NEWEST_FORMAT);
+    cluster
+}
+
+/// The contents of a new node that has loaded a backup.
+pub(super) fn loaded(backup: &Path) -> String {
+    let cluster = Cluster::start(1, &[]);
+    assert_eq!(keys(&cluster, 0), "");
+    load(&cluster, backup);
+    contents(&cluster, 0)
 }
 
 /// All that a node serves, in the form of the lists beside the samples.

@@ -2,6 +2,7 @@
 //! `tests/releases/`.
 
 mod contents;
+mod fourth;
 mod second;
 mod third;
 

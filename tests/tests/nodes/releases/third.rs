@@ -1,10 +1,8 @@
 //! The samples of 0.3.0, which also have transactions across partitions, two engines, past
 //! reshardings and a retained history.
 
-use driftless_tests::cluster::Cluster;
-
-use crate::releases::contents::{check, contents};
-use crate::releases::{Unpacked, keys, load, run, sample};
+use crate::releases::contents::{check, loaded};
+use crate::releases::{Unpacked, run, sample};
 
 const ONE_NODE: &str = include_str!("../../../releases/0.3.0/one-node.txt");
 const THREE_NODES: &str = include_str!("../../../releases/0.3.0/three-nodes.txt");
@@ -35,12 +33,4 @@ fn the_backups_load() {
     for name in ["0.3.0/backup.resp.gz", "0.3.0/backup.rdb"] {
         assert_eq!(loaded(&sample(name)), ONE_NODE, "{name}");
     }
-}
-
-/// The contents of a new node that has loaded a backup.
-fn loaded(backup: &std::path::Path) -> String {
-    let cluster = Cluster::start(1, &[]);
-    assert_eq!(keys(&cluster, 0), "");
-    load(&cluster, backup);
-    contents(&cluster, 0)
 }
