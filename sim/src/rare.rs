@@ -93,6 +93,8 @@ crate::tally::counted! {
         ReadFailed,
         /// A node catches up by a copy, under steady writes and through pauses.
         CaughtUpByCopy,
+        /// A sole voter commits and applies its own entries while it recovers.
+        CommittedInRecovery,
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::cell::Cell;
 
-use driftless_core::config::Flaw;
+use driftless_core::config::{Bug, Flaw};
 
-use crate::scenario::replay;
+use super::witness;
+use crate::scenario::{EXPECTATION, finding};
 
 /// A planted bug and how to find it.
 #[derive(Clone, Copy, Debug)]
@@ -125,13 +126,13 @@ const WITNESSES: &[Witness] = &[
     witness!(TimePassesInScript, "AsDocumented", "across_time_stands_still_in_a_script"),
     witness!(WritePassesMarker, "Guarded", "planted/write_passes_marker"),
     witness!(QueuedWritePassesGuard, "Guarded", "planted/queued_write_passes_guard"),
-    witness!(ZerosOverRecords, "Durable", "planted/zeros_over_records"),
-    witness!(ZerosEndTheLog, "Durable", "planted/zeros_end_the_log"),
+    witness!(ZerosOverRecords, "PromiseIsDurable", "planted/zeros_over_records"),
+    witness!(ZerosEndTheLog, "PromiseIsDurable", "planted/zeros_end_the_log"),
     witness!(CrashEndsLease, "Linearizable", "planted/crash_ends_lease"),
     witness!(LongerLeaseUncommitted, "Linearizable", "planted/longer_lease_uncommitted"),
     witness!(SlowParticipantFails, "AsDocumented", "planted/slow_participant_fails"),
-    witness!(LostEndIsTorn, "Durable", "planted/lost_end_is_torn"),
-    witness!(WatchBeforeFounding, "StrictlySerializable", "watch_waits_for_the_founding"),
+    witness!(LostEndIsTorn, "PromiseIsDurable", "planted/lost_end_is_torn"),
+    witness!(WatchBeforeFounding, "AsDocumented", "watch_waits_for_the_founding"),
     witness!(
         ExportIgnoresRemovedNodes,
         "ExportFits",
@@ -163,19 +164,19 @@ pub(crate) fn planted() -> Flaw {
 }
 
 impl Witness {
-    /// Plays the scenario with the bug and without. `Err` says which run went wrong.
+    /// Plays the scenario with the bug and without, if need be at other seeds. `Err` says which run
+    /// went wrong.
     pub fn check(&self) -> Result<(), String> {
-        let failure = |flaw| {
-            let before = PLANTED.replace(flaw);
-            let report = replay(self.scenario);
-            plant(before);
-            report.map(|report| report.failed).map_err(|error| error.to_string())
+        let play = |text: &str| {
+            plant(self.flaw);
+            let found = finding(text, Bug::None);
+            plant(Flaw::None);
+            found
         };
-        match (failure(Flaw::None)?, failure(self.flaw)?) {
-            (Some(what), _) => Err(format!("its scenario fails without it: {what}")),
-            (_, None) => Err("its scenario does not fail".into()),
-            (_, Some(what)) if what.contains(self.finder) => Ok(()),
-            (_, Some(what)) => Err(format!("an unexpected checker finds it: {what}")),
-        }
+        let finder = if self.finder == "expect" { EXPECTATION } else { self.finder };
+        let before = PLANTED.replace(Flaw::None);
+        let shown = witness::show(self.scenario, play, |checker| checker == finder);
+        plant(before);
+        shown.map(drop)
     }
 }
