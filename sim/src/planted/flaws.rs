@@ -141,7 +141,7 @@ const WITNESSES: &[Witness] = &[
     witness!(NoProbe, "AsDocumented", "eventual_probe_finds_a_lost_piece"),
     witness!(PauseRestartsCopy, "CatchesUp", "a_copy_survives_pauses"),
     witness!(NoFileKept, "CatchesUp", "a_short_absence_needs_no_copy"),
-    witness!(ReplacedEntrySent, "LogMatching", "a_replaced_entry_is_not_fed"),
+    witness!(ReplacedEntrySent, "CommittedImmutable", "a_replaced_entry_is_not_fed"),
     witness!(ReadNotVerified, "StateEqual", "a_bad_read_spreads_nothing"),
 ];
 
