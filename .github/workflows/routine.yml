@@ -36,6 +36,12 @@ jobs:
       - name: Cut off the leader of busy job queues
         if: ${{ !cancelled() }}
         run: cargo run --locked --release -p driftless-tests -- job-queues
+      - name: Catch up under load, on slow disks and links
+        if: ${{ !cancelled() }}
+        # A runner has no room for three nodes of the default size.
+        run: |
+          cargo run --locked --release -p driftless-tests -- catch-up restart wipe --size-mb 800
+          cargo run --locked --release -p driftless-tests -- catch-up far
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

@@ -483,9 +483,14 @@ fn the_core_has_no_standard_library() {
     }
 }
 
-/// These files call C: the allocator, and the functions of macOS that rustix lacks.
-const UNSAFE: [&str; 3] =
-    ["node/src/app/allocator.rs", "node/src/system/macos.rs", "sim/src/memory.rs"];
+/// These files call C: the allocator, and the functions of macOS that rustix lacks. The last one
+/// replaces functions of C.
+const UNSAFE: [&str; 4] = [
+    "node/src/app/allocator.rs",
+    "node/src/system/macos.rs",
+    "sim/src/memory.rs",
+    "tests/src/bin/measure/harness/disk/preload.rs",
+];
 
 #[test]
 fn only_calls_of_c_need_unsafe_code() {

@@ -39,7 +39,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use driftless_tests::cluster::binary;
 
-use harness::{presets, routine, versus};
+use harness::{catch_up, presets, routine, versus};
 
 /// Measures real nodes of Driftless on this machine. A command fails on a wrong answer or count.
 /// It prints times beside their goals.
@@ -55,6 +55,9 @@ enum Command {
     /// Runs every workload under every routine event, in every configuration. No client of a
     /// running node may get an error or lose a key. A clock step needs libfaketime.
     Routine(routine::Routine),
+    /// Restarts and wipes nodes with gigabytes, on slow disks and links. Each must catch up while
+    /// the writes go on, with no error and no needless copy.
+    CatchUp(catch_up::CatchUp),
     /// Kills and cuts off the primary of Driftless, and that of Redis with Sentinel, under the same
     /// writers. Compares lost writes and outages. It needs redis-server 7 or later.
     VersusSentinel(versus::VersusSentinel),
@@ -155,6 +158,7 @@ impl Command {
             | Self::Counters(presets::Counters { program, .. })
             | Self::Queue(presets::Queue { program, .. })
             | Self::Channels(presets::Channels { program, .. })
+            | Self::CatchUp(catch_up::CatchUp { program, .. })
             | Self::VersusSentinel(versus::VersusSentinel { program, .. })
             | Self::BesideRedis(beside_redis::BesideRedis { program, .. })
             | Self::Elastic(elastic::Elastic { program, .. })
@@ -199,6 +203,7 @@ fn run(command: Command) -> Result<(), Failure> {
     }
     match command {
         Command::Routine(arguments) => routine::run(&arguments),
+        Command::CatchUp(rows) => rows.run(),
         Command::VersusSentinel(comparison) => comparison.run(),
         Command::JobQueues(arguments) => job_queues::run(&arguments),
         Command::Crashes(preset) => preset.run(),

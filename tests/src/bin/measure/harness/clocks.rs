@@ -9,14 +9,13 @@ use redis::cmd;
 
 use crate::Failure;
 
-/// Gives a node a clock of its own, from its next start on.
-pub(super) fn install(cluster: &mut Cluster, at: usize, offset_s: i64) -> Result<(), Failure> {
+/// Gives a node a clock of its own, from its next start on. Returns the library to preload.
+pub(super) fn install(cluster: &mut Cluster, at: usize, offset_s: i64) -> Result<PathBuf, Failure> {
     let file = write(cluster, at, offset_s)?;
-    cluster.set_variable(at, "LD_PRELOAD", &library()?.to_string_lossy());
     cluster.set_variable(at, "FAKETIME_TIMESTAMP_FILE", &file.to_string_lossy());
     cluster.set_variable(at, "FAKETIME_CACHE_DURATION", "1");
     cluster.set_variable(at, "FAKETIME_DONT_FAKE_MONOTONIC", "1");
-    Ok(())
+    library()
 }
 
 /// Sets the distance of some clocks from the machine's, and waits until the nodes show it.

@@ -6,13 +6,17 @@
 //!
 //! Invariant: workloads know nodes only by their addresses, and events know no workload.
 
+pub(crate) mod catch_up;
 mod client;
 mod clocks;
+mod conditions;
 mod configuration;
+mod disk;
 mod events;
 mod excuses;
 #[cfg(not(madsim))]
 pub(crate) mod greedy;
+mod link;
 mod moves;
 mod network;
 mod nodes;

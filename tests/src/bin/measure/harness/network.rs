@@ -1,4 +1,5 @@
-//! Relays between nodes, which cut links without root and without touching clients.
+//! Relays between nodes, which cut links or slow them down, without root and without touching
+//! clients.
 //!
 //! A node listens on 127.0.0.1 and advertises [`HOST`], where relays listen on the same ports.
 //! A cut acts as lost packets do: datagrams vanish, and TCP delivers its bytes afterwards.
@@ -6,11 +7,13 @@
 //! A relay must know both ends of a connection. A node of Driftless names itself in its first
 //! message. Other programs and clients are known by the address of their machine, [`host_of`].
 
+use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};
 use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::sync::{Arc, Condvar, Mutex};
-use std::thread::spawn;
+use std::thread::{scope, spawn};
 
+use super::link::{Flow, Link, Wire};
 use super::lock;
 
 /// The address that nodes advertise.
@@ -39,10 +42,14 @@ struct State {
     /// By node: its own address for gossip, and the socket that stands for it.
     gossip: Vec<(SocketAddr, Arc<UdpSocket>)>,
     isolated: Option<usize>,
+    /// Once it is set, it stays. So no bytes overtake delayed ones.
+    link: Option<Link>,
+    /// By sender and receiver.
+    wires: BTreeMap<[usize; 2], Arc<Wire>>,
     is_closed: bool,
 }
 
-/// The nodes at both ends of a connection. `None` if one end is a client that no cut affects.
+/// The sender and the receiver of a connection. `None` if one end is a client that no cut affects.
 type Ends = Option<[usize; 2]>;
 
 /// How a relay learns the ends of its connections.
@@ -91,6 +98,17 @@ impl Network {
         self.links.changed.notify_all();
     }
 
+    /// Gives all links between nodes this speed, for good.
+    pub(super) fn slow_down(&self, link: Link) {
+        lock(&self.links.state).link = Some(link);
+    }
+
+    /// The bytes that slow links have carried to a node.
+    pub(super) fn received(&self, node: usize) -> u64 {
+        let state = lock(&self.links.state);
+        state.wires.iter().filter(|([_, to], _)| *to == node).map(|(_, wire)| wire.bytes()).sum()
+    }
+
     /// Passes connections from a port of `host` to the same port of 127.0.0.1.
     fn relay(&mut self, host: Ipv4Addr, port: u16, route: Route) -> io::Result<()> {
         let (listener, links) = (TcpListener::bind((host, port))?, self.links.clone());
@@ -117,15 +135,29 @@ impl Drop for Network {
 impl Links {
     fn pass_datagrams(&self, socket: &UdpSocket, to: usize) {
         let mut buffer = vec![0; 1 << 16];
-        while !lock(&self.state).is_closed {
-            let Ok((length, sender)) = socket.recv_from(&mut buffer) else { continue };
-            let state = lock(&self.state);
-            if let Some(from) = state.gossip.iter().position(|(node, _)| *node == sender)
-                && !state.is_cut(Some([from, to]))
-            {
-                _ = state.gossip[from].1.send_to(&buffer[..length], state.gossip[to].0);
+        scope(|scope| {
+            let mut flows = BTreeMap::new();
+            while !lock(&self.state).is_closed {
+                let Ok((length, sender)) = socket.recv_from(&mut buffer) else { continue };
+                let from = lock(&self.state).gossip.iter().position(|(node, _)| *node == sender);
+                let Some(from) = from else { continue };
+                let deliver = move |datagram: &[u8]| {
+                    let state = lock(&self.state);
+                    if !state.is_cut(Some([from, to])) {
+                        _ = state.gossip[from].1.send_to(datagram, state.gossip[to].0);
+                    }
+                    true
+                };
+                match self.wire(Some([from, to])) {
+                    None => deliver(&buffer[..length]),
+                    Some(wire) => {
+                        let flow =
+                            flows.entry(from).or_insert_with(|| Flow::new(scope, wire, deliver));
+                        flow.send(&buffer[..length])
+                    }
+                };
             }
-        }
+        });
     }
 
     fn accept(self: Arc<Self>, listener: &TcpListener, target: SocketAddr, route: Route) {
@@ -142,23 +174,39 @@ impl Links {
         caller.set_nodelay(true)?;
         node.set_nodelay(true)?;
         node.write_all(&head)?;
-        std::thread::scope(|scope| {
-            scope.spawn(|| self.pass_bytes(&node, caller, ends));
+        scope(|scope| {
+            scope.spawn(|| self.pass_bytes(&node, caller, ends.map(|[from, to]| [to, from])));
             self.pass_bytes(caller, &node, ends);
         });
         Ok(())
     }
 
-    fn pass_bytes(&self, mut from: &TcpStream, mut to: &TcpStream, ends: Ends) {
+    fn pass_bytes(&self, mut from: &TcpStream, to: &TcpStream, ends: Ends) {
         let mut buffer = vec![0; 1 << 16];
-        loop {
-            let length = from.read(&mut buffer).unwrap_or(0);
+        let deliver = |bytes: &[u8]| {
             self.wait_for_link(ends);
-            if length == 0 || to.write_all(&buffer[..length]).is_err() {
-                _ = to.shutdown(Shutdown::Write);
-                return;
+            let mut to = to;
+            to.write_all(bytes).is_ok()
+        };
+        scope(|scope| {
+            let (mut flow, mut is_open) = (None, true);
+            while is_open && let Ok(length @ 1..) = from.read(&mut buffer) {
+                flow = flow.or_else(|| Some(Flow::new(scope, self.wire(ends)?, deliver)));
+                is_open = match &mut flow {
+                    None => deliver(&buffer[..length]),
+                    Some(flow) => flow.send(&buffer[..length]),
+                };
             }
-        }
+        });
+        self.wait_for_link(ends);
+        _ = to.shutdown(Shutdown::Write);
+    }
+
+    /// The wire between two nodes, if their link is slow.
+    fn wire(&self, ends: Ends) -> Option<Arc<Wire>> {
+        let mut state = lock(&self.state);
+        let (ends, link) = (ends?, state.link?);
+        Some(state.wires.entry(ends).or_insert_with(|| Wire::new(link)).clone())
     }
 
     fn wait_for_link(&self, ends: Ends) {

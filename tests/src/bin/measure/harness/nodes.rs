@@ -14,9 +14,10 @@ use driftless_tests::ring::{self, Layout};
 use redis::{Value, cmd};
 use rustix::process::Signal;
 
+use super::conditions::Conditions;
 use super::network::{HOST, Network};
 use super::round::{Round, Server};
-use super::{Event, clocks};
+use super::{Event, clocks, disk};
 use crate::Failure;
 use crate::table::pause;
 
@@ -51,6 +52,7 @@ pub(crate) struct Launch {
     pub(crate) common_flags: String,
     /// The events to be ready for. Relays, clocks and zones exist only if one needs them.
     pub(crate) events: Vec<Event>,
+    pub(crate) conditions: Conditions,
 }
 
 impl Launch {
@@ -58,17 +60,29 @@ impl Launch {
         Self { program: program.clone(), nodes, flags: flags.to_owned(), ..Self::default() }
     }
 
-    /// Founds the cluster, and waits until all nodes serve.
+    /// Founds the cluster, and fills it. Only then do its disks and links become slow.
     pub(crate) fn start(self) -> Result<Nodes, Failure> {
+        let conditions = self.conditions;
+        let has_relays = self.events.contains(&Event::Cut) || conditions.link().is_some();
         let mut nodes = Nodes {
             cluster: Cluster::empty(None),
-            network: self.events.contains(&Event::Cut).then(Network::default),
+            network: has_relays.then(Network::default),
             servers: Vec::new(),
             round: Arc::default(),
             clock_offset_s: 0,
             launch: self,
         };
         nodes.found()?;
+        if let Some(keys) = conditions.keys() {
+            let filled = keys.fill(&nodes.url(nodes.leader()), nodes.len().min(REPLICAS) - 1);
+            filled.map_err(|error| format!("the fill has failed: {:.200}", error.to_string()))?;
+        }
+        if let Some(disk) = conditions.disk() {
+            disk::slow_down(&nodes, disk)?;
+        }
+        if let Some(link) = conditions.link() {
+            nodes.relays().slow_down(link);
+        }
         Ok(nodes)
     }
 }
@@ -106,18 +120,38 @@ impl Nodes {
         let at = self.cluster.join_from_another_host();
         self.servers.push(Server::new(&self.cluster, at));
         self.await_service(at);
-        self.servers[at].set_serving(true);
+        self.admit_clients(at);
     }
 
     /// Starts nodes that are down. Their clients return once they serve.
     pub(crate) fn start(&mut self, nodes: &[usize]) {
         for &at in nodes {
-            self.cluster.restart(at);
+            self.spawn(at);
         }
         for &at in nodes {
             self.await_service(at);
-            self.servers[at].set_serving(true);
+            self.admit_clients(at);
         }
+    }
+
+    /// Starts a node that is down, and waits only until it listens.
+    pub(super) fn spawn(&mut self, at: usize) {
+        self.cluster.restart(at);
+    }
+
+    /// Lets the clients of a started node return.
+    pub(super) fn admit_clients(&self, at: usize) {
+        self.servers[at].set_serving(true);
+    }
+
+    /// Deletes the data of a node that is down.
+    pub(super) fn wipe(&mut self, at: usize) {
+        self.cluster.wipe(at);
+    }
+
+    /// The bytes that slow links have carried to a node.
+    pub(super) fn received(&self, at: usize) -> u64 {
+        self.network.as_ref().expect("the launch has named a link").received(at)
     }
 
     /// Stops a node by SIGTERM.
@@ -154,7 +188,7 @@ impl Nodes {
 
     /// The relays, for an event of the caller's own.
     pub(super) fn relays(&mut self) -> &mut Network {
-        self.network.as_mut().expect("the launch has named a cut")
+        self.network.as_mut().expect("the launch has named a cut or a link")
     }
 
     /// Suspends a node until the others have taken over.
@@ -286,8 +320,16 @@ impl Nodes {
         if self.launch.events.contains(&Event::KillInMove) {
             self.cluster.set_variable(at, "DRIFTLESS_LOG_LEVEL", "info,driftless::events=debug");
         }
+        let mut libraries = Vec::new();
+        if self.launch.conditions.disk().is_some() {
+            libraries.push(disk::install(&mut self.cluster, at)?);
+        }
         if self.launch.events.contains(&Event::ClockStep) {
-            clocks::install(&mut self.cluster, at, self.clock_offset_s)?;
+            libraries.push(clocks::install(&mut self.cluster, at, self.clock_offset_s)?);
+        }
+        if !libraries.is_empty() {
+            let list = std::env::join_paths(libraries)?;
+            self.cluster.set_variable(at, "LD_PRELOAD", &list.to_string_lossy());
         }
         Ok(at)
     }

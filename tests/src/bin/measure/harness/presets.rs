@@ -2,6 +2,7 @@
 
 use std::num::NonZeroUsize;
 
+use super::conditions::Conditions;
 use super::workloads::{self, Workload};
 use super::{Event, Launch, Pace, Program, Run};
 use crate::{Failure, publish_cost};
@@ -16,6 +17,8 @@ pub(crate) struct Crashes {
     /// Number of clients that write
     #[arg(long, default_value = "4")]
     writers: NonZeroUsize,
+    #[command(flatten)]
+    conditions: Conditions,
 }
 
 impl Crashes {
@@ -23,7 +26,12 @@ impl Crashes {
         let events = [Event::Kill, Event::KillAll].repeat(self.tries);
         let counters = workloads::Counters::new(Some(self.writers.get()), false);
         let launch = Launch::new(&self.program, 3, "--partitions 16");
-        play(launch, counters, &events, 1_000 * events.len() as u64)
+        play(
+            Launch { conditions: self.conditions, ..launch },
+            counters,
+            &events,
+            1_000 * events.len() as u64,
+        )
     }
 }
 
@@ -37,6 +45,8 @@ pub(crate) struct Counters {
     /// Number of clients
     #[arg(long, default_value = "16")]
     clients: NonZeroUsize,
+    #[command(flatten)]
+    conditions: Conditions,
 }
 
 impl Counters {
@@ -44,7 +54,12 @@ impl Counters {
         // A killed process loses nothing that it has written, synced or not.
         let launch = Launch::new(&self.program, 3, "--partitions 1 --fsync never");
         let watches = workloads::Watches::new(Some(self.clients.get()));
-        play(launch, watches, &[Event::Kill; 3], self.additions)
+        play(
+            Launch { conditions: self.conditions, ..launch },
+            watches,
+            &[Event::Kill; 3],
+            self.additions,
+        )
     }
 }
 
@@ -61,17 +76,15 @@ pub(crate) struct Queue {
     /// Number of leaders to kill
     #[arg(long, default_value_t = 10)]
     tries: usize,
+    #[command(flatten)]
+    conditions: Conditions,
 }
 
 impl Queue {
     pub(crate) fn run(&self) -> Result<(), Failure> {
         let queues = workloads::Queues::new(Some(self.workers.get()));
-        play(
-            Launch::new(&self.program, 3, ""),
-            queues,
-            &vec![Event::Kill; self.tries],
-            self.elements,
-        )
+        let launch = Launch { conditions: self.conditions, ..Launch::new(&self.program, 3, "") };
+        play(launch, queues, &vec![Event::Kill; self.tries], self.elements)
     }
 }
 
@@ -123,6 +136,8 @@ pub(crate) struct Transfers {
     /// Give all keys one hash tag, so that no transfer crosses partitions
     #[arg(long)]
     tagged: bool,
+    #[command(flatten)]
+    conditions: Conditions,
 }
 
 impl Transfers {
@@ -132,7 +147,9 @@ impl Transfers {
         let flags = format!("--partitions {} --patience-ms 20s", self.partitions);
         let (tag, saver) = (if self.tagged { "{bank}" } else { "" }, self.program.path().into());
         let transfers = workloads::Transfers::new(Some(self.clients.get()), tag, Some(saver));
-        play(Launch::new(&self.program, 5, &flags), transfers, &events, self.count)
+        let launch =
+            Launch { conditions: self.conditions, ..Launch::new(&self.program, 5, &flags) };
+        play(launch, transfers, &events, self.count)
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 
+use super::conditions::Conditions;
 use super::configuration::Configuration;
 use super::excuses::Excuse;
 use super::run::{Outcome, catch};
@@ -33,6 +34,8 @@ pub(crate) struct Routine {
     pause_ms: u64,
     #[command(flatten)]
     configuration: Option<Configuration>,
+    #[command(flatten)]
+    conditions: Conditions,
 }
 
 /// The sums of all runs.
@@ -58,16 +61,20 @@ pub(crate) fn run(arguments: &Routine) -> Result<(), Failure> {
     println!("A cell counts operations; * marks excused harm.");
     let mut summary = Summary::default();
     let chosen = arguments.configuration.clone();
-    let configurations = chosen.map_or_else(Configuration::all, |it| vec![it]);
+    let mut all = Configuration::all();
+    // The memory limits of these configurations leave no room for a fill.
+    all.retain(|it| arguments.conditions.size_mb.is_none() || it.capacity().is_none());
+    let configurations = chosen.map_or(all, |it| vec![it]);
     for (configuration, kinds) in configurations.iter().flat_map(|it| arguments.runs(it)) {
         // A scan needs a read-only target, which the older release lacks.
         let fits = |events: &[Event]| kinds != [Kind::Scan] || !events.contains(&Event::Upgrade);
         for events in sequences.iter().filter(|events| fits(events)) {
-            println!("\n{configuration}");
+            println!("\n{configuration}{}", arguments.conditions);
             let older = older.clone().filter(|_| events.contains(&Event::Upgrade));
             let launch = Launch {
                 older,
                 events: events.to_vec(),
+                conditions: arguments.conditions,
                 ..configuration.launch(&arguments.program)
             };
             let program = arguments.program.path();
@@ -100,8 +107,9 @@ impl Routine {
     fn command(&self, configuration: &Configuration, events: &[Event]) -> String {
         let own = std::env::args().next().unwrap_or_default();
         let (events, pause_ms) = (names(events), self.pause_ms);
+        let settings = format!("{configuration}{}", self.conditions);
         let words = [
-            Some(format!("{own} routine {configuration} --events {events} --pause-ms {pause_ms}")),
+            Some(format!("{own} routine {settings} --events {events} --pause-ms {pause_ms}")),
             self.workloads.first().map(|_| format!("--workloads {}", names(&self.workloads))),
             self.program.given.as_ref().map(|it| format!("--program {}", it.display())),
             self.from.as_ref().map(|it| format!("--from {}", it.display())),

@@ -30,6 +30,10 @@ impl Tally {
         !self.harms.is_empty()
     }
 
+    pub(super) fn harm_count(&self) -> u64 {
+        self.harms.values().map(|(_, count)| count).sum()
+    }
+
     /// One line for each kind of harm.
     pub(super) fn harms(&self) -> impl Iterator<Item = String> {
         self.harms.values().map(|(text, count)| match count {

@@ -1,5 +1,6 @@
 //! What applications do. A workload is one file, with its clients and its verdict.
 
+pub(super) mod bulk;
 mod cache;
 mod channels;
 mod counters;
