@@ -59,6 +59,34 @@ groups:
         annotations:
           summary: "node {{ $labels.follower }} is {{ $value }} entries behind"
           description: "It does not count towards a majority for the newest writes. Check its disk and its network."
+      - alert: DriftlessNotCaughtUp
+        expr: driftless_replicas_behind{state!="leaderless"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} replicas of {{ $labels.instance }} are {{ $labels.state }}"
+          description: "Stop no other node meanwhile. `driftless status` shows the progress and the time left."
+      - alert: DriftlessLongCatchUp
+        expr: max by (follower) (driftless_follower_left_seconds) > 900
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "node {{ $labels.follower }} needs {{ $value | humanizeDuration }} to catch up"
+          description: "Its disk or its link is hardly faster than the writes. Stop no other node meanwhile."
+      - alert: DriftlessNoRoomToCatchUp
+        expr: driftless_follower_lacks_disk_bytes > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} needs {{ $value | humanize }}B more disk to feed node {{ $labels.follower }}"
+          description: "It had to give up the log or the copy that the follower needs. Enlarge its volume."
+      - alert: DriftlessDiskStalled
+        expr: driftless_disk_stalled > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "the disk of {{ $labels.instance }} does not answer"
+          description: "Its replicas take no writes, so their partitions may not survive another failure. Check the volume."
       - alert: DriftlessSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(driftless_fsync_seconds_bucket[5m]))) > 0.1
         for: 10m

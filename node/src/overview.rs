@@ -45,7 +45,7 @@ pub struct FlushFacts {
     pub address: String,
 }
 
-/// The role, the disk space and the history of a node.
+/// The role, the disk space, the history and the progress of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeDetails {
@@ -63,6 +63,51 @@ pub struct NodeDetails {
     /// The earliest Unix time, in milliseconds, that its files can rebuild.
     #[serde(default)]
     pub history_from_ms: Option<u64>,
+    /// Whether it is caught up, if it says so.
+    #[serde(default)]
+    pub catch_up: Option<CatchUpFacts>,
+    /// Its progress according to its leaders, while it is behind.
+    #[serde(default)]
+    pub feed: Option<FeedFacts>,
+}
+
+/// The verdict of a node on whether it can stand in for another one that stops.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CatchUpFacts {
+    /// Whether it counts for each majority that it belongs to, and its eventual replicas are
+    /// filled.
+    pub caught_up: bool,
+    /// Whether it has been caught up since its start, and since it was last refilled.
+    pub has_caught_up: bool,
+    /// Whether it knows which replicas it should have.
+    pub knows_ring: bool,
+    /// Whether its disk does not answer.
+    pub disk_stalled: bool,
+    /// Replicas that are empty or damaged, or get a full copy.
+    pub refilling: u64,
+    /// Replicas that lack writes which others have had for a while.
+    pub lagging: u64,
+    /// Replicas that follow no working leader.
+    pub leaderless: u64,
+}
+
+/// How leaders feed a follower that is behind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FeedFacts {
+    /// Partitions of which it gets a full copy.
+    pub copies: u64,
+    /// Partitions whose entries it gets from log files.
+    pub from_log_files: u64,
+    /// Bytes that it has taken of these copies and backlogs.
+    pub sent_bytes: u64,
+    /// Bytes that it still lacks.
+    pub left_bytes: u64,
+    /// The time that it still needs, if its backlog has been falling.
+    pub seconds_left: Option<u64>,
+    /// Bytes of disk that a leader lacks to keep the log or the copy for it.
+    pub lacks_disk_bytes: u64,
 }
 
 /// A cluster, as one of its nodes sees it. Unknown facts are `None`, never 0.

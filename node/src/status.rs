@@ -3,8 +3,10 @@
 
 mod apart;
 mod backups;
+mod catch_up;
 mod crossings;
 mod eventual;
+mod feeds;
 mod flushes;
 mod footprints;
 mod health;
@@ -62,6 +64,7 @@ pub struct NodeStatus {
     /// The backups that it writes.
     pub backups: Backups,
     pub(crate) apart: apart::FoundedApart,
+    pub(crate) catch_up: catch_up::CatchUp,
     pub(crate) crossings: crossings::Crossings,
     pub(crate) flushes: Flushes,
     pub(crate) footprints: footprints::Footprints,
@@ -247,6 +250,7 @@ impl NodeStatus {
             node,
             backups: Backups::default(),
             apart: apart::FoundedApart::default(),
+            catch_up: catch_up::CatchUp::new(engines),
             crossings: crossings::Crossings::default(),
             flushes: Flushes::default(),
             footprints: footprints::Footprints::default(),
@@ -328,6 +332,7 @@ impl NodeStatus {
         lock(&self.commands).insert(id, engine.commands_by_partition().collect());
         lock(&self.across).insert(id, engine.across_counts());
         self.crossings.update(id, engine);
+        self.catch_up.update(id, engine);
         let partitions: Vec<_> = engine
             .known_partitions()
             .map(|partition| facts_of(engine, partition, self.node))

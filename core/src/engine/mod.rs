@@ -3,6 +3,7 @@
 //! An engine consists of parts, each with fields and methods of its own. A part gets as arguments
 //! the other parts that it needs: mostly the partitions and their `Context`.
 
+mod caught_up;
 mod clients;
 mod disk;
 mod eventual;
@@ -58,6 +59,7 @@ pub use crate::message::{END_OF_FRAMES, frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::Role;
 pub use crate::session::{AcrossCounts, Kind, Standing};
+pub use caught_up::{Judge, Shortfall, Verdict};
 pub use feed_view::{Feed, FeedSource};
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};

@@ -80,6 +80,11 @@ impl<'e> ReplicaView<'e> {
         self.replica.raft().commits(now.mono, config.timing.patience)
     }
 
+    /// Whether it is damaged, and its leader seems to lack a majority without it.
+    pub fn awaits_majority(&self) -> bool {
+        self.replica.raft().awaits_majority()
+    }
+
     /// Whether a working leader has just given way to another. Commands wait for the successor.
     pub fn is_in_handover(&self) -> bool {
         self.replica.raft().is_in_handover(self.engine.shared.now.mono, self.applied)

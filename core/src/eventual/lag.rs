@@ -5,23 +5,48 @@
 //! the merge, for a limited time. No write waits for a peer that is known to be silent. Only the
 //! later commands of its own client wait with it.
 
-use crate::config::Flaw;
+use crate::config::{Flaw, Timing};
 use crate::context::{Context, Request, always_answers_ok, victims, writes};
 use crate::crdt::Receiving;
-use crate::eventual::peers::RowPeers;
+use crate::eventual::EventualReplica;
+use crate::eventual::peers::{RowPeer, RowPeers};
 use crate::eventual::rounds::Rounds;
+use crate::ids::NodeId;
+use crate::peers::Peers;
 use crate::store::{Kind, Store};
 use crate::time::{Instant, Span, WallTime};
 
 /// Whether a replica is about to learn of writes that it has missed.
 #[inline]
 pub(super) fn lags(peers: &RowPeers, rounds: &Rounds, context: &Context<'_>) -> bool {
-    peers.iter().filter(|peer| !peer.is_current()).any(|peer| {
-        let (node, moment) = (peer.node(), Span(2 * context.config.timing.election_timeout.0));
-        let may_send = context.peers.peer(node).is_some_and(|it| it.alive || it.heard.is_none());
-        rounds.has_summary_of(node)
-            || (may_send && !context.peers.steady(node, context.now.mono, moment))
-    })
+    let (now, timing) = (context.now.mono, &context.config.timing);
+    let mut doubted = peers.iter().filter(|peer| !peer.is_current()).map(RowPeer::node);
+    doubted.any(|node| rounds.has_summary_of(node) || may_send(node, context.peers, now, timing))
+}
+
+/// Whether a node has just appeared, or may be about to, so that its summary may be on its way.
+fn may_send(node: NodeId, peers: &Peers, now: Instant, timing: &Timing) -> bool {
+    peers.peer(node).is_some_and(|it| it.alive || it.heard.is_none())
+        && !peers.steady(node, now, Span(2 * timing.election_timeout.0))
+}
+
+impl EventualReplica {
+    /// Whether it has yet to merge a summary that may name writes which it has missed. After a
+    /// start, it needs one of every peer that runs, however long that takes.
+    pub(crate) fn awaits_merge(
+        &self,
+        peers: &Peers,
+        now: Instant,
+        timing: &Timing,
+        is_starting: bool,
+    ) -> bool {
+        self.peers.iter().filter(|peer| !peer.is_current()).any(|peer| {
+            let node = peer.node();
+            let is_unmet = is_starting && peer.merged().is_none();
+            self.rounds.has_summary_of(node)
+                || (is_unmet && (peers.connected(node) || may_send(node, peers, now, timing)))
+        })
+    }
 }
 
 /// The circumstances in which a replica takes a batch or a piece now.

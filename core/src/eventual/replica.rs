@@ -44,8 +44,8 @@ pub(crate) struct EventualReplica {
     crdt: Crdt,
     log: Log,
     snapshots: Snapshots,
-    peers: RowPeers,
-    rounds: Rounds,
+    pub(super) peers: RowPeers,
+    pub(super) rounds: Rounds,
     /// When all peers get a summary again.
     round_at: Instant,
     backlog: Backlog,

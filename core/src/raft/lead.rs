@@ -340,7 +340,12 @@ impl Raft {
                 }
             }
             State::Probe | State::Files | State::Snapshot => {
-                if follower.round_sent < round {
+                // A copy may be long in coming. The follower must not think that it lacks nothing.
+                let is_unaware = follower.state == State::Snapshot
+                    && follower.commit_sent == Index(0)
+                    && self.commit > Index(0)
+                    && context.peers.connected(follower.node);
+                if follower.round_sent < round || is_unaware {
                     self.send_empty(follower, round, context);
                 }
             }

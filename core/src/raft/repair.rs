@@ -50,6 +50,13 @@ impl Raft {
         leading.is_some_and(|leading| leading.progress.iter().any(|follower| follower.heal > last))
     }
 
+    /// Whether this damaged replica has the leader's log, whose end is not committed, and has not
+    /// been told of a repair. Then the other voters are too few to commit.
+    pub(crate) fn awaits_majority(&self) -> bool {
+        let (last, following) = (self.log.last(), &self.following);
+        self.damaged && following.heal == Index(0) && following.agreed == last && self.commit < last
+    }
+
     /// Finds out which followers can be repaired by now.
     pub(super) fn judge_repairs(&mut self, bug: Bug) {
         let count = self.leading.as_ref().map_or(0, |leading| leading.progress.len());

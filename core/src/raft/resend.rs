@@ -1,7 +1,7 @@
 //! When a leader sends again, because a follower does not reply.
 
 use crate::config::EngineConfig;
-use crate::ids::NodeId;
+use crate::ids::{Index, NodeId};
 use crate::peers::Peers;
 use crate::raft::progress::{Progress, State};
 use crate::raft::transfer::Transfer;
@@ -33,9 +33,9 @@ impl Raft {
 
     /// Messages on their way to a node are lost: the leader probes it again.
     pub(crate) fn peer_reset(&mut self, node: NodeId, now: Instant) {
-        if let Some(follower) = self.leading.as_mut().and_then(|leading| leading.of(node))
-            && follower.state != State::Snapshot
-        {
+        let Some(follower) = self.leading.as_mut().and_then(|it| it.of(node)) else { return };
+        follower.commit_sent = Index(0);
+        if follower.state != State::Snapshot {
             follower.start_over(now);
         }
     }

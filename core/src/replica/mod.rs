@@ -19,6 +19,7 @@ pub(crate) mod forwarding;
 mod freshness;
 mod held;
 mod hold;
+mod lag;
 mod large_replies;
 mod lease;
 mod look;
@@ -101,6 +102,7 @@ pub(crate) struct Replica {
     /// See [`Replica::clock`].
     log_clock: LogClock,
     catch_up: usage::CatchUp,
+    pub(crate) lag: lag::Lag,
     noting: clock::Noting,
     /// The largest stamp of the entries applied.
     applied_stamp: Stamp,
@@ -170,6 +172,7 @@ impl Replica {
             receivers: BTreeMap::new(),
             log_clock: LogClock::new(snapshot.stamp, now),
             catch_up: usage::CatchUp::default(),
+            lag: lag::Lag::default(),
             noting: clock::Noting::default(),
             applied_stamp: snapshot.stamp,
             batch: propose::Batch::default(),
@@ -309,6 +312,9 @@ impl Replica {
             recall::copy_writes(self, context);
         }
         self.raft.on_append(from, append, &mut context.raft())?;
+        if append.term == self.raft.term() {
+            self.lag.hear(append.term, append.commit, context.now.mono, &context.config.timing);
+        }
         if self.raft.is_led_by(from) {
             let age = if Flaw::IdleTimeLost.active(context.flaw) { Span(0) } else { append.age };
             if append.commit <= self.raft.log.last() {
@@ -369,7 +375,9 @@ impl Replica {
         self.serve_blocked(context);
         self.report_running(context);
         self.serve_queries(context);
+        let (now, timing) = (context.now.mono, &context.config.timing);
         if self.raft.leads() {
+            self.lag.hear(self.raft.term(), self.raft.commit(), now, timing);
             self.follow_ring(context);
             self.fit_lease(context);
             self.follow_reshard(context);
@@ -383,6 +391,7 @@ impl Replica {
         self.raft.send_appends(&mut context.raft());
         self.continue_snapshot(context);
         self.follow_catch_up();
+        self.lag.reach(self.applied.min(self.raft.durable()), now, timing);
         self.release_log(context);
         self.store.free(context.config.limits.freed_pages);
         self.reads.end_turn();

@@ -11,6 +11,8 @@ use super::login::Login;
 use super::resp::Connection;
 use super::secure::Secure;
 
+pub(super) const NO_HTTP_PORT: &str = "this node has no HTTP port: see setting http-port";
+
 /// How a command connects to the nodes of a cluster, and logs in.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Access<'a> {
@@ -30,13 +32,9 @@ impl Access<'_> {
 
     /// The state of the cluster as JSON, from the node with this port for Redis clients.
     pub(super) fn status(self, host: &str, port: u16) -> io::Result<String> {
-        let info = self.connect(host, port)?.info("server")?;
-        match info.get("http_port").and_then(|port| port.parse().ok()) {
-            None | Some(0) => {
-                Err(io::Error::other("this node has no HTTP port: see setting http-port"))
-            }
-            Some(http) => io::read_to_string(self.get(host, http, "/status")?),
-        }
+        let http = http_port(&mut self.connect(host, port)?)?
+            .ok_or_else(|| io::Error::other(NO_HTTP_PORT))?;
+        io::read_to_string(self.get(host, http, "/status")?)
     }
 
     /// Returns the body of a response. A refused login has the kind `PermissionDenied`, and an
@@ -59,7 +57,7 @@ impl Access<'_> {
             _ => io::ErrorKind::Other,
         };
         let problem: Value = serde_json::from_reader(response).unwrap_or_default();
-        let detail = problem["detail"].as_str().unwrap_or(&first);
+        let detail = problem["detail"].as_str().or(problem["reason"].as_str()).unwrap_or(&first);
         Err(io::Error::new(kind, format!("GET {path}: {detail}")))
     }
 
@@ -70,4 +68,10 @@ impl Access<'_> {
         };
         format!("authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{password}")))
     }
+}
+
+/// The HTTP port of a node, if it has one.
+pub(super) fn http_port(connection: &mut Connection) -> io::Result<Option<u16>> {
+    let info = connection.info("server")?;
+    Ok(info.get("http_port").and_then(|port| port.parse().ok()).filter(|port| *port > 0))
 }

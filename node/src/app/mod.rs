@@ -99,7 +99,7 @@ enum Command {
     /// Show the state of a cluster: its nodes and their problems
     #[command(disable_help_flag = true)]
     Status(overview::Status),
-    /// Check that the node on this machine answers; takes the variables and flags of `serve`
+    /// Check that the node on this machine serves; takes the variables and flags of `serve`
     Health(health::Health),
     /// Show and change the members of a cluster, and its replication factor
     #[command(disable_help_flag = true)]

@@ -2,6 +2,7 @@
 //! and the status page.
 
 mod body;
+mod catch_up;
 mod cluster;
 mod command;
 mod command_stats;
@@ -9,6 +10,7 @@ mod data;
 mod eventual;
 mod files;
 mod gossip;
+mod health;
 mod history;
 mod key;
 mod largest;
@@ -80,9 +82,10 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/status", get(status::status))
         .route("/files", get(files::list))
         .route("/files/{engine}/{name}", get(files::read))
-        .route("/health", get(cluster::health))
-        .route("/health/live", get(cluster::alive))
-        .route("/health/ready", get(cluster::health))
+        .route("/health", get(health::ready))
+        .route("/health/live", get(health::alive))
+        .route("/health/ready", get(health::ready))
+        .route("/health/caught-up", get(health::caught_up))
         .route("/metrics", get(metrics::metrics))
         .route("/openapi.json", get(openapi::document))
         .fallback(|| async { Problem::not_found("This path does not exist") })

@@ -41,7 +41,7 @@ enum Service {
     Seen,
     /// The replica here has no such leader, though a majority runs.
     Missed,
-    /// There is no replica here, and a majority runs.
+    /// No replica here can tell, and a majority runs.
     Expected,
     /// No majority runs.
     Impossible,
@@ -52,14 +52,20 @@ impl NodeStatus {
     pub fn health(&self) -> Health {
         let (ring, engines, up) = (self.ring(), self.engines(), self.nodes_up());
         let is_up = |node: &NodeId| up.contains(node);
+        let awaiting_majority = self.catch_up.awaiting_majority();
         let service = |facts: &PartitionFacts| {
-            let voters = ring.row(facts.partition).voters();
-            let has_majority = 2 * voters.iter().filter(|node| is_up(node)).count() > voters.len();
+            let (id, voters) = (facts.partition, ring.row(facts.partition).voters());
+            let is_damaged = facts.replica.is_some_and(|replica| replica.damaged);
+            let counts = |node: &&NodeId| is_up(node) && !(is_damaged && **node == self.node);
+            let has_majority = 2 * voters.iter().filter(counts).count() > voters.len();
+            let is_led = facts.leader.is_some() && !awaiting_majority.contains(&id);
             match facts.replica {
-                Some(replica) if replica.commits => Service::Seen,
+                Some(replica) if replica.commits && !is_damaged => Service::Seen,
                 _ if !has_majority => Service::Impossible,
+                // The node forwards its commands, while its replica is refilled.
+                Some(_) if is_damaged && is_led => Service::Expected,
                 // A replica that comes or goes may hear no leader. The node forwards its commands.
-                Some(replica) if !replica.damaged && self.keeps(facts.partition) => Service::Missed,
+                Some(_) if self.keeps(id) => Service::Missed,
                 _ => Service::Expected,
             }
         };

@@ -22,6 +22,7 @@ use crate::world::faults::lost_majority::lose_majority;
 use crate::world::faults::restored_disk::restore_disk;
 use crate::world::final_checks::backups::check_backups;
 use crate::world::final_checks::caches::check_caches;
+use crate::world::final_checks::caught_up::check_caught_up;
 use crate::world::final_checks::journals::check_journals;
 use crate::world::final_checks::locks::check_locks;
 use crate::world::final_checks::logs::await_truncation;
@@ -240,6 +241,7 @@ impl World {
         check_backups(self);
         check_journals(self);
         check_locks(self);
+        check_caught_up(self);
         self.count_void_changes();
         self.counts.searched = self.checkers.searched();
     }

@@ -67,6 +67,7 @@ impl Replica {
             self.raft.tell_term(from, &mut context.raft());
             return Ok(());
         }
+        self.lag.hear_of_copy(chunk.term, chunk.index);
         if !self.snapshot.admits(from, chunk, &mut self.raft, &mut self.store, context) {
             return Ok(());
         }

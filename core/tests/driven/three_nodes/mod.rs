@@ -1,6 +1,7 @@
 //! Tests of three nodes, connected directly.
 
 mod blocking;
+mod caught_up;
 mod channels;
 mod cluster_mode;
 mod events;

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::{StatusCode, Uri};
-use axum::response::{IntoResponse, Response};
+use axum::http::Uri;
 use driftless_core::command::CommandId;
 use driftless_core::engine::Kind;
 use driftless_core::latency::Histogram;
@@ -20,8 +19,7 @@ use super::peers::MemberOrClient;
 use super::{Authenticated, eventual, key, names};
 use crate::doors::context::Context;
 use crate::status::{
-    self, EngineFacts, Health, KEYSPACE_OF_DOORS, MemberFacts, NodeStatus, PartitionFacts,
-    ReplicaFacts,
+    self, EngineFacts, KEYSPACE_OF_DOORS, MemberFacts, NodeStatus, PartitionFacts, ReplicaFacts,
 };
 
 /// The name of a node in this API.
@@ -266,6 +264,7 @@ pub(super) async fn own_stats(context: &Context) -> Value {
         "partitions_damaged": replicas().filter(|replica| replica.damaged).count(),
         "damaged_partitions": engines.iter().flat_map(|it| &it.damaged).map(|id| id.0).collect::<Value>(),
         "followers_behind": followers_behind(&engines),
+        "catch_up": super::catch_up::Stats::of(&context.status),
         "leads": leads,
         "follows": followed(&context.status, &engines),
         "cross_partition_transactions": context.status.across(|it| it.transactions),
@@ -312,29 +311,4 @@ fn latency(engines: &[EngineFacts]) -> Value {
     });
     let fsync = ("fsync".to_owned(), counts(status::times(engines, |engine| &engine.syncs)));
     Value::Object(kinds.into_iter().chain([fsync]).collect())
-}
-
-/// `GET /health/live`: the process answers.
-pub(super) async fn alive(State(context): State<Arc<Context>>) -> Json<Value> {
-    names::show(&context, json!({"status": "ok", "node_id": name(context.node)}))
-}
-
-/// `GET /health`, `GET /health/ready`: whether this node serves any keys.
-pub(super) async fn health(State(context): State<Arc<Context>>) -> Response {
-    let Health { obstacle, without_leader } = context.health().await;
-    let replication = context.status.replication();
-    let ids = |all: &[PartitionId]| all.iter().map(|id| id.0).collect::<Value>();
-    let body = json!({
-        "status": if obstacle.is_none() { "ok" } else { "not ready" },
-        "node_id": name(context.node),
-        "partitions_without_leader": ids(&without_leader),
-        "partitions_under_replicated": ids(&replication.under_replicated),
-    });
-    let Json(mut body) = names::show(&context, body);
-    if let Some(problem) = replication.problem() {
-        body["problem"] = problem.into();
-    }
-    let Some(obstacle) = obstacle else { return Json(body).into_response() };
-    body["reason"] = format!("this node {obstacle}").into();
-    (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()
 }

@@ -20,6 +20,7 @@ use ring::digest::{SHA256, digest};
 use super::Authenticated;
 use super::problem::Problem;
 use crate::doors::context::Context;
+use crate::overview::FeedFacts;
 use crate::status::{self, EngineFacts, KeyCounts, ReplicaFacts};
 use crate::{clock, usage};
 
@@ -84,6 +85,7 @@ pub(super) async fn metrics(
     room_metrics(&mut page, &engines);
     holder_metrics(&mut page, &super::room::memory(&context, &engines));
     replica_metrics(&mut page, &engines);
+    catch_up_metrics(&mut page, &context);
     eventual_metrics(&mut page, &engines);
     if query.partitions.unwrap_or(true) {
         partition_metrics(&mut page, &context, &engines);
@@ -334,6 +336,41 @@ fn replica_metrics(page: &mut Page, engines: &[EngineFacts]) {
     }
     for (node, entries) in behind {
         page.sample("follower_lag_entries", &[("follower", &node.0)], entries);
+    }
+}
+
+/// A metric of followers that are behind: its name, help and value.
+type FeedRow = (&'static str, &'static str, fn(&FeedFacts) -> Option<u64>);
+
+const FEED_ROWS: [FeedRow; 3] = [
+    ("follower_left_bytes", "Bytes that a follower lacks of the partitions led here.", |it| {
+        Some(it.left_bytes)
+    }),
+    ("follower_left_seconds", "Time that a follower needs for them, while it gains.", |it| {
+        it.seconds_left
+    }),
+    ("follower_lacks_disk_bytes", "Disk that this node lacks to keep them.", |it| {
+        Some(it.lacks_disk_bytes)
+    }),
+];
+
+fn catch_up_metrics(page: &mut Page, context: &Context) {
+    let (own, feeds) = (context.status.catch_up.facts(), context.status.catch_up.feeds());
+    let help = "1 while this node counts for all its majorities, so that another one may stop.";
+    page.single("caught_up", "gauge", help, u8::from(own.caught_up));
+    let help = "1 while the disk of this node does not answer.";
+    page.single("disk_stalled", "gauge", help, u8::from(own.disk_stalled));
+    page.family("replicas_behind", "gauge", "Replicas on this node that do not count, by state.");
+    for (state, count) in
+        [("refilling", own.refilling), ("lagging", own.lagging), ("leaderless", own.leaderless)]
+    {
+        page.sample("replicas_behind", &[("state", &state)], count);
+    }
+    for (name, help, value) in FEED_ROWS {
+        page.family(name, "gauge", help);
+        for (node, feed) in &feeds {
+            value(feed).inspect(|value| page.sample(name, &[("follower", &node.0)], value));
+        }
     }
 }
 

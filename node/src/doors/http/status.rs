@@ -11,6 +11,7 @@ use driftless_core::ring::Ring;
 use driftless_core::{Liveness, NodeId};
 use serde_json::{Value, json};
 
+use super::catch_up::Reports;
 use super::{Authenticated, cluster, eventual, lost, past, peers, room};
 use crate::clock;
 use crate::doors::context::Context;
@@ -36,10 +37,12 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     stats.insert(context.node, Some(cluster::own_stats(context).await));
     let mut partitions = cluster::partitions(context);
     let leaders = merge_reports(&mut partitions, &stats);
+    let reports = Reports::new(&stats);
     let nodes: Vec<_> = members
         .iter()
         .map(|(node, member)| {
             let mut facts = cluster::node_facts(context, *node, member);
+            facts["replicas"] = reports.verdict(*node).map(|it| it.state()).into();
             facts["partitions_led"] = leaders.get(node).copied().unwrap_or(0).into();
             facts["stats"] = stats.get(node).cloned().flatten().unwrap_or(Value::Null);
             facts
@@ -58,7 +61,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
         "partitions": partitions,
     });
     let (mut overview, replication) =
-        (overview(&state, context.node, &members), status.replication());
+        (overview(&state, context.node, &members, &reports), status.replication());
     // The remedy that loses nothing comes first.
     overview.problems.extend(replication.problem());
     overview.problems.extend(status.apart.problem(status));
@@ -75,7 +78,8 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     state["problems"] = json!(overview.problems);
     state["notes"] = json!(notes);
     let details = members.iter().map(|(node, member)| {
-        details(&status.ring(), (*node, member), stats.get(node).and_then(Option::as_ref))
+        let stats = stats.get(node).and_then(Option::as_ref);
+        details(&status.ring(), (*node, member), stats, &reports)
     });
     let details: Vec<_> = details.collect();
     let history_from_ms = past::of_cluster(&status.ring(), &details);
@@ -102,6 +106,7 @@ fn details(
     ring: &Ring,
     (node, member): (NodeId, &MemberFacts),
     stats: Option<&Value>,
+    reports: &Reports,
 ) -> NodeDetails {
     let bytes = |name: &str| stats?["room"][name].as_u64().filter(|bytes| *bytes < u64::MAX);
     NodeDetails {
@@ -111,6 +116,8 @@ fn details(
         disk_limit: bytes("disk_limit"),
         http_port: Some(member.ports.http).filter(|port| *port > 0),
         history_from_ms: stats.and_then(|stats| stats["history_from_ms"].as_u64()),
+        catch_up: reports.verdict(node),
+        feed: reports.feed(node),
     }
 }
 
@@ -120,7 +127,12 @@ fn bounds_us() -> Vec<u64> {
     histogram.counts().filter_map(|(bound, _)| Some(bound?.0 / 1_000)).collect()
 }
 
-fn overview(state: &Value, own: NodeId, members: &BTreeMap<NodeId, MemberFacts>) -> Overview {
+fn overview(
+    state: &Value,
+    own: NodeId,
+    members: &BTreeMap<NodeId, MemberFacts>,
+    reports: &Reports,
+) -> Overview {
     let partitions = state["partitions"].as_array().map_or(&[][..], Vec::as_slice);
     let told = state["nodes"].as_array().map_or(&[][..], Vec::as_slice);
     let behind = behind(told);
@@ -137,12 +149,13 @@ fn overview(state: &Value, own: NodeId, members: &BTreeMap<NodeId, MemberFacts>)
         })
         .collect();
     let eventual = serde_json::from_value(state["eventual"].clone()).unwrap_or_default();
-    let mut problems = problems(&nodes, partitions, members);
+    let mut problems = problems(&nodes, partitions, members, reports);
+    problems.extend(reports.disk_problems());
     problems.extend(
         nodes.iter().zip(told).filter_map(|(it, told)| room::problem(it.node, &told["stats"])),
     );
     problems.extend(nodes.iter().filter_map(backup_problem));
-    problems.extend(eventual_problems(&nodes, Option::as_ref(&eventual)));
+    problems.extend(eventual_problems(&nodes, Option::as_ref(&eventual), reports));
     Overview {
         seen_from: own.0,
         replication_factor: state["replication_factor"].as_u64().unwrap_or_default(),
@@ -218,6 +231,7 @@ fn problems(
     nodes: &[NodeOverview],
     partitions: &[Value],
     members: &BTreeMap<NodeId, MemberFacts>,
+    reports: &Reports,
 ) -> Vec<String> {
     let mut problems = Vec::new();
     let leaderless = partitions.iter().filter(|partition| partition["served"] == false).count();
@@ -227,6 +241,11 @@ fn problems(
     }
     for (node, member) in nodes.iter().zip(members.values()) {
         let id = node.node;
+        let is_alive = member.liveness == Liveness::Alive;
+        if let Some(problem) = reports.problem(NodeId(id), leaderless > 0).filter(|_| is_alive) {
+            problems.push(problem);
+            continue;
+        }
         match (member.liveness, &node.facts) {
             (Liveness::Alive, Some(facts)) if facts.damaged > 0 => {
                 let damaged = facts.damaged;
@@ -253,7 +272,11 @@ fn problems(
 
 /// The problems of eventual partitions. Digests that differ are none, because writes are on their
 /// way.
-fn eventual_problems(nodes: &[NodeOverview], eventual: Option<&EventualOverview>) -> Vec<String> {
+fn eventual_problems(
+    nodes: &[NodeOverview],
+    eventual: Option<&EventualOverview>,
+    reports: &Reports,
+) -> Vec<String> {
     let mut problems = Vec::new();
     if let Some(&EventualOverview { partitions, served, .. }) = eventual
         && served < partitions
@@ -264,7 +287,7 @@ fn eventual_problems(nodes: &[NodeOverview], eventual: Option<&EventualOverview>
     for (id, facts) in nodes.iter().filter_map(|it| Some((it.node, it.facts.as_ref()?.eventual?))) {
         if !facts.serves {
             problems.push(format!("node {id} serves no eventual keys: it waits for other nodes"));
-        } else if facts.damaged > 0 {
+        } else if facts.damaged > 0 && reports.verdict(NodeId(id)).is_none() {
             problems.push(format!("node {id} is filling {} eventual replicas", facts.damaged));
         }
     }
@@ -338,7 +361,7 @@ mod tests {
         let mut partitions = [1, 2].map(|id| json!({"partition": id, "leader": null}));
         let stats = BTreeMap::from([(NodeId(1), Some(json!({"leads": [], "follows": [1]})))]);
         merge_reports(&mut partitions, &stats);
-        let problems = problems(&[], &partitions, &BTreeMap::new());
+        let problems = problems(&[], &partitions, &BTreeMap::new(), &Reports::new(&stats));
         assert_eq!(problems, ["1 of 2 partitions have no leader"]);
     }
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod backups;
 pub(super) mod caches;
+pub(super) mod caught_up;
 mod handover;
 pub(super) mod journals;
 pub(super) mod locks;

@@ -156,6 +156,7 @@ fn replace(
     staying.progress(WRITES);
     cluster.set_program(at, program);
     cluster.restart(at);
+    cluster.await_caught_up(at);
     await_healthy(cluster);
     let login = [("authorization", &*format!("Bearer {PASSWORD}"))];
     let stats = request(cluster.http_address(at), "GET", "/stats", &login, b"");

@@ -1,5 +1,6 @@
 //! Who may reach a cluster, and what its doors say when it is not whole.
 
+mod caught_up;
 mod folders;
 mod lost_disks;
 mod outages;

@@ -23,6 +23,7 @@ export function showNodes(interval) {
     ["clients", ({ stats }) => known(stats?.clients, count)],
     ["leads", ({ stats }) => stats && `${stats.partitions_led} of ${stats.partitions_held}`],
     ["keys held", ({ stats }) => known(stats?.keys_held, count)],
+    ["replicas", ({ replicas }) => replicas && element("span", replicas === "caught up" ? "" : "warn", replicas), "text"],
     ["lag", (node) => known(lagOf(node, state), count)],
     ["sync p99", (node) => duration(percentile(interval.latency(node, "fsync"), 0.99))],
     ["log", ({ stats }) => known(stats?.log_bytes, bytes)],

@@ -32,6 +32,7 @@ export interface Member {
   host: string;
   status: "alive" | "suspect" | "dead" | "left";
   ports: { redis: number; http: number };
+  replicas: "caught up" | "stalled" | "refilling" | "lagging" | "starting" | "leaderless" | null;
   stats: Stats | null;
 }
 

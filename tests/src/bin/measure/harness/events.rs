@@ -112,6 +112,7 @@ impl Event {
 fn restart(nodes: &mut Nodes, at: usize) -> Result<(), Failure> {
     nodes.stop(at)?;
     nodes.start(&[at]);
+    nodes.await_caught_up(at);
     await_catch_up(nodes, at);
     Ok(())
 }
@@ -175,7 +176,7 @@ fn upgrade(nodes: &mut Nodes) -> Result<String, Failure> {
         nodes.stop(at)?;
         nodes.install_program(at);
         nodes.start(&[at]);
-        await_catch_up(nodes, at);
+        nodes.await_caught_up(at);
     }
     nodes.change("UPGRADE")?;
     Ok("rolling upgrade".to_owned())

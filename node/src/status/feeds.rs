@@ -1,0 +1,121 @@
+//! The progress of followers that are behind, and the time that they still need.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use driftless_core::engine::{Feed, FeedSource};
+use driftless_core::{Engine, NodeId};
+
+use crate::overview::FeedFacts;
+
+/// The speed of a follower is its mean over this time, which evens out short pauses.
+const WINDOW: Duration = Duration::from_secs(15);
+/// The least time between two samples.
+const SAMPLE_EVERY: Duration = Duration::from_secs(1);
+
+/// The followers that are behind the leaders of one engine.
+#[derive(Debug, Default)]
+pub(super) struct Feeds(BTreeMap<NodeId, (FeedFacts, Forecast)>);
+
+/// Earlier backlogs of a follower, oldest first.
+#[derive(Debug, Default)]
+struct Forecast(VecDeque<Sample>);
+
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    at: Instant,
+    left_bytes: u64,
+}
+
+impl Feeds {
+    pub(super) fn update(&mut self, engine: &Engine) {
+        let views = engine.partitions().filter_map(|id| engine.view(id));
+        let feeds = views.flat_map(|view| view.feeds().map(|it| facts_of(&it)).collect::<Vec<_>>());
+        let (mut before, at) = (std::mem::take(&mut self.0), Instant::now());
+        for (node, mut facts) in FeedFacts::by_node(feeds) {
+            let (_, mut forecast) = before.remove(&node).unwrap_or_default();
+            facts.seconds_left = forecast.seconds_left(Sample { at, left_bytes: facts.left_bytes });
+            self.0.insert(node, (facts, forecast));
+        }
+    }
+
+    pub(super) fn facts(&self) -> Vec<(NodeId, FeedFacts)> {
+        self.0.iter().map(|(node, (facts, _))| (*node, *facts)).collect()
+    }
+}
+
+fn facts_of(feed: &Feed) -> (NodeId, FeedFacts) {
+    let facts = FeedFacts {
+        copies: u64::from(feed.source == FeedSource::Copy),
+        from_log_files: u64::from(feed.source == FeedSource::LogFiles),
+        sent_bytes: feed.sent_bytes,
+        left_bytes: feed.left_bytes,
+        seconds_left: None,
+        lacks_disk_bytes: feed.lacks_disk_bytes,
+    };
+    (feed.node, facts)
+}
+
+impl Forecast {
+    /// When the backlog is gone if it goes on falling as it has. New writes count against that.
+    fn seconds_left(&mut self, now: Sample) -> Option<u64> {
+        let samples = &mut self.0;
+        while samples.get(1).is_some_and(|next| now.at - next.at >= WINDOW) {
+            samples.pop_front();
+        }
+        if samples.back().is_none_or(|last| now.at - last.at >= SAMPLE_EVERY) {
+            samples.push_back(now);
+        }
+        // The backlog jumps when a copy begins, or a leadership moves here.
+        let peak = samples.iter().rev().max_by_key(|it| it.left_bytes)?;
+        let gained = peak.left_bytes.checked_sub(now.left_bytes).filter(|bytes| *bytes > 0)?;
+        let took = Some(now.at - peak.at).filter(|took| *took >= SAMPLE_EVERY)?;
+        Some((took.as_secs_f64() * now.left_bytes as f64 / gained as f64).ceil() as u64)
+    }
+}
+
+impl FeedFacts {
+    /// Adds up the feeds of each follower. They run side by side, so the slowest one sets the time.
+    pub(crate) fn by_node(feeds: impl Iterator<Item = (NodeId, Self)>) -> BTreeMap<NodeId, Self> {
+        let mut sums = BTreeMap::new();
+        for (node, feed) in feeds {
+            sums.entry(node).and_modify(|sum: &mut Self| *sum = sum.plus(feed)).or_insert(feed);
+        }
+        sums
+    }
+
+    fn plus(self, other: Self) -> Self {
+        let larger = if self.left_bytes >= other.left_bytes { self } else { other };
+        Self {
+            copies: self.copies + other.copies,
+            from_log_files: self.from_log_files + other.from_log_files,
+            sent_bytes: self.sent_bytes.saturating_add(other.sent_bytes),
+            left_bytes: self.left_bytes.saturating_add(other.left_bytes),
+            // A small backlog that does not fall is only the writes on their way.
+            seconds_left: larger.seconds_left.and(self.seconds_left.max(other.seconds_left)),
+            lacks_disk_bytes: self.lacks_disk_bytes.max(other.lacks_disk_bytes),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The forecast after one backlog a second.
+    fn forecast(backlogs: impl IntoIterator<Item = u64>) -> Option<u64> {
+        let (mut forecast, begun) = (Forecast::default(), Instant::now());
+        let samples = (0..).map(|second| begun + Duration::from_secs(second)).zip(backlogs);
+        samples.map(|(at, left_bytes)| forecast.seconds_left(Sample { at, left_bytes })).last()?
+    }
+
+    #[test]
+    fn the_time_left_follows_from_how_the_backlog_falls() {
+        assert_eq!(forecast([1_000]), None);
+        assert_eq!(forecast([1_000, 900, 800]), Some(8));
+        assert_eq!(forecast([1_000, 900, 900, 900, 800]), Some(16), "pauses count");
+        assert_eq!(forecast([10, 10, 1_000, 900, 800]), Some(8), "a copy has begun");
+        assert_eq!(forecast([800, 900, 1_000]), None, "the writes are faster");
+        assert_eq!(forecast([1_000].into_iter().chain([900; 20])), None, "it has stopped");
+    }
+}
