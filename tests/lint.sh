@@ -40,7 +40,7 @@ lint ruff check --no-cache sim/mutants.py
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null sim/mutants.py
 lint ruff check --no-cache tests/deployments
 PYTHONPATH=$tools/typing python3 -m mypy --config-file tests/deployments/mypy.ini tests/deployments
-lint shellcheck sim/coverage.sh tests/deployments.sh tests/lint.sh tests/ordinary_clients.sh
+lint shellcheck sim/coverage.sh tests/deployments.sh tests/kubernetes.sh tests/lint.sh tests/ordinary_clients.sh
 lint shellcheck node/packaging/dist/*.sh
 cd tests/ordinary_clients
 lint ruff check --no-cache {applications,busy,cached_models,celery_jobs,dramatiq_jobs}.py \

@@ -83,6 +83,9 @@ spec:
   # A new cluster starts when all nodes are up, so no pod may wait until another one is ready.
   podManagementPolicy: Parallel
   minReadySeconds: 10
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {partition: 0}
   selector:
     matchLabels: {app.kubernetes.io/name: "driftless"}
   template:
@@ -108,10 +111,17 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app.kubernetes.io/name: "driftless"}
+      # So do two copies in one zone.
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: "driftless"}
       containers:
         - name: driftless
           # Built from node/packaging/Dockerfile, which also sets the ports.
-          image: "driftless:0.4.0"
+          image: "driftless:0.5.0"
           env:
             - name: NODE_NUM
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
@@ -145,19 +155,21 @@ spec:
             - {name: grpc, containerPort: 50051}
             - {name: nodes, containerPort: 16379, protocol: TCP}
             - {name: gossip, containerPort: 16379, protocol: UDP}
-          # The node opens its ports after it has read the log. A large log takes a while.
+          # The node opens its ports after it has read its disk. A restart would only begin that
+          # again, so the wait has no limit.
           startupProbe:
-            httpGet: {path: /health/live, port: http}
+            httpGet: {path: "/health/live", port: http}
             periodSeconds: 5
-            failureThreshold: 120
+            failureThreshold: 2147483647
           livenessProbe:
-            httpGet: {path: /health/live, port: http}
+            httpGet: {path: "/health/live", port: http}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Ready means that this node knows a leader for each partition.
+          # Rollouts and evictions stop the next pod once this one is ready. So it is not, from its
+          # start until it has first caught up, and while it is refilled.
           readinessProbe:
-            httpGet: {path: /health/ready, port: http}
+            httpGet: {path: "/health/ready?after-catch-up=true", port: http}
             periodSeconds: 3
             timeoutSeconds: 2
             failureThreshold: 2

@@ -44,6 +44,8 @@ WRONG_VALUES = {
     "image.repository=example.org:5000/driftless:0.4.0": "image.tag",
     "resources.limits.memory=512Mi": "lower resources.requests.memory",
     "backups.claimName=a,backups.every=daily": "every",
+    "zoneSpread=always": "zoneSpread",
+    "serviceAccount.annotations.role=backups": "needs serviceAccount.create",
     "backups.every=30m": "need a place",
     "settings.password=swordfish": "put it into the Secret",
     "settings.http-port=80": "the pods depend on its value",
@@ -147,7 +149,12 @@ def tls_backups_and_monitoring_work(program: Path, store: Path) -> None:
         f"--set-file=monitoring.alerts={PACKAGING / 'alerts.yaml'}",
         f"--set-file=monitoring.dashboard={PACKAGING / 'grafana.json'}",
         "--set-json=settings.partitions=4",
+        "--set=serviceAccount.create=true,podAnnotations.team=shop,zoneSpread=required",
     )
+    account = release.find("ServiceAccount")["metadata"]["name"]
+    expect(release.template.spec["serviceAccountName"] == account, "the pods have another account")
+    (spread,) = release.template.spec["topologySpreadConstraints"]
+    expect(spread["whenUnsatisfiable"] == "DoNotSchedule", "zones are only preferred")
     expect(release.find("PrometheusRule")["spec"]["groups"], "there are no alerts")
     dashboard = release.find("ConfigMap")["data"]["db.json"]
     expect(dashboard == (PACKAGING / "grafana.json").read_text(), "the dashboard has changed")

@@ -66,17 +66,18 @@ class Cluster:
         paths = [logs / f"{container.host_name}.log" for container in self.containers]
         with ExitStack() as stack:
             for container, path in zip(self.containers, paths, strict=True):
-                log, variables = stack.enter_context(path.open("w")), self._variables(container)
-                node = subprocess.Popen(
-                    [self.program, "serve"], env=variables, stdout=log, stderr=log
-                )
-                stack.enter_context(node)
+                node = stack.enter_context(self.start(container, path))
                 stack.callback(node.kill)
             try:
                 yield
             except (Failure, OSError) as error:
                 ends = "".join(f"\n{path.name}:\n{path.read_text()[-2000:]}" for path in paths)
                 raise Failure(f"{error}{ends}") from error
+
+    def start(self, container: Container, log_path: Path) -> subprocess.Popen[bytes]:
+        with log_path.open("a") as log:
+            variables = self._variables(container)
+            return subprocess.Popen([self.program, "serve"], env=variables, stdout=log, stderr=log)
 
     def execute(self, container: Container, *words: str) -> str:
         """Runs the program as `docker exec` and `kubectl exec` do."""

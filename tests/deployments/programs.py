@@ -42,9 +42,9 @@ def expect_refusal(attempt: Callable[[], object], words: str) -> None:
         raise Failure(f"there was no refusal with {words!r}")
 
 
-def until(what: str, attempt: Callable[[], object]) -> None:
+def until(what: str, attempt: Callable[[], object], patience_s: float = PATIENCE_S) -> None:
     """Repeats an attempt until it raises no error."""
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + patience_s
     while True:
         try:
             attempt()

@@ -30,8 +30,23 @@ storage:
 
 # Whether each node gets a machine of its own: `required`, or `preferred` for a trial on fewer.
 antiAffinity: required
+# Whether the nodes spread evenly over zones: `preferred`, `required` or `none`. With `required`, a
+# pod waits rather than join a fuller zone, and machines without a zone get none.
+zoneSpread: preferred
 nodeSelector: {}
 tolerations: []
+podAnnotations: {}
+
+# The node never calls Kubernetes, so its pods get no token.
+serviceAccount:
+  create: false
+  # Empty: the name of the release with `create`, or else the default account of the namespace.
+  name: ""
+  annotations: {}
+
+# `RollingUpdate` replaces the pods one by one. With `OnDelete`, a pod keeps its old template until
+# you delete it.
+updateStrategy: RollingUpdate
 
 tls:
   # An existing Secret with the keys `tls.crt`, `tls.key` and `ca.crt`. It turns on TLS for clients

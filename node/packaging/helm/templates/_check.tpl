@@ -19,12 +19,17 @@
     {{- fail "with tls.clientCertificates, Prometheus needs monitoring.clientSecretName" }}
   {{- end }}
   {{- if regexMatch "[:@][^/]*$" .image.repository }}
-    {{- fail "image.repository has a tag or a digest: put that into image.tag, as 0.4.0@sha256:..." }}
+    {{- fail "image.repository has a tag or a digest: put that into image.tag, as 0.5.0@sha256:..." }}
   {{- end }}
   {{- $least := dig "requests" "memory" "" (.resources | default dict) | include "driftless.bytes" | float64 }}
   {{- $most := dig "limits" "memory" "" (.resources | default dict) | include "driftless.bytes" | float64 }}
   {{- if and $most (gt $least $most) }}
     {{- fail "Kubernetes refuses a request above its limit: lower resources.requests.memory too" }}
+  {{- end }}
+  {{- with .serviceAccount }}
+    {{- if and .annotations (not .create) }}
+      {{- fail "serviceAccount.annotations needs serviceAccount.create" }}
+    {{- end }}
   {{- end }}
   {{- $schedule := printf "%v %v %v" .backups.every .backups.keep .backups.keepDaily }}
   {{- if and (ne $schedule "1h 24 0") (not (or .backups.claimName .backups.s3.url)) }}

@@ -11,6 +11,16 @@ releases in one namespace select only their own pods. Kubernetes cannot change i
 {{- end }}
 
 {{/*
+The service account of the pods, or nothing. Like all values that older charts lack, it may be
+missing: `helm upgrade --reuse-values` takes no new defaults.
+*/}}
+{{- define "driftless.serviceAccount" -}}
+{{- with .Values.serviceAccount }}
+{{- .name | default (empty .create | ternary "" $.Release.Name) }}
+{{- end }}
+{{- end }}
+
+{{/*
 The addresses at which a node looks for its cluster. They stay the same beyond three nodes, so that
 scaling restarts no pod. A single founder needs the others too, in case it loses its disk.
 */}}
@@ -32,7 +42,7 @@ scaling restarts no pod. A single founder needs the others too, in case it loses
 {{- $tls := (first .).tls }}
 {{- $path := last . }}
 {{- if not $tls.clientCertificates -}}
-httpGet: {path: {{ $path }}, port: http{{ if $tls.secretName }}, scheme: HTTPS{{ end }}}
+httpGet: {path: {{ quote $path }}, port: http{{ if $tls.secretName }}, scheme: HTTPS{{ end }}}
 {{- else if eq $path "/health/live" -}}
 tcpSocket: {port: http}
 {{- else -}}

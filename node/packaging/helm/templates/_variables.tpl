@@ -34,6 +34,8 @@
 {{- end }}
 {{- if .Values.tls.clientCertificates }}
 - {name: DRIFTLESS_TLS_CLIENTS, value: require}
+# For the readiness probe. Release 0.4 would refuse the flag, and ignores the variable.
+- {name: HEALTH_AFTER_CATCH_UP, value: "true"}
 {{- end }}
 
 {{- with .Values.backups }}

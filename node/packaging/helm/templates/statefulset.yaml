@@ -1,4 +1,5 @@
 {{- include "driftless.check" . -}}
+{{- include "driftless.checkRollout" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -12,14 +13,28 @@ spec:
   # A new cluster starts when all nodes are up, so no pod may wait until another one is ready.
   podManagementPolicy: Parallel
   minReadySeconds: 10
+  updateStrategy:
+    {{- if eq (.Values.updateStrategy | default "RollingUpdate") "RollingUpdate" }}
+    type: RollingUpdate
+    rollingUpdate: {partition: 0}
+    {{- else }}
+    type: OnDelete
+    rollingUpdate: null
+    {{- end }}
   selector:
     matchLabels: {{ include "driftless.labels" . }}
   template:
     metadata:
       labels: {{ include "driftless.labels" . }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       # Otherwise Kubernetes sets DRIFTLESS_PORT to the address of the Service `driftless`.
       enableServiceLinks: false
+      {{- with include "driftless.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       # The pause before the stop, 4 s to transfer leaderships and flush, and the time of the disk.
       terminationGracePeriodSeconds: 45
@@ -58,6 +73,16 @@ spec:
                 labelSelector:
                   matchLabels: {{ include "driftless.labels" . }}
           {{- end }}
+      {{- $zoneSpread := .Values.zoneSpread | default "preferred" }}
+      {{- if ne $zoneSpread "none" }}
+      # So do two copies in one zone.
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ eq $zoneSpread "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+          labelSelector:
+            matchLabels: {{ include "driftless.labels" . }}
+      {{- end }}
       containers:
         - name: driftless
           # Built from node/packaging/Dockerfile, which also sets the ports.
@@ -74,23 +99,21 @@ spec:
             {{- end }}
             - {name: nodes, containerPort: 16379, protocol: TCP}
             - {name: gossip, containerPort: 16379, protocol: UDP}
-          # The node opens its ports after it has read the log. A large log takes a while.
+          # The node opens its ports after it has read its disk. A restart would only begin that
+          # again, so the wait has no limit.
           startupProbe:
             {{ include "driftless.probe" (list .Values "/health/live") }}
             periodSeconds: 5
-            failureThreshold: 120
+            failureThreshold: 2147483647
           livenessProbe:
             {{ include "driftless.probe" (list .Values "/health/live") }}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          {{- if .Values.tls.clientCertificates }}
-          # An HTTP probe cannot show a certificate. So ready only means that this node answers.
-          {{- else }}
-          # Ready means that this node knows a leader for each partition.
-          {{- end }}
+          # Rollouts and evictions stop the next pod once this one is ready. So it is not, from its
+          # start until it has first caught up, and while it is refilled.
           readinessProbe:
-            {{ include "driftless.probe" (list .Values "/health/ready") }}
+            {{ include "driftless.probe" (list .Values "/health/ready?after-catch-up=true") }}
             periodSeconds: 3
             timeoutSeconds: 2
             failureThreshold: 2

@@ -288,10 +288,11 @@ fn probes_and_services_fit_the_node() {
     for (probe, path) in [
         ("startupProbe", "/health/live"),
         ("livenessProbe", "/health/live"),
-        ("readinessProbe", "/health/ready"),
+        ("readinessProbe", "/health/ready?after-catch-up=true"),
     ] {
         let asked = &container[probe]["httpGet"];
         assert_eq!((&asked["path"], &asked["port"]), (&path.into(), &"http".into()), "{probe}");
+        let path = path.split_once('?').map_or(path, |(path, _)| path);
         assert!(described["paths"][path]["get"].is_object(), "{path} is described");
     }
     let labels = &set["spec"]["template"]["metadata"]["labels"];
