@@ -205,7 +205,8 @@ pub struct Limits {
     /// Bytes of the largest answer, and of all that one write takes from other keys to store or
     /// return it. A power of two. Nodes may differ: the leader writes its own into the log.
     pub result_bytes: usize,
-    /// The most keys and fields that one entry of background expiry removes.
+    /// The most keys and fields that one operation of background expiry removes. An entry has more
+    /// operations if more keys are due.
     pub expire_batch: u32,
     /// A collection of at most this many bytes is stored in one piece, a larger one in pages. All
     /// nodes must have the same limit.

@@ -401,6 +401,27 @@ fn apply_to(
     Ok(Applied::Whole(0))
 }
 
+/// Removes at most `most` keys and fields that have ended. An entry may have many such operations,
+/// so each one that finds work waits for a turn with time left.
+fn expire(most: u32, applying: Applying<'_>, store: &mut Store, reply: &mut Reply<'_>) -> Applied {
+    let Applying { now, version, steps, visited, .. } = applying;
+    // A piece runs at the time of its locks, and may need keys that have expired since.
+    let has_work =
+        |store: &Store| !store.has_locks() && store.next_deadline().is_some_and(|at| at <= now);
+    let mut removed = 0;
+    if has_work(store) {
+        if visited.get() >= steps.max(1) {
+            return Applied::Later;
+        }
+        removed = store.expire(now, most, version);
+        // The count leaves out fields.
+        let items = if has_work(store) { most } else { removed };
+        visited.update(|before| before + items as usize);
+    }
+    reply.integer(removed.into());
+    Applied::Whole(removed)
+}
+
 impl<'a> Operation<'a> {
     /// Applies an operation that a leader has added by itself.
     fn apply(
@@ -409,16 +430,11 @@ impl<'a> Operation<'a> {
         store: &mut Store,
         reply: &mut Reply<'_>,
     ) -> Result<Applied, Malformed> {
-        let Applying { now, version, .. } = applying;
+        let version = applying.version;
         match self {
             Self::Command(_) => unreachable!("it is of a client"),
             Self::Evict(keys) => return evict::apply(keys, applying, store).map(Applied::Evicted),
-            Self::Expire { most } => {
-                // A piece runs at the time of its locks, and may need keys that have expired since.
-                let removed = if store.has_locks() { 0 } else { store.expire(now, most, version) };
-                reply.integer(removed.into());
-                return Ok(Applied::Whole(removed));
-            }
+            Self::Expire { most } => return Ok(expire(most, applying, store, reply)),
             Self::Across(op) => return Ok(Step::take(op)?.apply(applying, store, reply)),
             Self::Offset(offset) => store.set_offset(offset, version),
             Self::TraceRemovals => store.begin_tracing_removals(version),

@@ -15,7 +15,7 @@ use crate::context::{Context, Request};
 use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::room::{Occupancy, Policy};
 use crate::store::{Candidate, Store};
-use crate::time::{Instant, Span};
+use crate::time::{Instant, Span, WallTime};
 
 /// The most keys in one operation, and the most bytes of their names: about a millisecond.
 const MOST_KEYS: u64 = 512;
@@ -39,6 +39,41 @@ pub(crate) struct Victims {
     laps: Option<[Instant; 2]>,
     /// Bytes that the present lap has asked for.
     asked: u64,
+}
+
+/// The choices for one demand. A large one needs several, which take a turn each and need not wait
+/// for each other's commits.
+#[derive(Debug, Default)]
+pub(crate) struct Round {
+    /// Bytes that will be free without a further choice.
+    freed: u64,
+    /// By keyspace: the deadline and hash behind all victims so far, which may still be there.
+    behind: [(WallTime, u64); KEYSPACES as usize],
+    /// Whether the last choice was too small for the demand.
+    goes_on: bool,
+}
+
+impl Round {
+    /// Begins a round while expiry is about to free some bytes. No live key goes for those.
+    pub(crate) fn beside(expiring: u64) -> Self {
+        Self { freed: expiring, ..Self::default() }
+    }
+
+    pub(crate) fn goes_on(&self) -> bool {
+        self.goes_on
+    }
+
+    /// Notes a choice for a demand of `bytes`.
+    fn note(&mut self, victims: &[Candidate<'_>], bytes: u64) {
+        let (mut freed, mut names) = (0, 0);
+        for victim in victims {
+            (freed, names) = (freed + victim.bytes as u64, names + victim.key.name.len());
+            let behind = &mut self.behind[usize::from(victim.key.keyspace.0)];
+            *behind = (victim.expires_at.unwrap_or_default(), victim.next_hash).max(*behind);
+        }
+        let is_full = victims.len() as u64 >= MOST_KEYS || names >= MOST_NAME_BYTES;
+        (self.freed, self.goes_on) = (self.freed + freed, is_full && freed < bytes);
+    }
 }
 
 impl Victims {
@@ -69,9 +104,12 @@ impl Victims {
         &mut self,
         store: &'s Store,
         room: &Occupancy,
+        round: &mut Round,
         context: &mut Context<'_>,
     ) -> Vec<Candidate<'s>> {
-        let (own, bytes) = (evictable(store, room.policy), demanded(store, room));
+        let own = evictable(store, room.policy);
+        let bytes = demanded(store, room).saturating_sub(round.freed);
+        round.goes_on = false;
         if bytes == 0 {
             return Vec::new();
         }
@@ -86,7 +124,8 @@ impl Victims {
         }
         let policy =
             planted!(room.policy, context.config.bug, PermanentKeyEvicted => Policy::AllKeysRandom);
-        let mut victims = self.coldest(store, (bytes, policy), context);
+        let mut victims = self.coldest(store, (bytes, policy), round, context);
+        round.note(&victims, bytes);
         let Some(accesses) = &mut self.accesses else { return victims };
         let now = context.now.mono;
         let lately = Instant(now.0 - BEFORE_FIRST_LAP.0.min(accesses.age(now).0 / 2));
@@ -109,6 +148,7 @@ impl Victims {
         &mut self,
         store: &'s Store,
         (bytes, policy): (u64, Policy),
+        round: &Round,
         context: &mut Context<'_>,
     ) -> Vec<Candidate<'s>> {
         let (keys, all) = (count(store, policy), count(store, Policy::AllKeysRandom));
@@ -122,7 +162,8 @@ impl Victims {
             let own = ((own + context.chance.up_to(keys.max(1) - 1)) / keys.max(1)) as usize;
             let is_sparse = store.len_expiring(keyspace) * CANDIDATES_PER_KEY < store.len(keyspace);
             if policy == Policy::VolatileTtl || (policy.is_volatile() && is_sparse) {
-                candidates.extend(store.candidates_by_deadline(keyspace).take(own));
+                let from = round.behind[usize::from(keyspace.0)];
+                candidates.extend(store.candidates_by_deadline(keyspace, from).take(own));
             } else {
                 let fits = |it: &Candidate<'_>| !policy.is_volatile() || it.expires_at.is_some();
                 let found = store.candidates_from(keyspace, *hand).filter(fits).take(own);

@@ -23,6 +23,10 @@ use crate::time::{Instant, Span};
 
 /// The least time between two measurements: a few megabytes at 10 Gbit/s.
 const MEASURE_EVERY: Span = Span::millis(5);
+/// The same while a measurement evicts only a small part of the excess: about the time that takes.
+const EVICT_EVERY: Span = Span::millis(1);
+/// An excess of this many bytes is such a case.
+const LARGE_EXCESS: u64 = 1 << 20;
 /// Keys that grow by this number of bytes are reported sooner, and so are those that fill the
 /// tolerance of a small node.
 const GROWTH_BETWEEN_REPORTS: u64 = 1 << 20;
@@ -182,17 +186,24 @@ impl Engine {
         let eventual = || partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica());
         let waits = relief.is_cut_short()
             || !room.awaits_eviction() && eventual().any(|it| it.is_lagging(context));
-        let mut evicts = false;
+        let (mut evicts, mut hurries) = (false, false);
         partitions.each(context, |partition, context| {
             if let Some(replica) = eventual_replica(partition) {
-                return replica.evict((!waits).then_some(&room), context);
+                let has_evicted = replica.evict((!waits).then_some(&room), context);
+                hurries |= has_evicted && room.excess() >= LARGE_EXCESS;
+                return has_evicted;
             }
             let Some(replica) = &mut partition.replica else { return false };
             let Some(demand) = replica.eviction_demand(context) else { return false };
             evicts = true;
             let allowed = context.ring.level() >= Level::EVICTION || context.ring.is_fixed();
-            allowed && !relief.is_cut_short() && replica.evict(demand, context)
+            let has_evicted = allowed && !relief.is_cut_short() && replica.evict(demand, context);
+            hurries |= has_evicted && demand.excess() >= LARGE_EXCESS;
+            has_evicted
         });
+        if hurries {
+            meter.next = context.now.mono.plus(EVICT_EVERY);
+        }
         if evicts && !context.ring.is_fixed() {
             clients.checks.raising.want(Level::EVICTION);
         }

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, put_u32};
 use crate::config::Flaw;
-use crate::context::victims::{self, Victims};
+use crate::context::victims::{self, Round, Victims};
 use crate::context::{Context, Request};
 use crate::crdt::Crdt;
 use crate::eventual::peers::RowPeers;
@@ -54,7 +54,7 @@ impl Eviction {
     pub(super) fn evict(&mut self, crdt: &mut Crdt, room: &Occupancy, context: &mut Context<'_>) {
         let any = Occupancy { policy: Policy::AllKeysRandom, ..*room };
         let room = if Flaw::PermanentEventualKeyEvicted.active(context.flaw) { &any } else { room };
-        let chosen = self.victims.choose(crdt.view(), room, context);
+        let chosen = self.victims.choose(crdt.view(), room, &mut Round::default(), context);
         let names: Vec<_> =
             chosen.iter().map(|it| (it.key.keyspace, it.key.name.to_vec())).collect();
         if !names.is_empty() {

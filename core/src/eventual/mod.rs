@@ -23,6 +23,7 @@ mod writer;
 
 use crate::command::spec::flag::ADMIN;
 use crate::command::{self, Spec};
+use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::ids::{NodeId, PartitionId};
 use crate::peers::Peers;
@@ -55,4 +56,10 @@ pub(crate) fn is_first(id: PartitionId, context: &Context<'_>) -> bool {
 /// The first node of a target that the node `me` hears, or is.
 pub(crate) fn first_of(row: Row<'_>, me: NodeId, peers: &Peers, now: Instant) -> Option<NodeId> {
     row.target.iter().copied().find(|node| *node == me || peers.seems_fit(*node, now))
+}
+
+/// The cells that a turn may change. Further writes have to be copied into the outbox, so the limit
+/// is higher than that of a consensus partition, whose writes wait in the log anyway.
+fn steps_of(config: &EngineConfig) -> usize {
+    8 * config.limits.write_steps
 }

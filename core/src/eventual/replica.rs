@@ -132,7 +132,7 @@ impl EventualReplica {
 
     /// Whether this turn may also run a command of this node's clients.
     pub(super) fn has_time(&self, config: &EngineConfig) -> bool {
-        self.has_room(config) && self.visited.get() < steps_of(config)
+        self.has_room(config) && self.visited.get() < super::steps_of(config)
     }
 
     /// Whether the whole target is filled, as far as this replica has heard.
@@ -511,8 +511,7 @@ impl EventualReplica {
 
     /// Sweeps, logs, sends and answers, each once.
     pub(super) fn finish(&mut self, context: &mut Context<'_>) {
-        let (id, config) = (self.id, context.config);
-        self.visited.set(0);
+        let (id, config, written) = (self.id, context.config, self.visited.take());
         if !lags(&self.peers, &self.rounds, context) {
             self.hold = Hold::default();
         }
@@ -524,7 +523,13 @@ impl EventualReplica {
         if !self.serves(config) {
             self.sweeper.cancel();
         } else if self.has_room(config) {
-            self.sweeper.sweep(id, &mut self.crdt, (&self.peers, self.log.bytes()), context);
+            self.sweeper.sweep(
+                id,
+                &mut self.crdt,
+                (&self.peers, self.log.bytes()),
+                written,
+                context,
+            );
             self.close_batch(context);
         }
         for (to, actor) in self.backlog.reports() {
@@ -590,10 +595,4 @@ impl EventualReplica {
         let others = [leaving, rounds, self.peers.deadline(), self.waiters.deadline()];
         others.into_iter().flatten().fold(self.round_at, Instant::min)
     }
-}
-
-/// The cells that a turn may change. Further writes have to be copied into the outbox, so the limit
-/// is higher than that of a consensus partition, whose writes wait in the log anyway.
-fn steps_of(config: &EngineConfig) -> usize {
-    8 * config.limits.write_steps
 }

@@ -10,10 +10,10 @@ use crate::context::Context;
 use crate::crdt::{Crdt, Keeps, Sweep, Swept};
 use crate::dots::Seen;
 use crate::event::Event;
-use crate::eventual::is_first;
 use crate::eventual::lag::lags;
 use crate::eventual::peers::RowPeers;
 use crate::eventual::rounds::Rounds;
+use crate::eventual::{is_first, steps_of};
 use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::ring::State;
 use crate::time::{Instant, Span, WallTime};
@@ -156,12 +156,14 @@ impl Sweeper {
     }
 
     /// Adds the next part of a sweep to the open batch, if one is due and this node is the one that
-    /// sweeps. `log_bytes` is [`super::log::Log::bytes`].
+    /// sweeps. `log_bytes` is [`super::log::Log::bytes`]. To keep pace with clients, it visits as
+    /// many more cells as they have `written` in this turn.
     pub(super) fn sweep(
         &mut self,
         id: PartitionId,
         crdt: &mut Crdt,
         (peers, log_bytes): (&RowPeers, u64),
+        written: usize,
         context: &mut Context<'_>,
     ) {
         if self.relieved_at == Some(context.now.mono) {
@@ -194,7 +196,7 @@ impl Sweeper {
             grace: Span::millis(u64::from(context.ring.settings().grace_s) * 1_000),
             seen_by_peers: &seen_by_peers,
             most_tombstones: self.most_tombstones,
-            steps: config.limits.write_steps,
+            steps: config.limits.write_steps + written.min(steps_of(config)),
         };
         let swept = crdt.sweep_except(sweep, Keeps { expired, flushes: false });
         self.is_due = swept.more;

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use crate::command::{self, CommandId};
 use crate::config::{Flaw, planted};
-use crate::context::victims::{self, Victims};
+use crate::context::victims::{self, Round, Victims};
 use crate::context::{Context, Request};
 use crate::ids::{Index, Key, NodeId};
 use crate::replica::Replica;
@@ -25,6 +25,7 @@ const FREQ: CommandId = CommandId::named("object|freq");
 #[derive(Debug, Default)]
 pub(super) struct Eviction {
     victims: Victims,
+    round: Round,
     /// The last entry that evicts.
     last: Index,
     /// The report that has caused that entry.
@@ -41,6 +42,13 @@ pub(crate) struct Demand {
     room: Occupancy,
 }
 
+impl Demand {
+    /// Bytes that the node asks of all its partitions.
+    pub(crate) fn excess(&self) -> u64 {
+        self.room.excess()
+    }
+}
+
 impl Eviction {
     pub(super) fn memory(&self) -> usize {
         self.victims.memory()
@@ -49,6 +57,11 @@ impl Eviction {
     #[inline]
     pub(super) fn tracks_accesses(&self) -> bool {
         self.victims.accesses.is_some()
+    }
+
+    /// Whether the last operation has met only a part of the demand of this node.
+    fn goes_on_for(&self, node: NodeId) -> bool {
+        self.round.goes_on() && self.served.is_some_and(|(served, ..)| served == node)
     }
 }
 
@@ -60,6 +73,7 @@ impl Replica {
             || !context.partitioning.has(self.id)
         {
             self.eviction.victims.follow(core::iter::empty(), &self.store, context);
+            self.eviction.round = Round::default();
             return None;
         }
         let nodes = context.ring.row(self.id).nodes();
@@ -71,8 +85,14 @@ impl Replica {
             node,
             room: *room,
         });
-        let counts = |demand: &Demand| demand.bytes > 0 && self.has_evicted(demand.node, context);
-        demands.filter(counts).max_by_key(|demand| demand.bytes)
+        let counts = |&Demand { bytes, node, .. }: &Demand| {
+            bytes > 0 && (self.eviction.goes_on_for(node) || self.has_evicted(node, context))
+        };
+        let demand = demands.filter(counts).max_by_key(|demand| demand.bytes);
+        if demand.is_none() {
+            self.eviction.round = Round::default();
+        }
+        demand
     }
 
     /// Whether a node has the last eviction. One that lags behind would ask for ever more.
@@ -82,7 +102,7 @@ impl Replica {
             || followers.any(|(follower, last)| *follower == node && *last >= self.eviction.last)
     }
 
-    /// Proposes to evict keys, unless an earlier proposal has not shown its effect yet. Returns
+    /// Proposes to evict keys, unless an earlier round has not shown its effect yet. Returns
     /// whether it did.
     pub(crate) fn evict(&mut self, demand: Demand, context: &mut Context<'_>) -> bool {
         let (now, config) = (context.now.mono, context.config);
@@ -96,11 +116,18 @@ impl Replica {
         // An entry that another leader has replaced will never be applied.
         let last = self.eviction.last.min(self.raft.log.last());
         let may_propose = self.serves() && self.batch.has_place() && !self.is_held();
-        if !may_propose || is_same_report || last > self.applied {
+        let goes_on = self.eviction.goes_on_for(demand.node);
+        if !may_propose || !goes_on && (is_same_report || last > self.applied) {
             return false;
         }
+        if !goes_on {
+            let expires = self.next_expiry(context).is_some() && !context.sessions.pause.lasts(now);
+            let expiring = if expires { self.store.overdue_memory(self.clock(context)) } else { 0 };
+            self.eviction.round = Round::beside(expiring);
+        }
         let (index, mut operation) = (self.batch_index(), Vec::new());
-        let mut victims = self.eviction.victims.choose(&self.store, &demand.room, context);
+        let Eviction { victims, round, .. } = &mut self.eviction;
+        let mut victims = victims.choose(&self.store, &demand.room, round, context);
         if let Some(locked) = self.participant.locks() {
             victims.retain(|victim| !locked.covers(victim.key.name));
         }
@@ -129,7 +156,8 @@ impl Replica {
 
     /// For a planted bug: removes a key without an entry.
     fn evict_alone(&mut self, demand: Demand, context: &mut Context<'_>) -> bool {
-        let victims = self.eviction.victims.choose(&self.store, &demand.room, context);
+        let round = &mut Round::default();
+        let victims = self.eviction.victims.choose(&self.store, &demand.room, round, context);
         let Some(Candidate { key, .. }) = victims.first() else { return false };
         let (keyspace, name) = (key.keyspace, key.name.to_vec());
         let version = version_of(self.applied, u16::MAX.into()).max(self.store.changes().last());

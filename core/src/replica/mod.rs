@@ -14,6 +14,7 @@ mod demand;
 mod drafting;
 mod events;
 mod eviction;
+mod expiry;
 pub(crate) mod forwarding;
 mod freshness;
 mod held;
@@ -123,8 +124,7 @@ pub(crate) struct Replica {
     /// The shadows for which backups hold writes back.
     holds: Vec<u64>,
     touched: Touched,
-    /// The last entry with background expiry.
-    expiry: Index,
+    expiry: expiry::Expiry,
     /// The term and epoch of the last seal, or end of a seal, that was proposed here.
     seal_proposed: (Term, Epoch),
     /// The same for the last operation that closes keyspaces.
@@ -188,7 +188,7 @@ impl Replica {
             submissions: submissions::Submissions::default(),
             holds: Vec::new(),
             touched: Touched::default(),
-            expiry: Index(0),
+            expiry: expiry::Expiry::default(),
             seal_proposed: (Term(0), Epoch(0)),
             close_proposed: (Term(0), Epoch(0)),
             last_seal: Index(0),
@@ -401,7 +401,7 @@ impl Replica {
         let mut sooner = |other: Instant| at = Some(at.map_or(other, |at| at.min(other)));
         if self.accepts() {
             if let Some(deadline) =
-                self.next_expiry(context).filter(|_| self.expiry <= self.applied)
+                self.next_expiry(context).filter(|_| self.expiry.index <= self.applied)
             {
                 // The wall clock may jump, so the wait has a limit.
                 let wait = (deadline.0 + 1).saturating_sub(self.clock(context).0).clamp(1, 10_000);

@@ -14,6 +14,7 @@ use crate::ids::{Index, Keyspace, PartitionId};
 use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::backlog::Backlog;
+use crate::replica::expiry::{MOST_OPERATIONS, Progress};
 use crate::replica::retention::Retention;
 use crate::replica::{Replica, Waiter, participant, recall};
 use crate::resp::{Args, Proto};
@@ -22,6 +23,7 @@ use crate::time::Stamp;
 
 /// Operations in one entry, at most. A version has 16 bits for their place.
 const MOST: Size = Size::new(60_000, 3);
+const _: () = assert!(MOST.usual() + 2 * MOST_OPERATIONS < 1 << 16, "expiry joins a full batch");
 
 /// The most bytes that a usual operation has beside its arguments.
 const BESIDE_ARGUMENTS: usize = 48;
@@ -240,20 +242,23 @@ impl Replica {
         self.batch.cut.map_or(self.raft.log.last().next(), |cut| cut.index)
     }
 
-    /// Adds an operation to this turn's batch that removes expired keys. Returns the index of the
+    /// Adds operations to this turn's batch that remove expired keys. Returns the index of the
     /// batch.
     pub(crate) fn push_expiry(&mut self, context: &mut Context<'_>) -> Index {
         assert!(self.raft.leads(), "only a leader lets keys end");
         let index = self.batch_index();
-        if (self.expiry == index && !self.batch.is_empty()) || self.batch.is_cut() {
+        if (self.expiry.index == index && !self.batch.is_empty()) || self.batch.is_cut() {
             // The entry alone lets the log's time go on.
-            self.expiry = index;
+            self.expiry.index = index;
             return index;
         }
-        self.push_operation(|entry| {
-            command::encode_expire(context.config.limits.expire_batch, entry);
-        });
-        self.expiry = index;
+        let progress = Progress { clock: self.clock(context), commands: self.commands };
+        for _ in 0..self.expiry.operations(progress, &self.store, context) {
+            self.push_operation(|entry| {
+                command::encode_expire(context.config.limits.expire_batch, entry);
+            });
+        }
+        self.expiry.index = index;
         index
     }
 
@@ -300,7 +305,7 @@ impl Replica {
         let deadline = self.next_expiry(context);
         let due = deadline.is_some_and(|deadline| deadline <= self.clock(context));
         let paused = context.sessions.pause.lasts(context.now.mono);
-        if due && !paused && self.accepts() && self.expiry <= self.applied {
+        if due && !paused && self.accepts() && self.expiry.index <= self.applied {
             self.push_expiry(context);
         }
     }
@@ -440,8 +445,8 @@ impl Replica {
         let parts = body.div_ceil(most) as u64 - 1;
         let index = Index(first.0 + parts);
         self.batch.cut = Some(Cut { proposed: entry::HEADER, index });
-        if self.expiry == first {
-            self.expiry = index;
+        if self.expiry.index == first {
+            self.expiry.index = index;
         }
         self.touched.move_writes(first, index);
         self.reads.move_reads(first, index);

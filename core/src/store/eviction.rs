@@ -1,11 +1,16 @@
 //! The store's part in eviction: it offers candidates, and removes the keys that the log names.
 
-use crate::ids::{Key, Keyspace};
+use crate::ids::{KEYSPACES, Key, Keyspace};
+use crate::store::deadline::Deadline;
 use crate::store::segment::Segment;
 use crate::store::slots::{Slot, from_prefix_number, prefix_number};
 use crate::store::table::Table;
 use crate::store::{EventClass, Store, Version};
 use crate::time::WallTime;
+
+/// The expired keys of a keyspace that [`Store::overdue_memory`] counts, and those that it weighs.
+const COUNTED: usize = 1 << 16;
+const WEIGHED: usize = 64;
 
 /// A key that could be evicted.
 #[derive(Clone, Copy, Debug)]
@@ -42,12 +47,27 @@ impl Store {
         slots.take(self.len(keyspace) as usize)
     }
 
-    /// The keys of a keyspace that have a deadline, the earliest first.
+    /// About how much memory the keys take that have ended at `now`.
+    pub(crate) fn overdue_memory(&self, now: WallTime) -> u64 {
+        let of_keyspace = |keyspace| {
+            let count = self.table(keyspace)?.overdue_keys(Deadline::new(Some(now)), COUNTED);
+            let weighed = count.min(WEIGHED);
+            let sample = self.candidates_by_deadline(keyspace, <_>::default()).take(weighed);
+            (sample.map(|it| it.bytes as u64).sum::<u64>() * count as u64)
+                .checked_div(weighed as u64)
+        };
+        (0..KEYSPACES).map(Keyspace).filter_map(of_keyspace).sum()
+    }
+
+    /// The keys of a keyspace that have a deadline, the earliest first. It begins at a deadline
+    /// and a hash.
     pub(crate) fn candidates_by_deadline(
         &self,
         keyspace: Keyspace,
+        (deadline, hash): (WallTime, u64),
     ) -> impl Iterator<Item = Candidate<'_>> {
-        let slots = self.table(keyspace).into_iter().flat_map(Table::slots_by_deadline);
+        let from = (Deadline::new(Some(deadline)), hash);
+        let slots = self.table(keyspace).into_iter().flat_map(move |it| it.slots_by_deadline(from));
         slots.map(move |(segment, slot)| candidate(keyspace, segment, slot))
     }
 

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::ids::{Key, Keyspace};
+use crate::store::deadline::Deadline;
 use crate::store::hash::Hasher;
 use crate::store::slots::{from_prefix_number, prefix_number};
 use crate::store::{Items, Store, Value};
@@ -16,6 +17,9 @@ pub(crate) struct Due {
     pub(crate) field: Option<Vec<u8>>,
     pub(crate) at: WallTime,
 }
+
+/// The hashes whose fields [`Store::overdue`] counts. With more, it assumes the most.
+const HASHES_COUNTED: usize = 64;
 
 impl Store {
     /// Bits of the cursor of a key.
@@ -58,6 +62,21 @@ impl Store {
         cursor: u64,
     ) -> impl Iterator<Item = (u64, &'a [u8])> + use<'a> {
         items.by_hash(self.tables[0].layout.seed, cursor)
+    }
+
+    /// An upper estimate of the keys and fields that have ended at `now`, up to `most`.
+    pub(crate) fn overdue(&self, now: WallTime, most: usize) -> usize {
+        let (now, mut count) = (Deadline::new(Some(now)), 0);
+        for table in &self.tables {
+            count += table.overdue_keys(now, most.saturating_sub(count));
+            for (number, fields) in table.overdue_hashes(now).enumerate() {
+                count += fields;
+                if count >= most || number == HASHES_COUNTED {
+                    return most;
+                }
+            }
+        }
+        count
     }
 
     /// The key or field with the earliest deadline, if that is before `time`.

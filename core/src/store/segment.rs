@@ -366,9 +366,11 @@ impl Segment {
         self.arena.reserve_exact(arena_size(bytes).saturating_sub(self.arena.len()));
     }
 
-    /// Hands over all large values.
-    pub(super) fn discard_all(self, waste: &mut Waste) {
+    /// Hands over all large values. Returns their number.
+    pub(super) fn discard_all(self, waste: &mut Waste) -> usize {
+        let count = self.large.len();
         self.large.into_entries().for_each(|entry| waste.add(entry.value));
+        count
     }
 
     /// Splits the segment by the next bit of the hash. Keeps the lower half and returns the upper

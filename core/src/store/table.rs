@@ -322,6 +322,18 @@ impl Table {
         (keys + hashes.sum::<usize>()) as u64
     }
 
+    /// About how many keys have ended at `now`, up to `most`.
+    pub(super) fn overdue_keys(&self, now: Deadline, most: usize) -> usize {
+        self.deadlines[KEYS].range(..=(now, u64::MAX)).take(most).count()
+    }
+
+    /// The fields of each hash in which some have ended at `now`.
+    pub(super) fn overdue_hashes(&self, now: Deadline) -> impl Iterator<Item = usize> {
+        let hashes = self.deadlines[FIELDS].range(..=(now, u64::MAX));
+        let entries = hashes.flat_map(|&ended| self.sharing(FIELDS, ended));
+        entries.map(|entry| entry.to_value().items(Kind::Hash).map_or(1, |fields| fields.len()))
+    }
+
     /// The first entry, by its key, among those with this deadline and hash. Either the key has
     /// ended or a field.
     pub(super) fn first_ended(&self, ended: (Deadline, u64)) -> Entry<'_> {
@@ -356,7 +368,9 @@ impl Table {
         self.digest = 0;
         self.unhashed = None;
         self.reset_verifying();
-        self.deadlines = [BTreeSet::new(), BTreeSet::new()];
+        for deadlines in core::mem::take(&mut self.deadlines) {
+            self.waste.add_deadlines(deadlines);
+        }
         self.segment_bytes = Footprint::default();
     }
 
@@ -380,9 +394,12 @@ impl Table {
             + self.deadlines.iter().map(BTreeSet::len).sum::<usize>() * DEADLINE_COST
     }
 
-    /// The keys that have a deadline, the earliest first.
-    pub(super) fn slots_by_deadline(&self) -> impl Iterator<Item = (&Segment, Slot)> {
-        self.deadlines[KEYS].iter().filter_map(|&first| {
+    /// The keys that have a deadline, the earliest first, from a deadline and hash on.
+    pub(super) fn slots_by_deadline(
+        &self,
+        from: (Deadline, u64),
+    ) -> impl Iterator<Item = (&Segment, Slot)> {
+        self.deadlines[KEYS].range(from..).filter_map(|&first| {
             let Place { at, slot, .. } = self.find(self.sharing(KEYS, first).next()?.key).ok()?;
             Some((&self.directory.segments[at], slot))
         })

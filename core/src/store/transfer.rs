@@ -207,7 +207,10 @@ impl Store {
 
     /// Begins or ends to note which keys change.
     pub fn track_keys(&mut self, on: bool) {
-        self.changes.dirty = on.then(KeySet::new);
+        let old = core::mem::replace(&mut self.changes.dirty, on.then(KeySet::new));
+        if let Some(keys) = old.filter(|keys| !keys.is_empty()) {
+            self.table_mut(Keyspace(0)).waste.add_keys(keys);
+        }
         self.take_cleared();
     }
 

@@ -1,10 +1,11 @@
 //! Runs a write on the records, if the node has memory for it and for its reply.
 
-use super::{EventualReplica, steps_of};
+use super::EventualReplica;
 use crate::command::{self, Grant};
 use crate::context::read_queue::lacks_room;
 use crate::context::{Context, Request};
 use crate::crdt::Writing;
+use crate::eventual::steps_of;
 use crate::resp::Bounded;
 use crate::ring::Ack;
 
