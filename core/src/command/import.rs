@@ -245,6 +245,11 @@ impl Imported {
         }
     }
 
+    /// Whether an answer says that the import has removed keys, and may find more.
+    pub(crate) fn is_sweeping(answer: &[u8]) -> bool {
+        answer == b":1\r\n"
+    }
+
     /// The time of the log at which an import with a shift was done.
     pub(crate) fn time_in(answer: &[u8]) -> Option<WallTime> {
         let number = parse_integer(answer.strip_prefix(b":")?.strip_suffix(b"\r\n")?)?;

@@ -11,6 +11,7 @@ mod receiver;
 mod request;
 mod scan;
 pub(crate) mod victims;
+pub(crate) mod window;
 mod work;
 mod written;
 

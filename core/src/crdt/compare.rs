@@ -1,5 +1,4 @@
-//! Comparisons (R11). The receiver asks for one piece after the other, and the source keeps no
-//! state.
+//! Comparisons (R11). The receiver asks for the pieces, and the source keeps no state.
 //!
 //! | a request | content |
 //! |---|---|
@@ -53,13 +52,21 @@ pub struct Taken {
     pub removed: u64,
 }
 
-/// Appends the request for the piece at a position.
-pub(super) fn ask(shelf: &Shelf, seen: &Seen, at: Position, most_runs: usize, out: &mut Vec<u8>) {
-    let mut filled = shelf.sums_from(at.range());
+/// Appends the request for the first piece of a span, which ends with a range.
+pub(super) fn ask(
+    shelf: &Shelf,
+    seen: &Seen,
+    span: Range<Position>,
+    most_runs: usize,
+    out: &mut Vec<u8>,
+) {
+    let (at, end) = (span.start, span.end.range());
+    assert!(at < span.end && span.end == Position::of_range(end), "a request names ranges");
+    let mut filled = shelf.sums_from(at.range()).take_while(|(range, _)| *range < end);
     let sums: Vec<_> = filled.by_ref().take(SUMS).collect();
     put_u8(out, VERSION);
     at.put(out);
-    put_u16(out, filled.next().map_or(ALL_RANGES, |(range, _)| range));
+    put_u16(out, filled.next().map_or(end, |(range, _)| range));
     put_u8(out, sums.len() as u8);
     for (range, sum) in sums {
         put_u16(out, range);
@@ -199,6 +206,11 @@ fn put_deadlines(
     {
         put(Cell::Key(key), of_key);
     }
+}
+
+/// The position at which a piece begins.
+pub(crate) fn start_of_piece(piece: &[u8]) -> Result<Position, Malformed> {
+    Position::take(&mut Reader::new(piece.get(1..).ok_or(Malformed)?))
 }
 
 /// A piece, of which every byte is checked.

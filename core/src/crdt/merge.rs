@@ -89,7 +89,12 @@ impl Crdt {
 
     /// Appends the request for the piece at a position.
     pub fn ask(&self, at: &Position, out: &mut Vec<u8>) {
-        compare::ask(&self.state.shelf, self.seen(), *at, self.most_runs, out);
+        self.ask_within(*at..Position::END, out);
+    }
+
+    /// The same for a piece that ends within a span.
+    pub(crate) fn ask_within(&self, span: core::ops::Range<Position>, out: &mut Vec<u8>) {
+        compare::ask(&self.state.shelf, self.seen(), span, self.most_runs, out);
     }
 
     /// Appends the piece that answers a request. It ends with the cell that reaches `most_bytes`.

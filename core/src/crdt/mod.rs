@@ -75,6 +75,7 @@ use core::cell::Cell;
 use core::ops::Range;
 
 pub use compare::Taken;
+pub(crate) use compare::start_of_piece;
 pub use entry::actor_of_batch;
 pub(crate) use entry::batch_stores;
 pub use inspect::{BatchView, RecordContent, RecordView};

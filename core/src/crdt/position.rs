@@ -30,7 +30,7 @@ pub struct Position {
 
 impl Position {
     /// Behind all cells.
-    pub(super) const END: Self = Self::of_range(ALL_RANGES);
+    pub(crate) const END: Self = Self::of_range(ALL_RANGES);
 
     /// Appends `keyspace u8 | key u64 | element u64`.
     pub fn put(&self, out: &mut Vec<u8>) {
@@ -55,6 +55,15 @@ impl Position {
     /// The number of its range.
     pub(super) fn range(self) -> u16 {
         u16::from(self.keyspace.0) << RANGE_BITS | (self.key >> WITHIN_BITS) as u16
+    }
+
+    /// Splits the rest of its keyspace before `end` into at most `parts` spans of whole ranges.
+    /// Returns where each span but the first begins.
+    pub(crate) fn splits(self, end: Self, parts: usize) -> impl Iterator<Item = Self> {
+        let first = usize::from(self.range());
+        let ranges = usize::from(end.range()).min((first / RANGES + 1) * RANGES) - first;
+        let parts = parts.min(ranges);
+        (1..parts).map(move |part| Self::of_range((first + ranges * part / parts) as u16))
     }
 
     /// The part of `span` that is within a range.

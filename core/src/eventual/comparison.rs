@@ -1,15 +1,21 @@
-//! One comparison, at the replica that learns (R11 to R13). It asks the source for one piece after
-//! the other. No piece depends on a state of the source.
+//! One comparison, at the replica that learns (R11 to R13). No piece depends on a state of the
+//! source, but each says where the next one begins. So to hide a long round trip, the comparison
+//! splits into *lanes*, in each of which it asks for one piece after the other.
+//!
+//! **Invariant: the lanes cover exactly the cells that are not compared yet, and a lane keeps its
+//! end while it keeps its position.** So no late piece reaches into the cells of another lane.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::bytes::Malformed;
 use crate::config::planted;
 use crate::context::Context;
-use crate::crdt::{Crdt, Position, Receiving};
+use crate::context::window::{Departure, Window};
+use crate::crdt::{Crdt, Position, Receiving, start_of_piece};
 use crate::dots::Actor;
 use crate::event::Event;
 use crate::eventual::log::Log;
@@ -19,16 +25,21 @@ use crate::message::Eventual;
 use crate::room::{Lack, Resource};
 use crate::time::Instant;
 
+/// The most lanes that ask at once. A source of an earlier release answers all of them in one turn.
+pub(super) const MOST_LANES: usize = 48;
+
 /// A comparison with the replica that sent a summary.
 #[derive(Debug)]
 pub(super) struct Comparison {
     /// Random, so that no piece of an earlier process fits.
     number: u64,
     offer: Offer,
-    /// `None` after the last piece.
-    position: Option<Position>,
-    ask_at: Instant,
-    /// It asks before that time, once the disk has room.
+    /// In the order of their cells.
+    lanes: Vec<Lane>,
+    /// How many of them ask: the first ones.
+    width: usize,
+    window: Window,
+    /// They ask before their time, once the disk has room.
     awaits_disk: bool,
     /// It has left out data for lack of memory, so its summary is not merged (R19).
     has_skipped: bool,
@@ -40,6 +51,24 @@ pub(super) struct Comparison {
     bytes: u64,
 }
 
+/// Some cells that are compared in their order.
+#[derive(Debug)]
+struct Lane {
+    rest: Range<Position>,
+    ask_at: Instant,
+    /// The first request for its next piece.
+    asked: Option<Departure>,
+    /// Whether it has left out its last request.
+    is_put_off: bool,
+}
+
+impl Lane {
+    fn new(rest: Range<Position>, ask_at: Instant) -> Self {
+        assert!(!rest.is_empty(), "a lane ends with its last cell");
+        Self { rest, ask_at, asked: None, is_put_off: false }
+    }
+}
+
 impl Comparison {
     pub(super) fn begin(offer: Offer, context: &mut Context<'_>) -> Self {
         context.counts.eventual.comparisons += 1;
@@ -47,8 +76,9 @@ impl Comparison {
         Self {
             number: context.chance.bits(),
             offer,
-            position: Some(Position::default()),
-            ask_at: now,
+            lanes: [Lane::new(Position::default()..Position::END, now)].into(),
+            width: 1,
+            window: Window::default(),
             awaits_disk: false,
             has_skipped: false,
             until: now.plus(context.config.timing.patience),
@@ -64,7 +94,7 @@ impl Comparison {
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        self.position.is_none()
+        self.lanes.is_empty()
     }
 
     pub(super) fn has_skipped(&self) -> bool {
@@ -77,10 +107,10 @@ impl Comparison {
     }
 
     pub(super) fn deadline(&self) -> Instant {
-        self.ask_at.min(self.until)
+        self.lanes.iter().take(self.width).map(|lane| lane.ask_at).fold(self.until, Instant::min)
     }
 
-    /// Asks for the next piece if that is due, or asks again. A routine comparison gives a slow
+    /// Asks for the next pieces if that is due, or asks again. A routine comparison gives a slow
     /// disk a pause. Others go on once it has room, since writes of level `majority` may wait.
     pub(super) fn ask(
         &mut self,
@@ -91,27 +121,40 @@ impl Comparison {
     ) {
         let (now, config) = (context.now.mono, context.config);
         let has_room = log.has_room(config.limits.snapshot_bytes);
-        let is_due = self.ask_at <= now || (self.awaits_disk && has_room);
-        let Some(position) = self.position.as_ref().filter(|_| is_due) else { return };
-        self.ask_at = now.plus(config.timing.resend_every);
+        let resumes = self.awaits_disk && has_room;
+        let is_due = |lane: &Lane| lane.ask_at <= now || resumes && lane.is_put_off;
+        if !self.lanes.iter().take(self.width).any(is_due) {
+            return;
+        }
         let pauses = planted!(self.offer.is_routine, config.bug, RepairPausesForDisk => true);
         self.awaits_disk = !has_room && !pauses;
         let rooms = &context.peers.rooms;
         let awaits_eviction = rooms.is_overfull()
             && rooms.lack(config.node, now, config.timing.patience)
                 == Some(Lack::ForNow(Resource::Memory));
-        if !has_room || awaits_eviction {
-            return self.wait_longer(context);
+        if self.lanes.iter().take(self.width).any(|lane| is_due(lane) && lane.asked.is_some()) {
+            self.window.close();
+            self.width = 1;
+            // The others ask anew once the window has room for them.
+            self.lanes[1..].iter_mut().for_each(|lane| lane.asked = None);
         }
-        let mut ask = Vec::new();
-        crdt.ask(position, &mut ask);
-        self.count_bytes(ask.len(), context);
         let (comparison, source) = (self.number, self.offer.head.actor);
-        context.send_eventual(
-            self.offer.from,
-            id,
-            Eventual::AskPiece { comparison, source, ask: &ask },
-        );
+        let (waits, mut bytes) = (!has_room || awaits_eviction, 0);
+        for lane in self.lanes.iter_mut().take(self.width).filter(|lane| is_due(lane)) {
+            (lane.ask_at, lane.is_put_off) = (self.window.resend_at(context), waits);
+            if !waits {
+                lane.asked.get_or_insert(self.window.depart(now));
+                let mut ask = Vec::new();
+                crdt.ask_within(lane.rest.clone(), &mut ask);
+                bytes += ask.len();
+                let message = Eventual::AskPiece { comparison, source, ask: &ask };
+                context.send_eventual(self.offer.from, id, message);
+            }
+        }
+        self.count_bytes(bytes, context);
+        if waits {
+            self.wait_longer(context);
+        }
     }
 
     /// Whether a message of the source belongs to this comparison.
@@ -126,7 +169,7 @@ impl Comparison {
     }
 
     /// Takes a piece, and returns its entry for the log, which may be empty. Nothing changes if it
-    /// is malformed, or is not the next one.
+    /// is malformed, or is not the next one of a lane.
     pub(super) fn take(
         &mut self,
         piece: &[u8],
@@ -135,20 +178,46 @@ impl Comparison {
         context: &mut Context<'_>,
     ) -> Result<Vec<u8>, Malformed> {
         let mut entry = Vec::new();
-        let Some(position) = &self.position else { return Ok(entry) };
+        let position = &start_of_piece(piece)?;
+        let Some(place) = self.lanes.iter().position(|lane| lane.rest.start == *position) else {
+            return Ok(entry);
+        };
         let taken = crdt.receive_piece(position, piece, &self.offer.seen, receiving, &mut entry)?;
         let Some((taken, has_skipped)) = taken else { return Ok(entry) };
         self.has_skipped |= has_skipped;
         context.peers.rooms.note_stored(entry.len());
-        self.position = taken.next;
         self.added += taken.added;
         self.removed += taken.removed;
         context.counts.eventual.added += taken.added;
         context.counts.eventual.removed += taken.removed;
         self.count_bytes(piece.len(), context);
-        self.ask_at = context.pace(piece.len());
-        self.until = self.ask_at.max(context.now.mono).plus(context.config.timing.patience);
+        self.go_on(place, taken.next.unwrap_or(Position::END), piece.len(), context);
         Ok(entry)
+    }
+
+    /// A lane has got a piece of some `bytes`, which ends at `next`. The rest of it splits if the
+    /// window has room for more lanes.
+    fn go_on(&mut self, place: usize, next: Position, bytes: usize, context: &mut Context<'_>) {
+        let (now, config) = (context.now.mono, context.config);
+        let Lane { rest, asked, .. } = self.lanes.remove(place);
+        asked.inspect(|departure| self.window.arrive(*departure, bytes, now));
+        let usual = bytes.max(config.limits.chunk_bytes);
+        self.width = self.window.pieces(usual, context).min(MOST_LANES);
+        let mut ask_at = context.pace(bytes);
+        self.until = ask_at.max(now).plus(config.timing.patience);
+        if next >= rest.end {
+            return;
+        }
+        let parts = self.width.saturating_sub(self.lanes.len());
+        let mut starts = [next].into_iter().chain(next.splits(rest.end, parts)).peekable();
+        for place in place.. {
+            let Some(start) = starts.next() else { break };
+            let end = starts.peek().copied().unwrap_or(rest.end);
+            self.lanes.insert(place, Lane::new(start..end, ask_at));
+            if end < rest.end {
+                ask_at = context.pace(bytes);
+            }
+        }
     }
 
     fn count_bytes(&mut self, bytes: usize, context: &mut Context<'_>) {

@@ -3,6 +3,7 @@
 mod backlog;
 mod choice;
 mod comparison;
+mod deferred;
 mod eviction;
 mod inbox;
 mod lag;

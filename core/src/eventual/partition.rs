@@ -11,6 +11,7 @@ use crate::context::{Context, Origin, Request, writes};
 use crate::event::Event;
 use crate::eventual::choice::Choice;
 use crate::eventual::comparison::{Asked, SentPieces};
+use crate::eventual::deferred::Deferred;
 use crate::eventual::inbox::{self, Inbox};
 use crate::eventual::outbox::Outbox;
 use crate::eventual::reads::LongReads;
@@ -36,6 +37,7 @@ pub(crate) struct EventualPartition {
     choice: Choice,
     inbox: Inbox,
     sent_pieces: SentPieces,
+    deferred: Deferred,
     long_reads: LongReads,
     writer: Writer,
     /// Whether the replica has run a command without serving, since it last served.
@@ -343,6 +345,7 @@ impl EventualPartition {
             choice: Choice::default(),
             inbox: Inbox::default(),
             sent_pieces: SentPieces::default(),
+            deferred: Deferred::default(),
             long_reads: LongReads::default(),
             writer: Writer::default(),
             stands_in: false,
@@ -413,6 +416,19 @@ impl EventualPartition {
 
     /// Takes a message from another node.
     pub(crate) fn receive(
+        &mut self,
+        from: NodeId,
+        message: &Eventual<'_>,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        if self.deferred.takes(from, message) {
+            Ok(())
+        } else {
+            self.handle(from, message, context)
+        }
+    }
+
+    fn handle(
         &mut self,
         from: NodeId,
         message: &Eventual<'_>,
@@ -505,6 +521,10 @@ impl EventualPartition {
         if is_wanted {
             self.create_replica(context);
         }
+        while let Some(waiting) = self.deferred.pop() {
+            // A malformed one changes nothing, and counts as lost.
+            _ = self.handle(waiting.from, &waiting.message(), context);
+        }
         if let Some(replica) = &mut self.replica {
             replica.catch_up(context);
             if replica.serves(context.config) {
@@ -519,7 +539,7 @@ impl EventualPartition {
         self.inbox.report_running(self.id, waiting.chain(self.long_reads.origins()), context);
         self.writer.check(self.id, self.replica.is_some(), context);
         let (now, config) = (context.now.mono, context.config);
-        if waits_here && self.has_time(config) {
+        if waits_here && self.has_time(config) || !self.deferred.is_empty() {
             return Some(Instant(now.0 + 1));
         }
         // No event says that a pause is over, or that the log has finished with a replica.

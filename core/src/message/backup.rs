@@ -31,10 +31,21 @@ pub(crate) enum BackupStep {
     Release,
     /// Send the page of the shadow that has this number.
     Read(u64),
+    /// Send some pages, each as soon as a turn has time for it. From the level of 0.5 on.
+    ReadAhead(PageRange),
     /// Keep the shadow for a while longer.
     Keep,
     /// Drop the shadow, and end the hold.
     End,
+}
+
+/// The pages that a backup asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PageRange {
+    /// It has all pages up to this one. Later ones must be kept, since they may be lost.
+    pub(crate) received: u64,
+    pub(crate) first: u64,
+    pub(crate) last: u64,
 }
 
 /// The answer to a [`BackupQuestion`].
@@ -57,7 +68,7 @@ pub(crate) enum BackupOutcome<'a> {
     Held(u64),
     /// Answers [`BackupStep::Release`].
     Released,
-    /// Answers [`BackupStep::Read`], with a chunk of a snapshot.
+    /// Answers [`BackupStep::Read`] and [`BackupStep::ReadAhead`], with a chunk of a snapshot.
     Page(PageHead, &'a [u8]),
     /// The backup cannot go on.
     Failed(BackupFailure),
@@ -109,6 +120,12 @@ impl BackupQuestion {
             }
             BackupStep::Keep => put_u8(buffer, 4),
             BackupStep::End => put_u8(buffer, 5),
+            BackupStep::ReadAhead(PageRange { received, first, last }) => {
+                put_u8(buffer, 6);
+                for number in [received, first, last] {
+                    put_u64(buffer, number);
+                }
+            }
         }
     }
 
@@ -121,6 +138,11 @@ impl BackupQuestion {
             3 => BackupStep::Read(reader.u64()?),
             4 => BackupStep::Keep,
             5 => BackupStep::End,
+            6 => BackupStep::ReadAhead(PageRange {
+                received: reader.u64()?,
+                first: reader.u64()?,
+                last: reader.u64()?,
+            }),
             _ => return Err(Malformed),
         };
         Ok(Self { backup, node, shadow, step })

@@ -31,7 +31,7 @@ use crate::room::Occupancy;
 use crate::time::{Span, WallTime};
 
 pub(crate) use backup::{
-    BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead,
+    BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead, PageRange,
 };
 pub(crate) use decode::{
     decode, is_answer, is_too_long, open_answer, take_entry, take_proto, take_sequence,

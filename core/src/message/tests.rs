@@ -9,7 +9,9 @@ use super::{
     Memo, Message, Piece, Published, Query, QueryReply, Question, Relay, RequestVote,
     RequestVoteReply, Sequence, SubscriberList, Ticket, UserList, decode,
 };
-use super::{BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead};
+use super::{
+    BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead, PageRange,
+};
 use crate::bytes::Malformed;
 use crate::ids::{ClientId, EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::resp::Proto;
@@ -189,12 +191,11 @@ fn queries_and_their_answers_come_back() {
     }
     check_reply(Finding::LastChange { asked, index: Index(6) });
     let (backup, shadow, node) = (3, 4, NodeId(2));
-    let step = BackupQuestion { backup, node: Some(node), shadow, step: BackupStep::Read(5) };
-    check_reply(Finding::NotLeader {
-        question: Question::Backup(step),
-        term: Term(1),
-        leader: None,
-    });
+    let ahead = BackupStep::ReadAhead(PageRange { received: 5, first: 7, last: 9 });
+    for step in [BackupStep::Read(5), ahead] {
+        let question = Question::Backup(BackupQuestion { backup, node: Some(node), shadow, step });
+        check_reply(Finding::NotLeader { question, term: Term(1), leader: None });
+    }
     let head = PageHead { number: 5, now: WallTime(6), skew: -7, is_cut: true, is_last: false };
     let failed = BackupOutcome::Failed(BackupFailure::Busy);
     for outcome in [BackupOutcome::Held(8), BackupOutcome::Page(head, b"keys"), failed] {

@@ -54,7 +54,9 @@ impl Clients {
                 Some(Sender::Census) => parked.census.take_answer(ticket, &reply),
                 Some(Sender::Unanswered) => {}
                 Some(Sender::ReshardPause) => resharding.take_count(ticket, &reply),
-                Some(Sender::Copier(source)) => resharding.take_import(source, ticket, &reply),
+                Some(Sender::Copier(source)) => {
+                    resharding.take_import(source, ticket, &reply, context.now.mono)
+                }
             }
         }
     }

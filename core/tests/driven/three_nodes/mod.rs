@@ -12,6 +12,7 @@ mod leaders;
 mod long;
 mod malformed;
 mod order;
+mod pace;
 mod pipelines;
 mod rights;
 mod scripts;

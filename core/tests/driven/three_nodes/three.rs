@@ -25,6 +25,8 @@ pub(crate) struct Node {
     out: Outputs,
     files: Files,
     inbox: Vec<(NodeId, Vec<u8>)>,
+    /// The bytes on their way here, and when they arrive.
+    arriving: VecDeque<(u64, NodeId, Vec<u8>)>,
     /// The syncs in flight, and when they complete.
     synced: VecDeque<(u64, SyncToken)>,
     /// Long commands, and when they have run.
@@ -62,6 +64,8 @@ pub(crate) struct Three {
     pub(crate) placement: Arc<Placement>,
     /// The duration of a sync.
     pub(crate) sync_takes: u64,
+    /// The time of a message from one node to another.
+    pub(crate) latency: u64,
     /// The duration of a long command.
     pub(crate) work_takes: u64,
     /// The budget of the nodes that start from now on.
@@ -125,8 +129,17 @@ impl Three {
         let start =
             |at| Node::start(at, BTreeMap::new(), (&placement, &ring), (&limits, budget), (1, 0));
         let nodes = (0..count).map(start).collect();
-        let mut three =
-            Self { now: MS, nodes, placement, sync_takes: 0, work_takes: 0, budget, limits, ring };
+        let mut three = Self {
+            now: MS,
+            nodes,
+            placement,
+            sync_takes: 0,
+            latency: 0,
+            work_takes: 0,
+            budget,
+            limits,
+            ring,
+        };
         for at in 0..count {
             three.turn(at, |turn| turn.client_opened(ClientId(0)));
         }
@@ -203,7 +216,7 @@ impl Three {
             self.nodes[at].sent.push((to, bytes.clone()));
             let to = &mut self.nodes[to.0 as usize - 1];
             if !to.down {
-                to.inbox.push((NodeId(at as u32 + 1), bytes));
+                to.arriving.push_back((self.now + self.latency, NodeId(at as u32 + 1), bytes));
             }
         }
     }
@@ -221,6 +234,8 @@ impl Three {
             for at in 0..self.nodes.len() {
                 let node = &mut self.nodes[at];
                 let mut inbox = std::mem::take(&mut node.inbox);
+                let arrived = node.arriving.partition_point(|(when, ..)| *when <= self.now);
+                inbox.extend(node.arriving.drain(..arrived).map(|(_, from, bytes)| (from, bytes)));
                 if let Some(kind) = node.misses {
                     let is = |frame: &String| frame.starts_with(kind);
                     inbox.retain(|(_, bytes)| !describe_frames(bytes).iter().any(is));
@@ -290,9 +305,13 @@ impl Three {
         String::from_utf8(own.collect()).expect("these answers are text")
     }
 
+    pub(crate) fn answer_bytes(&mut self, at: usize) -> Vec<u8> {
+        let all: Vec<_> = self.nodes[at].replies.drain(..).map(|(_, bytes)| bytes).collect();
+        all.concat()
+    }
+
     pub(crate) fn answers(&mut self, at: usize) -> String {
-        let all: Vec<u8> = self.nodes[at].replies.drain(..).flat_map(|(_, bytes)| bytes).collect();
-        String::from_utf8(all).expect("these answers are text")
+        String::from_utf8(self.answer_bytes(at)).expect("these answers are text")
     }
 
     pub(crate) fn ask(&mut self, at: usize, words: &[&str]) -> String {
@@ -330,6 +349,7 @@ impl Node {
             out,
             files,
             inbox: Vec::new(),
+            arriving: VecDeque::new(),
             synced: VecDeque::new(),
             work: VecDeque::new(),
             replies: Vec::new(),
@@ -355,7 +375,8 @@ impl Node {
     fn next(&self) -> u64 {
         let synced = self.synced.front().map(|(when, _)| *when);
         let worked = self.work.front().map(|(when, _)| *when);
-        synced.into_iter().chain(worked).fold(self.wake, u64::min)
+        let arrived = self.arriving.front().map(|(when, ..)| *when);
+        synced.into_iter().chain(worked).chain(arrived).fold(self.wake, u64::min)
     }
 
     /// Carries out the disk operations of the last turn. Syncs complete at `when`.

@@ -2,8 +2,10 @@
 //!
 //! * `run`: the engine of the client takes the moment, and fetches the pages.
 //! * `part`: its questions to one partition.
+//! * `incoming`: the pages on their way from there.
 //! * `partitions::shadows`: the answers of the partitions.
 
+mod incoming;
 mod part;
 mod run;
 
@@ -154,7 +156,7 @@ impl Backups {
             if let State::Running(run) = &mut reader.state
                 && run.id == answer.backup
             {
-                run.take(partition, answer, context.now.mono);
+                run.take(partition, answer, context);
                 self.due = Some(context.now.mono);
             }
         }

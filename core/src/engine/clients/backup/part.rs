@@ -1,14 +1,14 @@
 //! What a backup knows of one partition, and what it asks there next.
 
-use alloc::vec::Vec;
-
+use super::incoming::Incoming;
 use crate::context::Context;
+use crate::context::window::Window;
 use crate::engine::partitions::Partitions;
 use crate::ids::{NodeId, PartitionId};
 use crate::message::{
-    BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead, Query,
-    Question,
+    BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, Query, Question,
 };
+use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// How often a shadow is asked to stay within a patience.
@@ -23,9 +23,6 @@ pub(super) enum Stage {
     Held,
     Releasing,
     Readable,
-    Reading,
-    /// A page waits for the client.
-    Read,
 }
 
 /// One partition of a backup.
@@ -34,7 +31,7 @@ pub(super) struct Part {
     pub(super) partition: PartitionId,
     is_eventual: bool,
     stage: Stage,
-    /// When the stage began.
+    /// When the stage began, or the wait for a page.
     since: Instant,
     ask_at: Instant,
     /// Questions so far. An eventual partition has no leader, so they go to its replicas in turn.
@@ -42,9 +39,7 @@ pub(super) struct Part {
     /// The node that has the shadow, and the name of the shadow.
     source: Option<(NodeId, u64)>,
     pub(super) keys: u64,
-    /// The last page that has arrived.
-    pub(super) head: PageHead,
-    pub(super) chunk: Vec<u8>,
+    pub(super) pages: Incoming,
 }
 
 impl Part {
@@ -59,8 +54,7 @@ impl Part {
             questions: 0,
             source: None,
             keys: 0,
-            head: PageHead::default(),
-            chunk: Vec::new(),
+            pages: Incoming::default(),
         }
     }
 
@@ -76,8 +70,32 @@ impl Part {
         }
     }
 
+    /// The node that has its shadow, once that is known.
+    pub(super) fn node(&self) -> Option<NodeId> {
+        self.source.map(|(node, _)| node)
+    }
+
+    /// Whether several of its pages may be on their way. Earlier releases keep only the last one,
+    /// and this node has no round trip to hide.
+    pub(super) fn reads_ahead(&self, context: &Context<'_>) -> bool {
+        let level = |node| context.peers.level(node).max(Some(context.ring.level()));
+        self.node()
+            .is_some_and(|it| it != context.config.node && level(it) >= Some(Level::RELEASE_0_5))
+    }
+
+    /// Expects `count` pages beyond those that the client has.
+    pub(super) fn read(&mut self, count: usize, window: &Window, context: &Context<'_>) {
+        assert_eq!(self.stage, Stage::Readable, "only a released shadow has pages");
+        let was_idle = !self.waits();
+        self.pages.expect(count, window.depart(context.now.mono));
+        if was_idle && self.waits() {
+            (self.since, self.ask_at) = (context.now.mono, window.resend_at(context));
+        }
+    }
+
     fn waits(&self) -> bool {
-        matches!(self.stage, Stage::Probing | Stage::Holding | Stage::Releasing | Stage::Reading)
+        matches!(self.stage, Stage::Probing | Stage::Holding | Stage::Releasing)
+            || self.pages.waits()
     }
 
     /// When the backup gives up, unless an answer comes. The holds of the other partitions end
@@ -96,9 +114,10 @@ impl Part {
     pub(super) fn take(
         &mut self,
         answer: &BackupAnswer<'_>,
-        now: Instant,
+        window: &mut Window,
+        context: &Context<'_>,
     ) -> Result<(), BackupFailure> {
-        let source = (answer.node, answer.shadow);
+        let (source, now) = ((answer.node, answer.shadow), context.now.mono);
         if self.source.is_some_and(|own| own != source) {
             return Ok(());
         }
@@ -114,9 +133,10 @@ impl Part {
             }
             BackupOutcome::Released => self.go(Stage::Releasing, Stage::Readable, now),
             BackupOutcome::Page(head, chunk) => {
-                if self.stage == Stage::Reading && head.number == self.head.number + 1 {
-                    (self.head, self.chunk) = (head, chunk.to_vec());
-                    self.go(Stage::Reading, Stage::Read, now);
+                if let Some(departure) = self.pages.take(head, chunk) {
+                    // A window counts pages, so each has the usual size there.
+                    window.arrive(departure, context.config.limits.chunk_bytes, now);
+                    (self.since, self.ask_at) = (now, window.resend_at(context));
                 }
             }
             BackupOutcome::Failed(failure) => return Err(failure),
@@ -136,8 +156,10 @@ impl Part {
             Stage::Ready => return None,
             Stage::Probing | Stage::Holding => BackupStep::Hold,
             Stage::Releasing => BackupStep::Release,
-            Stage::Reading => BackupStep::Read(self.head.number + 1),
-            Stage::Held | Stage::Readable | Stage::Read => BackupStep::Keep,
+            Stage::Readable if self.pages.waits() => {
+                return Some(self.ask_for_pages(backup, partitions, context));
+            }
+            Stage::Held | Stage::Readable => BackupStep::Keep,
         };
         if self.ask_at <= context.now.mono {
             let timing = &context.config.timing;
@@ -148,6 +170,27 @@ impl Part {
             self.questions += 1;
         }
         Some(self.ask_at)
+    }
+
+    fn ask_for_pages(
+        &mut self,
+        backup: u64,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> Instant {
+        if self.ask_at <= context.now.mono {
+            self.ask_at = context.now.mono.plus(context.config.timing.resend_every);
+            self.pages.ask_again();
+        }
+        if let Some(pages) = self.pages.ask() {
+            let step = if self.reads_ahead(context) {
+                BackupStep::ReadAhead(pages)
+            } else {
+                BackupStep::Read(pages.received + 1)
+            };
+            self.send(backup, step, partitions, context);
+        }
+        self.ask_at
     }
 
     /// Sends a question once.

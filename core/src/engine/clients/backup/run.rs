@@ -3,14 +3,16 @@
 //! **Invariant: no partition is released before all are held, and no page leaves before all are
 //! released.** So all shadows were the state of their partitions at one moment.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::format;
 use alloc::string::String;
 
+use super::incoming::Page;
 use super::is_all_eventual;
 use super::part::{Part, Stage};
 use crate::config::{Size, planted};
 use crate::context::Context;
+use crate::context::window::{self, Window};
 use crate::engine::partitions::Partitions;
 use crate::ids::{NodeId, PartitionId};
 use crate::message::{BackupAnswer, BackupFailure, BackupStep};
@@ -18,8 +20,8 @@ use crate::placement::Partitioning;
 use crate::resp::Reply;
 use crate::time::Instant;
 
-/// Partitions that have a page on its way or waiting. More hide more of the latency.
-const WINDOW: Size = Size::new(8, 2);
+/// Partitions that have a page on its way or waiting, whatever the windows allow.
+const LEAST_READ: Size = Size::new(8, 2);
 
 /// The partitions that a backup reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +39,10 @@ pub(super) struct Run {
     /// The partitions with pages left. They take turns, so that each shadow soon gets rid of the
     /// old values that it keeps.
     parts: VecDeque<Part>,
+    /// For the pages from each node.
+    windows: BTreeMap<NodeId, Window>,
+    /// Whether the last page that has left ends within a large value.
+    is_within_value: bool,
     has_moment: bool,
     /// The first failure that a partition has reported.
     failure: Option<String>,
@@ -64,6 +70,8 @@ impl Run {
             id,
             extent,
             parts,
+            windows: BTreeMap::new(),
+            is_within_value: false,
             has_moment: false,
             failure: None,
             is_disturbed: false,
@@ -111,9 +119,15 @@ impl Run {
     }
 
     /// Takes the answer of a partition.
-    pub(super) fn take(&mut self, partition: PartitionId, answer: &BackupAnswer<'_>, now: Instant) {
+    pub(super) fn take(
+        &mut self,
+        partition: PartitionId,
+        answer: &BackupAnswer<'_>,
+        context: &Context<'_>,
+    ) {
+        let window = self.windows.entry(answer.node).or_default();
         let part = self.parts.iter_mut().find(|part| part.partition == partition);
-        if let Some(Err(failure)) = part.map(|part| part.take(answer, now)) {
+        if let Some(Err(failure)) = part.map(|part| part.take(answer, window, context)) {
             self.is_disturbed |= matches!(failure, BackupFailure::Deposed | BackupFailure::Gone);
             self.failure.get_or_insert_with(|| explain(failure, partition, answer.node));
         }
@@ -127,18 +141,38 @@ impl Run {
         let all_held =
             planted!(least == Some(Stage::Held), context.config.bug, ReleasedOneByOne => true);
         self.has_moment |= least >= Some(Stage::Readable);
-        for (place, part) in self.parts.iter_mut().enumerate() {
+        for part in &mut self.parts {
             if least == Some(Stage::Ready) {
                 part.go(Stage::Ready, Stage::Holding, now);
             }
             if all_held {
                 part.go(Stage::Held, Stage::Releasing, now);
             }
-            if self.has_moment && place < WINDOW.within(&context.config.limits) {
-                part.go(Stage::Readable, Stage::Reading, now);
-            }
+        }
+        if self.has_moment {
+            self.read(context);
         }
         Ok(())
+    }
+
+    /// Splits the window of each node between its partitions, in the order in which the client
+    /// needs their pages.
+    fn read(&mut self, context: &Context<'_>) {
+        let limits = &context.config.limits;
+        let held: usize = self.parts.iter().map(|part| part.pages.len()).sum();
+        let mut room = (window::most_bytes(context) / limits.chunk_bytes).saturating_sub(held);
+        for (node, window) in &self.windows {
+            let is_there = |part: &Part| part.node() == Some(*node);
+            let mut left = window.pieces(limits.chunk_bytes, context);
+            let each = left.div_ceil(self.parts.iter().filter(|it| is_there(it)).count().max(1));
+            for (place, part) in self.parts.iter_mut().enumerate().filter(|(_, it)| is_there(it)) {
+                let share = if place == 0 && self.is_within_value { left } else { each.min(left) };
+                let before = part.pages.len();
+                let ahead = if part.reads_ahead(context) { share.min(before + room) } else { 0 };
+                part.read(ahead.max((place < LEAST_READ.within(limits)).into()), window, context);
+                (left, room) = (left - share, room.saturating_sub(part.pages.len() - before));
+            }
+        }
     }
 
     /// Asks the partitions. Returns when to go on, or why the backup has failed.
@@ -169,13 +203,13 @@ impl Run {
 
     /// Whether the next page is here.
     pub(super) fn has_page(&self) -> bool {
-        self.parts.front().is_some_and(|part| part.stage() == Stage::Read)
+        self.parts.front().is_some_and(|part| part.pages.front().is_some())
     }
 
     /// Writes the next page: the time of its log, the skew of that time, and the chunk.
     pub(super) fn put_page(&self, reply: &mut Reply<'_>) {
-        assert!(self.has_moment && self.has_page(), "only pages of the moment leave");
-        let Part { head, chunk, .. } = &self.parts[0];
+        assert!(self.has_moment, "only pages of the moment leave");
+        let Page { head, chunk } = self.parts[0].pages.front().expect("the page is here");
         reply.array(3);
         reply.count(head.now.0);
         reply.integer(head.skew);
@@ -185,11 +219,11 @@ impl Run {
     /// Goes on to the next page. The pages of a large value follow each other.
     pub(super) fn turn_page(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let mut part = self.parts.pop_front().expect("its page has just left");
-        part.chunk = <_>::default();
-        part.go(Stage::Read, Stage::Readable, context.now.mono);
-        if part.head.is_last {
+        let head = part.pages.pop();
+        self.is_within_value = head.is_cut;
+        if head.is_last {
             part.send(self.id, BackupStep::End, partitions, context);
-        } else if part.head.is_cut {
+        } else if head.is_cut {
             self.parts.push_front(part);
         } else {
             self.parts.push_back(part);

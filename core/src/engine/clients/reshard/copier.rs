@@ -4,16 +4,16 @@
 //!
 //! Nothing here has to survive: the next leader begins again.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::command::{Import, Imported};
+use crate::command::Import;
 use crate::config::{Bug, Flaw, Size, planted};
 use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::clients::admit::raising::Raising;
 use crate::engine::clients::reshard::exporter::{Exporter, OwnedKey};
-use crate::engine::clients::reshard::shift::Shift;
+use crate::engine::clients::reshard::stream::{Allowance, Batch, PAUSE, Refused, Sending, Stream};
 use crate::engine::clients::router::Router;
 use crate::engine::partitions::Partitions;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
@@ -24,7 +24,7 @@ use crate::resp::ArgsBuffer;
 use crate::ring::{Level, Phase, Reshard};
 use crate::session::Sender;
 use crate::store::{CLOSED, EVENTS_SETTING, KeySet, Store};
-use crate::time::{Instant, Span, Stamp, WallTime};
+use crate::time::{Instant, Stamp, WallTime};
 
 /// Keys that the scan finds at a time.
 const SCANNED: Size = Size::new(64, 2);
@@ -33,10 +33,6 @@ const MOST_PASSES: u32 = 4;
 /// How often all keys are copied again for a new shift. A clock that drifts beyond its allowance
 /// would cause that without end.
 const MOST_REPEATS: u32 = 6;
-/// Bytes of scripts in one import. They are copied under the seal, so few imports are better.
-const SCRIPTS_AT_ONCE: usize = 1 << 20;
-/// The least time between two passes, and between two tries of an import.
-const PAUSE: Span = Span::millis(10);
 
 /// One attempt to copy a partition: see [`Import`].
 #[derive(Debug)]
@@ -77,29 +73,6 @@ struct Pass {
     seal: Option<(Epoch, Stamp)>,
 }
 
-/// The imports for one new partition. One at a time is on its way.
-#[derive(Debug, Default)]
-struct Stream {
-    batches: VecDeque<Batch>,
-    /// The number of the first one, and when it was last sent.
-    number: u64,
-    sent_at: Option<Instant>,
-    awaits_answer: bool,
-    has_sent_records: bool,
-    shift: Shift,
-    /// The time of the old log at the last sending, and that of the new one in an unused answer.
-    clocks: (WallTime, Option<WallTime>),
-}
-
-/// The content of one import.
-#[derive(Debug, Default)]
-struct Batch {
-    records: Vec<u8>,
-    cost: usize,
-    /// Only in the last one under a seal.
-    seal: Option<(Epoch, Stamp)>,
-}
-
 impl Copier {
     /// Begins an attempt, once each of its new partitions has had a leader.
     pub(super) fn begin(number: u64, replica: &mut Replica, context: &Context<'_>) -> Option<Self> {
@@ -116,13 +89,11 @@ impl Copier {
             return None;
         }
         replica.store.track_keys(true);
-        // Even a partition that gets no key has to remove those of earlier attempts.
-        let stream = |id| (id, Stream { batches: [Batch::default()].into(), ..Stream::default() });
         Some(Self {
             source,
             attempt: (replica.raft().term(), number),
             to,
-            streams: ids.map(stream).collect(),
+            streams: ids.map(|id| (id, Stream::new())).collect(),
             queued: 0,
             pass: Pass { cursor: Some((Keyspace(0), 0)), ..Pass::default() },
             exporter: Exporter::default(),
@@ -165,8 +136,7 @@ impl Copier {
         } else if self.queued < context.config.limits.in_flight_bytes {
             return Some(earliest_copy(context));
         }
-        let repeats = self.streams.values().filter(|stream| !stream.awaits_answer);
-        repeats.filter_map(|stream| stream.sent_at).min().map(|at| at.plus(PAUSE))
+        self.streams.values().filter_map(Stream::retry_at).min()
     }
 
     /// Asks for the level of patches once that is of use. A flush cannot be copied without it. So
@@ -190,11 +160,8 @@ impl Copier {
     /// Corrects the shifts by the answers of this turn. The log here shows `clock`.
     pub(super) fn compare_clocks(&mut self, clock: WallTime, drift_ppm: u64) {
         for stream in self.streams.values_mut() {
-            if let Some(there) = stream.clocks.1.take() {
-                let was_wrong = stream.shift.measure([stream.clocks.0, clock], there, drift_ppm);
-                self.is_mistimed |=
-                    was_wrong && stream.has_sent_records && self.repeats < MOST_REPEATS;
-            }
+            let was_wrong = stream.compare_clocks(clock, drift_ppm);
+            self.is_mistimed |= was_wrong && self.repeats < MOST_REPEATS;
         }
     }
 
@@ -217,59 +184,51 @@ impl Copier {
         }
     }
 
-    /// The cost of the imports on their way.
-    pub(super) fn in_flight(&self) -> usize {
-        let sent = self.streams.values().filter(|stream| stream.sent_at.is_some());
-        sent.filter_map(|stream| stream.batches.front()).map(|batch| batch.cost).sum()
+    /// Takes the imports on their way from an allowance.
+    pub(super) fn count(&self, allowance: &mut Allowance) {
+        self.streams.values().for_each(|stream| stream.count(allowance));
     }
 
-    /// Sends the next import of each stream that has none on its way. `room`: the cost that this
-    /// engine may still send.
+    /// Sends the imports that may leave now.
     pub(super) fn send(
         &mut self,
-        room: &mut usize,
+        allowance: &mut Allowance,
         clock: WallTime,
         router: &Router,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (now, from, Self { source, attempt, .. }) =
-            (context.now.mono, *context.partitioning, &*self);
-        let (source, attempt) = (*source, *attempt);
+        let (from, source, attempt) = (*context.partitioning, self.source, self.attempt);
         let present = context.ring.reshard().expect("the attempt goes on").since;
+        let has_more = !self.is_pass_over();
         for (id, stream) in &mut self.streams {
-            let free = !stream.awaits_answer
-                && stream.sent_at.map_or(*room > 0, |at| now.since(at) >= PAUSE);
-            let Some(batch) = stream.batches.front().filter(|_| free) else { continue };
-            *room = room.saturating_sub(batch.cost);
-            (stream.sent_at, stream.awaits_answer) = (Some(now), true);
-            stream.clocks = (clock, None);
-            stream.has_sent_records |= !batch.records.is_empty();
-            let shift = stream.shift.millis();
-            let since = batch.seal.map_or(present, |(since, _)| since);
-            let sealed_at = batch.seal.map(|(_, at)| at.shifted(shift));
-            let shifted = shifts_times(context).then(|| Import::shifted(shift, &batch.records));
-            let records = shifted.as_ref().unwrap_or(&batch.records);
-            let import = Import { from, source, since, attempt, number: stream.number, sealed_at };
-            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-            let args = buffer.compose(&mut bytes, &[b"ring", b"import", &import.encode(), records]);
-            let asked = Asked::internal(Sender::Copier(source).ticket(attempt.1), args);
-            router.ask(*id, &asked, id.0 as u16, &args, partitions, context);
+            while let Some(sending) = stream.next(allowance, clock, has_more, context) {
+                let Sending { batch, number, shift, copies } = sending;
+                let since = batch.seal.map_or(present, |(since, _)| since);
+                let sealed_at = batch.seal.map(|(_, at)| at.shifted(shift));
+                let shifted = shifts_times(context).then(|| Import::shifted(shift, &batch.records));
+                let records = shifted.as_ref().unwrap_or(&batch.records);
+                let import = Import { from, source, since, attempt, number, sealed_at }.encode();
+                let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+                let args = buffer.compose(&mut bytes, &[b"ring", b"import", &import, records]);
+                // The ticket has the lower halves of both numbers.
+                let sequence = attempt.1 << 32 | u64::from(number as u32);
+                let asked = Asked::internal(Sender::Copier(source).ticket(sequence), args);
+                for _ in 0..copies {
+                    router.ask(*id, &asked, id.0 as u16, &args, partitions, context);
+                }
+            }
         }
     }
 
     /// Takes the answer to an import.
-    pub(super) fn take_answer(&mut self, ticket: Ticket, answer: &[u8]) {
+    pub(super) fn take_answer(&mut self, ticket: Ticket, answer: &[u8], now: Instant) {
+        let is_own = (ticket.sequence >> 32) as u32 == self.attempt.1 as u32 && !self.refused;
         let stream = self.streams.get_mut(&PartitionId(ticket.part.into()));
-        let Some(stream) = stream.filter(|_| ticket.sequence == self.attempt.1) else { return };
-        (stream.awaits_answer, stream.clocks.1) = (false, Imported::time_in(answer));
-        match Imported::of(answer) {
-            Imported::Done => {
-                self.queued -= stream.batches.pop_front().expect("it was sent").cost;
-                (stream.number, stream.sent_at) = (stream.number + 1, None);
-            }
-            Imported::Again => {}
-            Imported::Refused => self.refused = true,
+        let Some(stream) = stream.filter(|_| is_own) else { return };
+        match stream.take_answer(ticket.sequence as u32, answer, now) {
+            Ok(done) => self.queued -= done,
+            Err(Refused) => self.refused = true,
         }
     }
 
@@ -280,7 +239,7 @@ impl Copier {
     }
 
     fn has_all_answers(&self) -> bool {
-        self.streams.values().all(|stream| stream.batches.is_empty())
+        self.streams.values().all(Stream::is_empty)
     }
 
     /// The seal that is in force and lacks its last imports, and the time of the log.
@@ -311,7 +270,7 @@ impl Copier {
                         replica.store.export(CLOSED, 0, usize::MAX, &mut last.records);
                     }
                 }
-                stream.batches.push_back(last);
+                stream.push(last);
             }
             self.completed = since;
         } else if seal.is_some()
@@ -333,7 +292,7 @@ impl Copier {
             }
             if seal.is_some() && shifts_times(context) {
                 // Each shift is measured once more, even if no key has changed.
-                self.streams.values_mut().for_each(|it| it.batches.push_back(Batch::default()));
+                self.streams.values_mut().for_each(|it| it.push(Batch::default()));
             }
         }
     }
@@ -347,7 +306,7 @@ impl Copier {
         // With this cost, the batch takes no records.
         let cost = context.config.limits.chunk_bytes;
         for stream in self.streams.values_mut() {
-            stream.batches.push_back(Batch { records: Import::clear(keyspace), cost, seal: None });
+            stream.push(Batch { records: Import::clear(keyspace), cost, seal: None });
             self.queued += cost;
         }
     }
@@ -388,31 +347,5 @@ impl Pass {
             self.cursor = (next.0 <= Keyspace::USERS).then_some(next);
         }
         self.keys.pop_first()
-    }
-}
-
-impl Stream {
-    /// Adds imports that replace all scripts and functions with those of a store.
-    fn add_scripts(&mut self, store: &Store) {
-        let keyspace = Keyspace::SCRIPTS;
-        self.batches.push_back(Batch { records: Import::clear(keyspace), ..Batch::default() });
-        let mut batch = Batch::default();
-        store.scan(keyspace, 0, usize::MAX, &mut |name, _| {
-            store.export(Key { keyspace, name }, 0, usize::MAX, &mut batch.records);
-            if batch.records.len() >= SCRIPTS_AT_ONCE {
-                self.batches.push_back(core::mem::take(&mut batch));
-            }
-        });
-        self.batches.extend(Some(batch).filter(|batch| !batch.records.is_empty()));
-    }
-
-    /// A batch that was never sent, and costs less than `most`. The first import has no records,
-    /// because its answer tells the shift.
-    fn open_batch(&mut self, most: usize) -> &mut Batch {
-        let is_closed = self.batches.len() == 1 && (self.sent_at.is_some() || self.number == 0);
-        if is_closed || self.batches.back().is_none_or(|batch| batch.cost >= most) {
-            self.batches.push_back(Batch::default());
-        }
-        self.batches.back_mut().expect("there is one now")
     }
 }

@@ -1,6 +1,7 @@
 //! Changes the number of partitions while clients work. [`crate::ring::Reshard`] has the phases.
 //!
 //! * `copier`: the leader of each old partition sends its keys to the new ones.
+//! * `stream`: its imports for one new partition.
 //! * `exporter`: the records of these keys.
 //! * `shift`: the difference between the clocks of an old and a new log.
 //! * `pause`: each engine holds commands back for a moment, and moves its clients over.
@@ -15,6 +16,7 @@ mod exporter;
 mod pause;
 mod reroute;
 mod shift;
+mod stream;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -30,9 +32,7 @@ use crate::time::Instant;
 
 use copier::Copier;
 use pause::Pause;
-
-/// Limits the imports that an engine has in flight, in chunks of a snapshot.
-const CHUNKS_IN_FLIGHT: usize = 4;
+use stream::Allowance;
 
 /// The part of one engine.
 #[derive(Debug, Default)]
@@ -43,6 +43,8 @@ pub(in crate::engine) struct Resharding {
     pub(super) rerouting: reroute::Rerouting,
     /// Numbers the attempts of all copiers.
     attempts: u64,
+    /// Whether the last turn may have left imports unsent for lack of time.
+    is_cut_short: bool,
     /// When a copier has more to do.
     pub(in crate::engine) due: Option<Instant>,
 }
@@ -56,9 +58,15 @@ impl Resharding {
     }
 
     /// Takes the answer to an import from an old partition.
-    pub(super) fn take_import(&mut self, source: PartitionId, ticket: Ticket, answer: &[u8]) {
+    pub(super) fn take_import(
+        &mut self,
+        source: PartitionId,
+        ticket: Ticket,
+        answer: &[u8],
+        now: Instant,
+    ) {
         if let Some(copier) = self.copiers.get_mut(&source) {
-            copier.take_answer(ticket, answer);
+            copier.take_answer(ticket, answer, now);
         }
     }
 
@@ -124,11 +132,8 @@ impl Clients {
         resharding.update_copiers(partitions, context);
         // The turn has one budget for all, so no copier may always come first.
         let first = context.chance.up_to(resharding.copiers.len() as u64) as usize;
-        // Commands of clients wait behind imports. During a pause they wait for all of them anyway.
-        let most = CHUNKS_IN_FLIGHT * context.config.limits.chunk_bytes;
-        let most = if context.ring.pause().is_some() { usize::MAX } else { most };
-        let mut room =
-            most.saturating_sub(resharding.copiers.values().map(Copier::in_flight).sum());
+        let mut allowance = Allowance::new(context);
+        resharding.copiers.values().for_each(|copier| copier.count(&mut allowance));
         let mut copiers: Vec<_> = resharding.copiers.iter_mut().collect();
         copiers.rotate_left(first);
         for (id, copier) in copiers {
@@ -137,8 +142,9 @@ impl Clients {
             let clock = replica.clock(context);
             copier.compare_clocks(clock, context.config.timing.drift_ppm);
             copier.fill(replica, context);
-            copier.send(&mut room, clock, router, partitions, context);
+            copier.send(&mut allowance, clock, router, partitions, context);
         }
+        resharding.is_cut_short = allowance.is_turn_over();
     }
 
     /// At the end of a turn: reports the participants that are ready for the next phase.
@@ -156,7 +162,8 @@ impl Clients {
             let engine = Participant::Engine(context.config.node, context.config.engine);
             reports.push(Change::Ready(reshard.since, engine));
         }
-        let Resharding { copiers, due, .. } = &mut self.resharding;
+        let Resharding { copiers, due, is_cut_short, .. } = &mut self.resharding;
+        *due = is_cut_short.then_some(context.now.mono);
         for (id, copier) in copiers {
             if copier.is_ready(reshard, context.config.bug)
                 && copier.reported.replace(reshard.since) != Some(reshard.since)

@@ -4,6 +4,7 @@
 //! [`EngineConfig::longest_hold`](crate::config::EngineConfig::longest_hold), and a shadow after
 //! [`KEPT_FOR`] patiences without a question.
 
+mod outgoing;
 mod scan;
 mod shadow;
 
@@ -12,7 +13,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::budget::Holder;
-use crate::context::Context;
+use crate::context::{Context, window};
 use crate::engine::partitions::Partitions;
 use crate::engine::partitions::partition::Partition;
 use crate::ids::{NodeId, PartitionId, Term};
@@ -32,6 +33,8 @@ const MOST_BACKUPS: usize = 8;
 const KEPT_FOR: u64 = 3;
 /// Shadows may always take this part of a node's limit of memory, even if keys fill the rest.
 const MEMORY_PART: u64 = 8;
+/// Pages that a turn sends ahead: about a millisecond.
+const PAGES_A_TURN: usize = 2;
 
 /// The shadows in the partitions of one engine, by partition and backup.
 #[derive(Debug, Default)]
@@ -52,6 +55,8 @@ struct Served {
     shadow: Shadow,
     asker: Asker,
     asked_at: Instant,
+    /// When a page was last sent ahead.
+    sent_at: Instant,
 }
 
 /// A question of a backup, and the node that waits for the answer.
@@ -143,8 +148,9 @@ impl Shadows {
         } else {
             let shadow = Shadow::begin(partition, context);
             shadow.held().inspect(|held| asker.answer(shadow.id, *held, context));
+            let now = context.now.mono;
             self.all
-                .insert((id, asker.backup), Served { shadow, asker, asked_at: context.now.mono });
+                .insert((id, asker.backup), Served { shadow, asker, asked_at: now, sent_at: now });
         }
     }
 
@@ -168,13 +174,21 @@ impl Shadows {
         match (served, partition) {
             (Some(Served { shadow, asked_at, .. }), partition) => {
                 *asked_at = context.now.mono;
-                self.stalled_since.take_if(|_| matches!(step, BackupStep::Read(_)));
+                self.stalled_since
+                    .take_if(|_| matches!(step, BackupStep::Read(_) | BackupStep::ReadAhead(_)));
                 let id = shadow.id;
                 let outcome = match step {
                     _ if shadow.failure().is_some() => None,
                     BackupStep::Hold => shadow.held(),
                     BackupStep::Release => shadow.release(partition),
-                    BackupStep::Read(number) => shadow.read(number, partition, remains, context),
+                    BackupStep::Read(number) => {
+                        shadow.outgoing.forget(number.saturating_sub(1));
+                        shadow.read(number, partition, remains, context)
+                    }
+                    BackupStep::ReadAhead(pages) => {
+                        shadow.outgoing.want(pages);
+                        None
+                    }
                     BackupStep::Probe | BackupStep::Keep | BackupStep::End => None,
                 };
                 outcome.inspect(|outcome| asker.answer(id, *outcome, context));
@@ -208,7 +222,10 @@ impl Partitions {
         let asker = Asker { node: from, query, backup: question.backup };
         let mut shadows = core::mem::take(&mut self.shadows);
         shadows.serve(question, asker, self.touched_mut(query.partition), context);
-        if question.step == BackupStep::Hold || question.step == BackupStep::Release {
+        if matches!(
+            question.step,
+            BackupStep::Hold | BackupStep::Release | BackupStep::ReadAhead(_)
+        ) {
             shadows.due = Some(context.now.mono);
         }
         self.shadows = shadows;
@@ -231,7 +248,8 @@ impl Partitions {
         self.shadows = shadows;
     }
 
-    /// After the partitions have finished: answers the questions that waited for their leaders.
+    /// After the partitions have finished: answers the questions that waited for their leaders, or
+    /// for time.
     #[inline]
     pub(in crate::engine) fn advance_shadows(&mut self, context: &mut Context<'_>) {
         if self.shadows.due.is_none() {
@@ -256,7 +274,38 @@ impl Partitions {
             let due = served.shadow.hold_ends().or(served.shadow.is_waiting().then_some(look));
             shadows.due = shadows.due.into_iter().chain(due).min();
         }
+        self.send_pages(&mut shadows, context);
         self.shadows = shadows;
+    }
+
+    /// Sends a few of the pages that backups have asked for ahead. The shadows take turns.
+    fn send_pages(&mut self, shadows: &mut Shadows, context: &mut Context<'_>) {
+        let most = window::most_bytes(context);
+        for _ in 0..PAGES_A_TURN {
+            let due = shadows.all.iter_mut().filter_map(|((id, _), served)| {
+                Some((served.shadow.outgoing.due(most)?, *id, served))
+            });
+            let Some((number, id, Served { shadow, asker, sent_at, .. })) =
+                due.min_by_key(|(.., served)| served.sent_at)
+            else {
+                return;
+            };
+            if context.clogged(asker.node) {
+                // The backup will ask again.
+                shadow.outgoing.cancel();
+                continue;
+            }
+            shadow.outgoing.advance();
+            *sent_at = context.now.mono;
+            let name = shadow.id;
+            let remains = shadows.remains.iter_mut().find(|store| store.has_shadow(name));
+            let page = shadow.read(number, self.get_mut(id), remains, context);
+            page.inspect(|page| asker.answer(name, *page, context));
+            shadow.failure().inspect(|it| asker.answer(name, BackupOutcome::Failed(*it), context));
+            // The store frees what the shadow has kept.
+            self.arm(id, Some(Instant(context.now.mono.0 + 1)));
+        }
+        shadows.due = Some(context.now.mono);
     }
 
     /// At each heartbeat: drops the shadows that nobody asks for, and all if memory is short.

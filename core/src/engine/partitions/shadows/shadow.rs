@@ -6,6 +6,7 @@
 
 use alloc::vec::Vec;
 
+use super::outgoing::Outgoing;
 use super::scan::Scan;
 use crate::config::{Flaw, planted};
 use crate::context::Context;
@@ -26,9 +27,9 @@ pub(super) struct Shadow {
     term: Term,
     until: Instant,
     keys: u64,
-    /// The last page, in case it gets lost. Pages count from 1.
+    /// What all its pages have in common.
     head: PageHead,
-    chunk: Vec<u8>,
+    pub(super) outgoing: Outgoing,
 }
 
 #[derive(Debug)]
@@ -58,7 +59,15 @@ impl Shadow {
             partition.eventual.iter_mut().for_each(|eventual| eventual.begin_scan());
             (Phase::Scanning(Scan::default()), Term(0), partition.view().map_or(0, keys_in))
         };
-        Self { id, phase, term, until, keys, head: PageHead::default(), chunk: Vec::new() }
+        Self {
+            id,
+            phase,
+            term,
+            until,
+            keys,
+            head: PageHead::default(),
+            outgoing: Outgoing::default(),
+        }
     }
 
     /// When the hold ends by itself, if it still lasts.
@@ -143,7 +152,7 @@ impl Shadow {
         }
     }
 
-    /// The page with this number, if it is the last one or the next. `remains`: its store, if that
+    /// The page with this number, if it is kept or the next one. `remains`: its store, if that
     /// was replaced.
     pub(super) fn read(
         &mut self,
@@ -152,38 +161,39 @@ impl Shadow {
         remains: Option<&mut Store>,
         context: &Context<'_>,
     ) -> Option<BackupOutcome<'_>> {
-        if number == self.head.number + 1 && !self.head.is_last {
-            match self.make_chunk(partition.as_deref_mut(), remains, context) {
+        if self.outgoing.lacks(number) {
+            let mut chunk = Vec::new();
+            match self.make_chunk(partition.as_deref_mut(), remains, &mut chunk, context) {
                 Some(end) => {
                     let (is_cut, is_last) = (end == ChunkEnd::Cut, end == ChunkEnd::Last);
-                    self.head = PageHead { number, is_cut, is_last, ..self.head };
+                    self.outgoing.push(PageHead { number, is_cut, is_last, ..self.head }, chunk);
                 }
                 None => self.fail(BackupFailure::Gone, partition),
             }
         }
-        (number == self.head.number).then_some(BackupOutcome::Page(self.head, &self.chunk))
+        self.outgoing.get(number).map(|(head, chunk)| BackupOutcome::Page(head, chunk))
     }
 
     fn make_chunk(
         &mut self,
         partition: Option<&mut Partition>,
         remains: Option<&mut Store>,
+        chunk: &mut Vec<u8>,
         context: &Context<'_>,
     ) -> Option<ChunkEnd> {
         let budget = context.config.limits.chunk_bytes;
-        self.chunk.clear();
         if let Phase::Scanning(scan) = &mut self.phase {
             self.head.now = context.now.wall;
             return Some(scan.chunk(
                 partition?.eventual.as_ref()?.scanned()?,
-                &mut self.chunk,
+                chunk,
                 &context.config.limits,
             ));
         }
         let replica = || partition?.replica.as_mut().filter(|replica| !replica.is_corrupt());
         let store = remains.or_else(|| Some(&mut replica()?.store))?;
         let is_readable = matches!(self.phase, Phase::Readable) && store.has_shadow(self.id);
-        is_readable.then(|| store.shadow_chunk(self.id, &mut self.chunk, budget))
+        is_readable.then(|| store.shadow_chunk(self.id, chunk, budget))
     }
 
     /// Ends the hold and frees the memory. The partition needs a turn after that.
@@ -198,7 +208,7 @@ impl Shadow {
             }
             _ => {}
         }
-        (self.phase, self.chunk) = (Phase::Failed(failure), Vec::new());
+        (self.phase, self.outgoing) = (Phase::Failed(failure), Outgoing::default());
     }
 }
 

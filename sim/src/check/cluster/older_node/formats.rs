@@ -105,11 +105,7 @@ const QUESTION: Field = OneOf(
         ([9, 9], 12, &[Fixed(21), Bytes, Bytes]),                // Transaction
         ([7, 7], 10, &[Fixed(18)]),                              // Changes
         ([10, 10], 13, &[Fixed(16)]),                            // Kept
-        (
-            [8, 8],
-            11,
-            &[Fixed(20), OneOf("backup step", &[([3, 3], 11, &[Fixed(8)]), ([0, 5], 11, &[])])],
-        ),
+        ([8, 8], 11, &[Fixed(20), OneOf("backup step", BACKUP_STEPS)]),
     ],
 );
 
@@ -132,6 +128,12 @@ const FINDINGS: &[Variant] = &[
 const CHANGED_KEYS: &[Variant] = &[
     ([0, 0], 10, &[Within(&[IfAny(&[OneOf("flush flag", &[([1, 1], 12, &[])])])])]),
     ([1, 1], 10, &[Within(&[Each(&[Fixed(8), Bytes])])]),
+];
+
+const BACKUP_STEPS: &[Variant] = &[
+    ([3, 3], 11, &[Fixed(8)]),  // Read
+    ([0, 5], 11, &[]),          // Probe, Hold, Release, Keep, End
+    ([6, 6], 14, &[Fixed(24)]), // ReadAhead
 ];
 
 const BACKUP_OUTCOMES: &[Variant] = &[
