@@ -1,6 +1,7 @@
 //! A small client for the Redis protocol, with or without pipelining.
 
 use std::io::{self, Read as _, Write as _};
+use std::net::Shutdown;
 use std::time::Duration;
 
 pub(crate) use driftless::answer::Answer;
@@ -13,8 +14,10 @@ use super::status::{self, Info};
 
 /// Bytes of one read.
 const READ_BYTES: usize = 64 << 10;
-/// Bytes of commands that are sent before their answers are read. Sockets have room for them.
-const SENT_BYTES: usize = 32 << 10;
+/// Bytes of commands that sockets surely have room for. More are sent by another thread.
+const BUFFERED_BYTES: usize = 32 << 10;
+/// Bytes of commands that share a round trip.
+const SENT_BYTES: usize = 4 << 20;
 
 /// A connection to a server.
 #[derive(Debug)]
@@ -67,6 +70,30 @@ impl Connection {
         self.answers.next()
     }
 
+    /// Sends a command again and again, with up to `most` unanswered, until `take` returns false.
+    /// The answers after that one are dropped.
+    pub(crate) fn repeat<A: AsRef<[u8]>>(
+        &mut self,
+        command: &[A],
+        most: usize,
+        mut take: impl FnMut(Answer) -> io::Result<bool>,
+    ) -> io::Result<()> {
+        self.buffer.clear();
+        put_command(&mut self.buffer, command);
+        assert!(most * self.buffer.len() <= BUFFERED_BYTES, "sockets have room for the commands");
+        let mut open = 0;
+        loop {
+            // Each answer makes room for two more, so a short exchange has few needless commands.
+            let more = (most - open).min(2);
+            self.answers.stream.write_all(&self.buffer.repeat(more))?;
+            self.answers.stream.flush()?;
+            open += more - 1;
+            if !take(self.answers.next()?)? {
+                return (0..open).try_for_each(|_| self.answers.next().map(drop));
+            }
+        }
+    }
+
     /// Sends all commands, then reads all answers. The commands must fit into the buffers of the
     /// sockets.
     pub(crate) fn call_all<C: AsRef<[A]>, A: AsRef<[u8]>>(
@@ -84,7 +111,7 @@ impl Connection {
         (0..count).map(|_| self.answers.next()).collect()
     }
 
-    /// Runs any number of commands, a few at a time, and passes on each answer.
+    /// Runs any number of commands, many at a time, and passes on each answer.
     pub(crate) fn call_each<C: AsRef<[A]>, A: AsRef<[u8]>>(
         &mut self,
         commands: impl IntoIterator<Item = C>,
@@ -98,8 +125,9 @@ impl Connection {
                 put_command(&mut self.buffer, command.as_ref());
                 count += 1;
             }
-            self.answers.stream.write_all(&self.buffer)?;
-            (0..count).try_for_each(|_| take(self.answers.next()?))?;
+            self.answers.exchange(&self.buffer, |answers| {
+                (0..count).try_for_each(|_| take(answers.next()?))
+            })?;
         }
         Ok(())
     }
@@ -145,6 +173,28 @@ impl Connection {
 }
 
 impl Answers {
+    /// Sends commands while `receive` reads their answers. A server may read no more commands
+    /// until those have left.
+    fn exchange(
+        &mut self,
+        commands: &[u8],
+        receive: impl FnOnce(&mut Self) -> io::Result<()>,
+    ) -> io::Result<()> {
+        if commands.len() <= BUFFERED_BYTES {
+            self.stream.write_all(commands)?;
+            return receive(self);
+        }
+        let mut sender = self.stream.sender()?;
+        std::thread::scope(|scope| {
+            // If it fails, so does the wait for an answer.
+            scope.spawn(move || sender.write_all(commands));
+            receive(self).inspect_err(|_| {
+                let (Link::Plain(socket) | Link::Secured(_, socket)) = &self.stream;
+                _ = socket.shutdown(Shutdown::Both);
+            })
+        })
+    }
+
     /// Waits for the next answer.
     pub(crate) fn next(&mut self) -> io::Result<Answer> {
         loop {

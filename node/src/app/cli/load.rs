@@ -2,7 +2,7 @@
 //! answer.
 //!
 //! One thread reads the file and sends commands, the other receives answers. So a slow server or a
-//! slow file causes no deadlock. At most a few windows of commands wait for their answers.
+//! slow file causes no deadlock. At most a few megabytes of commands wait for their answers.
 
 mod admission;
 pub(crate) mod large;
@@ -36,8 +36,9 @@ use large::LargeKeys;
 use sender::{Sender, Window};
 use tally::Tally;
 
-/// Largest number of windows without answers.
-const WINDOWS: usize = 4;
+/// Largest number of windows without answers: as many bytes as a leader commits at once. A server
+/// that takes fewer stops reading.
+const WINDOWS: usize = 64;
 /// While the input keeps the load waiting, this command keeps its connection from timing out.
 const PING: [&str; 2] = ["PING", "load"];
 const PING_EVERY: Duration = Duration::from_millis(500);

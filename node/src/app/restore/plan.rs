@@ -10,8 +10,8 @@ use driftless_core::rdb::{Form, Payload, Piece, Sink};
 
 use super::spool::Spool;
 
-/// Bytes of keys that go to the cluster together.
-const BATCH_BYTES: u64 = 256 << 10;
+/// Bytes of keys that go to the cluster together. Each batch waits for a commit.
+const BATCH_BYTES: u64 = 4 << 20;
 /// Stands for no deadline.
 const NEVER: u64 = u64::MAX;
 

@@ -14,6 +14,8 @@ use crate::app::resp::{Answer, Connection};
 /// Attempts to take the moment. Each may hold writes back, so a pause follows it.
 const ATTEMPTS: u32 = 5;
 const PAUSE: Duration = Duration::from_secs(1);
+/// Pages that are asked for at once, so that a distant server is not idle between them.
+const PAGES_AHEAD: usize = 32;
 
 /// Returns whether the server has done that. Otherwise the file and the user learn why not.
 pub(super) fn save(
@@ -49,10 +51,12 @@ pub(super) fn save(
     if let Some(remark) = moment.remark() {
         progress.say(&format!("Note: {remark}"));
     }
-    while moment.take(connection.call(&Moment::NEXT)?, writer)? {
+    connection.repeat(&Moment::NEXT, PAGES_AHEAD, |page| {
+        let goes_on = moment.take(page, writer)?;
         interruption.check()?;
         progress.advance(writer.keys() - std::mem::replace(&mut keys, writer.keys()));
-    }
+        Ok(goes_on)
+    })?;
     Ok(true)
 }
 
