@@ -187,6 +187,20 @@ impl Collected {
         }
     }
 
+    /// The transaction in the arguments of EXEC, without its guard and its envelopes.
+    pub(crate) fn reopen(args: &Args<'_>) -> Self {
+        let Transaction { watched, commands, .. } = Transaction::parse(args).expect("it is whole");
+        let mut collected = Self::default();
+        for at in 1..=watched.len() {
+            collected.watch(args.at(2 * at), args.at(2 * at + 1));
+        }
+        for Queued { spec, keyspace, args } in commands {
+            let own = args.part(0, args.len() - usize::from(spec.runs_script()));
+            collected.add_as(Some(spec), keyspace, &own.expect("a script has an envelope"));
+        }
+        collected
+    }
+
     fn push(&mut self, argument: &[u8]) {
         put_bytes(&mut self.bytes, argument);
         self.arguments += 1;

@@ -66,6 +66,21 @@ impl Gather {
         (self.most, self.is_apart) = (most, true);
     }
 
+    /// Divides a part that has no answer yet. `shares` has a number from 0 on for each of its keys.
+    /// Returns the part of each share.
+    pub(crate) fn divide(&mut self, part: u16, shares: &[u16]) -> Vec<u16> {
+        assert_eq!(self.parts[usize::from(part)], 0..0, "an answered part is not asked again");
+        let (first_new, added) = (self.parts.len(), shares.iter().copied().max().unwrap_or(0));
+        let new = (0..added).map(|at| first_new as u16 + at);
+        let parts: Vec<u16> = core::iter::once(part).chain(new).collect();
+        self.parts.resize(first_new + usize::from(added), 0..0);
+        self.missing += usize::from(added);
+        for (key, share) in self.order.iter_mut().filter(|it| **it == part).zip(shares) {
+            *key = parts[usize::from(*share)];
+        }
+        parts
+    }
+
     /// Takes the answer to a part. Returns its length.
     pub(crate) fn add(&mut self, number: u16, write: impl FnOnce(&mut Vec<u8>)) -> usize {
         let part = &mut self.parts[usize::from(number)];

@@ -12,7 +12,7 @@ use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::outputs::Buffers;
 use crate::resp::Proto;
-use crate::session::{Client, Sessions, Slot, State};
+use crate::session::{Client, Parked, Sessions, Slot, State};
 use crate::time::Instant;
 
 /// All that it takes to send a command again.
@@ -46,11 +46,15 @@ pub(crate) struct Route {
     pub(crate) may_move: bool,
     /// Whether its scripts have reached a locked key.
     pub(crate) awaits_locks: bool,
+    /// Whether a resharding has replaced its partition. No guard keeps its order there, so it runs
+    /// again only after all earlier replies.
+    pub(crate) is_gone: bool,
 }
 
 impl Route {
     pub(crate) fn to(partition: PartitionId) -> Self {
-        Self { partition, as_read: false, is_doubtful: false, may_move: false, awaits_locks: false }
+        let (as_read, is_doubtful, may_move) = (false, false, false);
+        Self { partition, as_read, is_doubtful, may_move, awaits_locks: false, is_gone: false }
     }
 
     /// Whether it is likely to be handed back, so that later commands wait in all partitions.
@@ -67,6 +71,26 @@ impl Kept {
                 Words::Transaction(commands) => commands.memory(),
             }
     }
+}
+
+/// An open command that a replaced partition has left undone.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Undone {
+    pub(crate) form: Form,
+    /// Whether an earlier command of its client is handed back. It must not pass that one.
+    pub(crate) is_behind: bool,
+}
+
+/// What the partition had of such a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Form {
+    /// A command that its slot keeps.
+    Kept,
+    /// A whole command, which may be kept and handed back.
+    Whole,
+    /// Some keys of a command whose replies are merged for the client.
+    Part,
+    Other,
 }
 
 /// The kept commands of one client.
@@ -136,6 +160,9 @@ impl Client {
         let at = self.slots.iter().position(is_kept)?;
         let State::HandedBack(kept, _) = &self.slots[at].state else { return None };
         let is_next = self.parked_ticket().is_none_or(|it| it.sequence == self.first + at as u64);
+        // A write of level `all` has a slot before its own, which waits for it.
+        let is_next =
+            is_next && (!kept.route.is_gone || self.slots[0].request == self.slots[at].request);
         (is_next && !self.keeping.is_open_in(kept.route.partition)).then_some(at)
     }
 }
@@ -150,6 +177,47 @@ impl Sessions {
         client.keeping.bytes += kept.memory();
         let state = &mut client.slots[(ticket.sequence - client.first) as usize].state;
         *state = State::Kept(Box::new(kept), matches!(state, State::Caught));
+    }
+
+    /// How an open command can go on, which a replaced partition has left undone.
+    pub(crate) fn undone(&self, ticket: Ticket) -> Option<Undone> {
+        let client = self.client(ticket.client).filter(|it| it.generation == ticket.generation)?;
+        let at = (ticket.sequence - client.first) as usize;
+        let is_handed_back = |slot: &Slot| matches!(slot.state, State::HandedBack(..));
+        // Handed back, it would wait for a later parked command, and that one for its reply.
+        let may_wait = client.parked_ticket().is_none_or(|parked| {
+            parked.sequence < ticket.sequence
+                || parked.sequence == ticket.sequence && client.parked() == Some(Parked::Exec)
+        });
+        let form = match &client.slots[at].state {
+            State::Kept(..) => Form::Kept,
+            State::Waiting | State::Caught if may_wait => Form::Whole,
+            State::Split(gather) if !gather.is_caught => Form::Part,
+            _ => Form::Other,
+        };
+        Some(Undone { form, is_behind: client.slots.range(..at).any(is_handed_back) })
+    }
+
+    /// Hands a kept command back, because its partition is gone.
+    pub(crate) fn hand_back(&mut self, ticket: Ticket) {
+        let client = self.client_mut(ticket.client).expect("its command is open");
+        let state = &mut client.slots[(ticket.sequence - client.first) as usize].state;
+        let State::Kept(mut kept, _) = core::mem::replace(state, State::Waiting) else {
+            unreachable!("only a kept command can run again");
+        };
+        client.keeping.close(&kept);
+        client.keeping.handed_back += 1;
+        kept.route.is_gone = true;
+        *state = State::HandedBack(kept, Retry::Behind(0));
+        self.resending.insert(ticket.client);
+    }
+
+    /// Gives the keys of one part of a command to several parts, by their `shares`.
+    pub(crate) fn divide(&mut self, ticket: Ticket, shares: &[u16]) -> Vec<u16> {
+        let Some(Slot { state: State::Split(gather), .. }) = self.slot(ticket) else {
+            unreachable!("only a split command has parts");
+        };
+        gather.divide(ticket.part, shares)
     }
 
     /// Takes the reply to a kept command.

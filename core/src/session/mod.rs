@@ -35,7 +35,7 @@ use crate::session::gather::Gather;
 pub(crate) use crate::session::gather::PARTIAL;
 use crate::time::Instant;
 
-pub(crate) use kept::{Kept, Route, Words};
+pub(crate) use kept::{Form, Kept, Route, Undone, Words};
 pub(crate) use parking::Parked;
 pub(crate) use retries::LOST;
 pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES};

@@ -33,7 +33,7 @@ use crate::engine::partitions::Partitions;
 use crate::eventual::uses_keys;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
-use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::ring::Ring;
 use crate::session::{Client, Parked, Route, Words};
 
@@ -224,15 +224,34 @@ impl Clients {
             }
         });
         let route = Route { awaits_locks: route.awaits_locks || retry == Retry::Locked, ..route };
-        // After a resharding, its old partition refuses it.
-        let stays = retry != Retry::Across;
-        self.send_transaction(
-            asked,
-            (commands, has_script),
-            stays.then_some(route),
-            partitions,
-            context,
-        );
+        let route = if retry == Retry::Across {
+            None
+        } else if context.partitioning.has(route.partition) {
+            Some(route)
+        } else if commands.watched() > 0 {
+            // The versions of keys mean nothing in the new partitions.
+            return end_unapplied(asked, put_nothing, context);
+        } else {
+            let mut homes = across::participants(&commands, context).into_iter();
+            match (homes.next(), homes.next()) {
+                (Some(home), None) => Some(Route::to(home)),
+                _ if across::is_offered(
+                    context.sessions.client(asked.ticket.client),
+                    context.ring,
+                ) =>
+                {
+                    None
+                }
+                _ => {
+                    return end_unapplied(
+                        asked,
+                        |reply| reply.error(crate::command::SEALED),
+                        context,
+                    );
+                }
+            }
+        };
+        self.send_transaction(asked, (commands, has_script), route, partitions, context);
     }
 
     /// Whether the user of a client may still run all queued commands. Notes those that it may not.
@@ -308,6 +327,12 @@ impl Clients {
             );
         }
     }
+}
+
+/// Answers an EXEC that was handed back, and whose commands do not run.
+fn end_unapplied(asked: &Asked<'_>, put: fn(&mut Reply<'_>), context: &mut Context<'_>) {
+    connection(asked.ticket, context).transaction.take_if(|it| it.awaits_reply());
+    context.reply(asked.ticket, asked.proto, put);
 }
 
 /// Whether a transaction goes to the coordinator: its keys lie apart, or its scripts may leave

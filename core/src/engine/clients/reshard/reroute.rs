@@ -1,19 +1,24 @@
 //! Sends commands to the new partitions that were on their way to the old ones at the switch.
 //!
+//! A command that one new partition can take goes there at once. Any other is handed back to the
+//! engine of its client, which begins it anew, and so are the later ones of that client.
+//!
 //! **Invariant: a client with such commands sends no other until they are answered.**
 
 use alloc::collections::BTreeSet;
+use alloc::vec;
+use alloc::vec::Vec;
 
-use crate::command::{self, Scope};
+use crate::command::{self, Collected, Scope};
 use crate::context::{Context, Origin, Request};
 use crate::engine::clients::router::{Router, partition_of};
-use crate::engine::clients::{Asked, WATCH};
+use crate::engine::clients::{Asked, WATCH, guards};
 use crate::engine::partitions::Partitions;
-use crate::ids::{ClientId, PartitionId};
+use crate::ids::{ClientId, Key, PartitionId};
 use crate::message::{self, Agreed, Handoff, Message};
 use crate::placement::Partitioning;
 use crate::resp::ArgsBuffer;
-use crate::session::{ENGINE, Sessions};
+use crate::session::{ENGINE, Form, Route, Sessions, Undone, Words};
 
 /// The clients that had open commands at the last switch.
 #[derive(Debug, Default)]
@@ -49,33 +54,108 @@ impl Rerouting {
 pub(super) fn go_on(router: &Router, partitions: &mut Partitions, context: &mut Context<'_>) {
     let (mut buffer, agreed) = (ArgsBuffer::default(), Agreed::default());
     for (partition, stored) in partitions.stranded.go_on(context) {
-        let request @ Request { origin, spec, args, keyspace, proto, .. } =
-            stored.request(&mut buffer);
-        match (origin, new_home(&request, context.partitioning)) {
-            (Origin::Client(ticket), Some(home)) => {
+        let Request { origin, spec, args, keyspace, proto, .. } = stored.request(&mut buffer);
+        let goes_on = match origin {
+            _ if origin.ticket().is_none_or(|ticket| ticket.client == ENGINE) => false,
+            Origin::Client(ticket) => {
                 let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
-                router.ask(home, &asked, ticket.part, &args, partitions, context);
+                send_again(&asked, partition, router, partitions, context)
             }
-            (Origin::Engine(to, ticket), Some(_)) => {
+            Origin::Engine(to, ticket) => {
                 let args = &stored.args;
                 let handoff = Handoff { partition, ticket, proto, keyspace, agreed, args };
                 message::send(&mut context.out.handoffs, to.0.into(), &Message::Handoff(handoff));
+                true
             }
-            _ => context.answer(partition, origin, proto, |reply| reply.error(command::SEALED)),
+            Origin::None | Origin::Peer { .. } => false,
+        };
+        if !goes_on {
+            context.answer(partition, origin, proto, |reply| reply.error(command::SEALED));
         }
     }
 }
 
-/// The partition that runs a command of a client now. `None` if its keys lie in several, or if it
-/// was made for the old one, as scripts and transactions are.
-fn new_home(request: &Request<'_>, partitioning: &Partitioning) -> Option<PartitionId> {
-    let Request { origin, spec, ref args, keyspace, .. } = *request;
+/// Lets a command of a client here go on without its `old` partition. Returns whether it can.
+fn send_again(
+    asked: &Asked<'_>,
+    old: PartitionId,
+    router: &Router,
+    partitions: &mut Partitions,
+    context: &mut Context<'_>,
+) -> bool {
+    let Some(Undone { form, is_behind }) = context.sessions.undone(asked.ticket) else {
+        return false;
+    };
+    let home = new_home(asked, context.partitioning).filter(|_| !is_behind);
+    let is_split = matches!(asked.spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
+    match (form, home) {
+        (Form::Kept, _) => context.sessions.hand_back(asked.ticket),
+        (_, Some(home)) => {
+            router.ask(home, asked, asked.ticket.part, &asked.args, partitions, context);
+        }
+        (Form::Whole, None) if let Some(words) = words_of_client(asked) => {
+            guards::keep(asked, words, Route::to(old), context);
+            context.sessions.hand_back(asked.ticket);
+        }
+        (Form::Part, None) if is_split && !is_behind => divide(asked, router, partitions, context),
+        _ => return false,
+    }
+    true
+}
+
+/// The one partition that runs a command now, if it can take the command as it is.
+fn new_home(asked: &Asked<'_>, partitioning: &Partitioning) -> Option<PartitionId> {
+    let Asked { spec, ref args, keyspace, .. } = *asked;
     match spec.scope {
-        _ if origin.ticket()?.client == ENGINE || spec.runs_script() || spec.id == WATCH => None,
+        _ if spec.runs_script() || spec.id == WATCH => None,
         Scope::Publish => Some(partitioning.partition_of(args.at(1))),
         Scope::Read | Scope::Write | Scope::SplitRead(_) | Scope::SplitWrite(_) => {
             partition_of(spec, args, keyspace, partitioning).ok()?
         }
         _ => None,
+    }
+}
+
+/// A command as its client has sent it, without what was added for the old partition.
+fn words_of_client(&Asked { spec, ref args, .. }: &Asked<'_>) -> Option<Words> {
+    match spec.scope {
+        Scope::Exec => Some(Words::Transaction(Collected::reopen(args))),
+        _ if spec.runs_script() => Some(guards::words_of(&args.part(0, args.len() - 1)?)),
+        _ if spec.manages_scripts() => None,
+        Scope::Read
+        | Scope::Write
+        | Scope::SplitRead(_)
+        | Scope::SplitWrite(_)
+        | Scope::EveryRead(_)
+        | Scope::EveryWrite(_)
+        | Scope::Publish => Some(guards::words_of(args)),
+        _ => None,
+    }
+}
+
+/// Asks each new partition for its own keys of one part of a command.
+fn divide(
+    asked: &Asked<'_>,
+    router: &Router,
+    partitions: &mut Partitions,
+    context: &mut Context<'_>,
+) {
+    let Asked { spec, ref args, keyspace, .. } = *asked;
+    let mut commands: Vec<(PartitionId, Vec<&[u8]>)> = Vec::new();
+    let mut shares = Vec::new();
+    for (at, keys) in spec.keys_in(args) {
+        let home = context.partitioning.home_of(Key { keyspace, name: args.at(at) });
+        let share = commands.iter().position(|(id, _)| *id == home).unwrap_or_else(|| {
+            commands.push((home, vec![args.at(0)]));
+            commands.len() - 1
+        });
+        commands[share].1.extend((at..at + keys.step()).map(|at| args.at(at)));
+        shares.push(share as u16);
+    }
+    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    for (part, (home, words)) in
+        context.sessions.divide(asked.ticket, &shares).into_iter().zip(commands)
+    {
+        router.ask(home, asked, part, &buffer.compose(&mut bytes, &words), partitions, context);
     }
 }
