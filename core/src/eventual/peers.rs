@@ -94,6 +94,10 @@ impl RowPeer {
         self.said.is_some_and(|said| said.filled)
     }
 
+    fn is_filling(&self) -> bool {
+        self.said.is_some_and(|said| !said.filled)
+    }
+
     pub(super) fn is_leaving(&self) -> bool {
         self.said.is_some_and(|said| said.leaving)
     }
@@ -115,6 +119,13 @@ impl RowPeer {
             (true, false) => !self.is_leaving(),
             (false, _) => in_target && self.is_filled(),
         }
+    }
+
+    /// The same for the level `all` while a voter returns. That voter is a newcomer, and the nodes
+    /// that have taken its records count in its place.
+    fn counts_after_reversal(&self, row: Row<'_>) -> bool {
+        let is_heir = !row.target.contains(&self.node) && self.is_filled() && !self.is_leaving();
+        is_heir || self.counts(row) && !self.is_filling()
     }
 }
 
@@ -279,6 +290,13 @@ impl RowPeers {
         heard.len() >= needed
     }
 
+    /// Whether a minority of the voters of a moving row is filling. A reversed move lists a node as
+    /// a voter although it has deleted its replica.
+    fn has_returning_voter(&self, row: Row<'_>) -> bool {
+        let returning = self.list.iter().filter(|peer| peer.counts(row) && peer.is_filling());
+        row.is_moving() && (1..row.voters().len().div_ceil(2)).contains(&returning.count())
+    }
+
     /// The peers that a level counts, and how many of them it needs. `is_copy` says whether the
     /// replica here counts too.
     pub(super) fn quorum(
@@ -287,7 +305,10 @@ impl RowPeers {
         row: Row<'_>,
         is_copy: bool,
     ) -> (impl Iterator<Item = &RowPeer> + Clone, usize) {
-        let counted = self.list.iter().filter(move |peer| peer.counts(row));
+        let replaces = level == Ack::All && self.has_returning_voter(row);
+        let counted = self.list.iter().filter(move |peer| {
+            if replaces { peer.counts_after_reversal(row) } else { peer.counts(row) }
+        });
         let (others, own) = (counted.clone().count(), usize::from(is_copy));
         let needed = match level {
             Ack::Local => 0,
