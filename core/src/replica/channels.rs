@@ -7,7 +7,7 @@
 //! * A subscription is answered once a leader has counted it. The commands here run like reads: by
 //!   the lease, or after a round. A new leader also waits until all earlier leases are over.
 //! * A new leader knows of no subscribers. Before its first command, it asks all nodes that it
-//!   hears. They have 200 ms to answer.
+//!   hears. It waits for those that hear it too, up to half the patience of a client.
 //! * Messages from one node to another have numbers, and heartbeats tell the last one. A node that
 //!   lacks a message closes its subscribers.
 //!
@@ -31,7 +31,7 @@ use crate::session::NAME_BYTES;
 use crate::store::KeyEvent;
 use crate::time::{Instant, Span};
 
-/// How long the commands of a new leader wait for the subscribers of a node.
+/// How long a new leader waits for the subscribers of a node, once that is not connected.
 const PATIENCE: Span = Span::millis(200);
 /// How soon a node is asked again.
 const ASK_EVERY: Span = Span::millis(50);
@@ -61,6 +61,8 @@ struct Known {
     listed: bool,
     /// The last change that was counted, or that the answer must include.
     number: u64,
+    /// When it was first asked, and until when commands wait for it.
+    asked_since: Instant,
     wait_until: Instant,
     ask_at: Instant,
 }
@@ -183,7 +185,8 @@ impl Channels {
         }
         let counted = core::mem::replace(&mut known.number, number);
         if number > counted + 1 {
-            (known.listed, known.ask_at, known.wait_until) = (false, now, now.plus(PATIENCE));
+            (known.listed, known.ask_at, known.asked_since) = (false, now, now);
+            known.wait_until = now.plus(PATIENCE);
             return false;
         }
         for at in (2..args.len().saturating_sub(1)).step_by(2) {
@@ -286,9 +289,15 @@ impl Replica {
                 life: peer.life,
                 listed,
                 number: 0,
+                asked_since: now,
                 wait_until: now.plus(PATIENCE),
                 ask_at: now,
             });
+            if !known.listed && context.peers.connected(peer.node) {
+                // It is slow, not gone. Without its list, its subscribers would be closed.
+                let latest = known.asked_since.plus(Span(context.config.timing.patience.0 / 2));
+                known.wait_until = known.wait_until.max(now.plus(PATIENCE).min(latest));
+            }
             if !known.listed && known.ask_at <= now {
                 known.ask_at = now.plus(ASK_EVERY);
                 let ask = Message::AskSubscribers { partition, term };
@@ -301,7 +310,8 @@ impl Replica {
             let mut sums = Vec::new();
             listeners.engines.put_sums(&mut sums);
             let (life, listed, number) = (Life(0), false, 0);
-            let known = Known { life, listed, number, wait_until: now, ask_at: now };
+            let known =
+                Known { life, listed, number, asked_since: now, wait_until: now, ask_at: now };
             channels.nodes.insert(me, known);
             let taken = channels.take_sums([me, me], listeners.number, &sums);
             debug_assert!(taken.is_ok(), "they were just encoded");
