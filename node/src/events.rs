@@ -121,7 +121,7 @@ events! {
         WARN "the clock of this node is far ahead of the others: it uses their time";
     Event::ClockAhead { ahead: false, .. } => INFO "the clock of this node is right again";
     Event::DiskStalled { stalled: true } =>
-        WARN "the disk does not answer: this node gives up its leaderships";
+        WARN "the disk does not answer: this node gives way to nodes with faster disks";
     Event::DiskStalled { stalled: false } => INFO "the disk answers again";
     Event::DiskFailed => ERROR "the disk failed: this node stops";
     Event::Full { lacks: Some(Resource::Memory) } =>

@@ -87,6 +87,8 @@ crate::tally::counted! {
         PastExportCompared,
         /// An export finishes a transaction across partitions.
         ExportAppliedPiece,
+        /// All disks of a settled cluster take seconds for each sync.
+        AllDisksSlow,
     }
 }
 

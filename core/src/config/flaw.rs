@@ -212,6 +212,12 @@ pub enum Flaw {
     ExportIgnoresRemovedNodes,
     /// An outbox sends no probe for a long command that has lost its pieces.
     NoProbe,
+    /// A leader with a stalled disk resigns, although all other disks are just as slow.
+    SlowLeaderResigns,
+    /// A leader whose disk hangs stays, although its followers work.
+    HungLeaderStays,
+    /// An election is given up after its timeout, although the votes are still being synced.
+    ElectionIgnoresDisks,
 }
 
 impl Flaw {

@@ -2,6 +2,7 @@
 
 use crate::engine::Engine;
 use crate::engine::clients::users;
+use crate::engine::disk::Disk;
 use crate::engine::peers::{neighbours, relay};
 use crate::ids::PartitionId;
 use crate::outputs::Outputs;
@@ -16,6 +17,7 @@ impl Engine {
         context.sessions.send_refusals(context.flaw, context.out);
         disk.check(heartbeats, partitions, context);
         if heartbeats.tick(partitions, context) {
+            Disk::give_way(partitions, context);
             strays.hand_back(partitions, context);
             strays.follow_clients(&mut self.ring.reports, partitions, context);
             verifying.go_on(partitions, context);

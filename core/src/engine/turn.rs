@@ -49,8 +49,8 @@ impl Turn<'_> {
             return;
         };
         let mut durable = core::mem::take(&mut disk.durable);
-        if disk.stalls_at.take_if(|_| shared.wal.awaits(token)).is_some() {
-            clients.delays.note(LatencyEvent::DiskSync, shared.now.mono.since(disk.syncs_since));
+        if let Some(took) = disk.returned(token, &mut shared.context(self.out)) {
+            clients.delays.note(LatencyEvent::DiskSync, took);
         }
         shared.wal.synced(token, &mut self.out.disk, &mut |news| durable.push(news));
         let mut has_ring = false;

@@ -36,9 +36,11 @@ impl Choice {
         let may_serve = |node: &NodeId| {
             row.has(*node)
                 && context.peers.connected(*node)
-                && context.peers.peer(*node).is_some_and(|peer| {
-                    !peer.stalled && !peer.doubted && peer.life.0 != 0 && peer.epoch >= known_at
-                })
+                && !is_too_slow(*node, id, context)
+                && context
+                    .peers
+                    .peer(*node)
+                    .is_some_and(|peer| !peer.doubted && peer.life.0 != 0 && peer.epoch >= known_at)
         };
         self.refused.retain(|node, life| *life == life_of(*node, context));
         let is_left = |node| may_serve(&node) && !self.refused.contains_key(&node);
@@ -83,6 +85,16 @@ impl Choice {
         self.deserted = Some((since, now));
         now.since(since) >= moment || others.clone().next().is_some() && others.all(is_gone)
     }
+}
+
+/// Whether commands should avoid a node, which may be this one: another replica has a much faster
+/// disk, or a sync outlasts the patience of clients.
+#[inline]
+pub(super) fn is_too_slow(node: NodeId, id: PartitionId, context: &Context<'_>) -> bool {
+    let disks = context.peers.disks(context.config.node, context.now.mono);
+    let hangs = || disks.of(node).is_some_and(|it| it.waiting >= context.config.timing.patience);
+    let has_faster = || context.ring.row(id).nodes().any(|other| disks.outpaces(other, node));
+    disks.is_stalled(node) && (hangs() || has_faster())
 }
 
 fn life_of(node: NodeId, context: &Context<'_>) -> Option<Life> {

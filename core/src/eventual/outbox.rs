@@ -20,6 +20,7 @@ use crate::config::{EngineConfig, planted};
 use crate::context::{
     Context, Origin, Probes, Request, Unanswered, Written, always_answers_ok, writes,
 };
+use crate::eventual::choice::is_too_slow;
 use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Answer, Command, Eventual, Fate};
 use crate::resp::{ArgsBuffer, Proto};
@@ -359,7 +360,8 @@ impl Outbox {
     pub(super) fn watch(&mut self, id: PartitionId, context: &mut Context<'_>) -> bool {
         if let Some(Attempt { node, life, .. }) = self.attempt.filter(|_| self.flying > 0) {
             let is_there = context.peers.connected(node)
-                && context.peers.peer(node).is_some_and(|peer| peer.life == life && !peer.stalled);
+                && context.peers.peer(node).is_some_and(|peer| peer.life == life)
+                && !is_too_slow(node, id, context);
             let most = Span(self.usual_silence(node, context).0 << self.quiet_rounds);
             let is_quiet = context.now.mono.since(self.quiet_since) >= most;
             if !is_there || is_quiet {

@@ -9,7 +9,7 @@ use crate::config::{EngineConfig, Flaw};
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin, Request, writes};
 use crate::event::Event;
-use crate::eventual::choice::Choice;
+use crate::eventual::choice::{Choice, is_too_slow};
 use crate::eventual::comparison::{Asked, SentPieces};
 use crate::eventual::inbox::{self, Inbox};
 use crate::eventual::outbox::Outbox;
@@ -72,7 +72,7 @@ impl EventualPartition {
         }
         let runs = |it: &EventualReplica| it.serves(context.config) && it.has_time(context.config);
         if self.outbox.is_empty()
-            && !context.peers.stalled
+            && !is_too_slow(context.config.node, self.id, context)
             && self.replica.as_ref().is_some_and(runs)
             && !self.replica.as_mut().is_some_and(|it| it.holds(request, context))
         {
@@ -128,7 +128,8 @@ impl EventualPartition {
         }
         let serves = self.replica.as_ref().is_some_and(|it| it.serves(context.config));
         // Another node answers sooner than a disk that hangs.
-        let looks = context.begun && (!serves || context.peers.stalled);
+        let looks =
+            context.begun && (!serves || is_too_slow(context.config.node, self.id, context));
         match looks.then(|| self.choice.node(self.id, context)).flatten() {
             Some(node) => Way::To(node),
             None if serves => Way::Here,

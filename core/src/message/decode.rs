@@ -16,6 +16,7 @@ use super::{
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
 use crate::ids::{ClientId, Epoch, Index, KEYSPACES, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::peers::{DiskReport, SnapshotStage};
 use crate::resp::Proto;
 use crate::time::{Span, WallTime};
 
@@ -269,7 +270,7 @@ pub(super) fn take_keyspace(reader: &mut Reader<'_>) -> Result<Keyspace, Malform
 }
 
 fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malformed> {
-    Ok(Heartbeat {
+    let heartbeat = Heartbeat {
         life: Life(reader.u64()?),
         knows: Life(reader.u64()?),
         stalled: flag(reader.u8()?)?,
@@ -282,9 +283,27 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
         wall: WallTime(reader.u64()?),
         published: reader.u64()?,
         unlinked: reader.bytes()?,
-        // The flag is left out unless it is set, since release 0.2 knows none.
-        skips_syncs: !reader.is_empty() && (reader.u8()? == 1).then_some(true).ok_or(Malformed)?,
-    })
+        skips_syncs: false,
+        disk: None,
+    };
+    // The flags are left out unless one is set, since release 0.2 knows none.
+    if reader.is_empty() {
+        return Ok(heartbeat);
+    }
+    let flags @ 1..=3 = reader.u8()? else { return Err(Malformed) };
+    let disk = (flags & 2 != 0).then(|| take_disk_report(reader)).transpose()?;
+    Ok(Heartbeat { skips_syncs: flags & 1 != 0, disk, ..heartbeat })
+}
+
+fn take_disk_report(reader: &mut Reader<'_>) -> Result<DiskReport, Malformed> {
+    let [last_sync, waiting] = [reader.u32()?, reader.u32()?].map(|ms| Span::millis(ms.into()));
+    let snapshot = match reader.u8()? {
+        0 => SnapshotStage::Idle,
+        1 => SnapshotStage::Due,
+        2 => SnapshotStage::Writing,
+        _ => return Err(Malformed),
+    };
+    Ok(DiskReport { last_sync, waiting, snapshot })
 }
 
 fn take_relay<'a>(reader: &mut Reader<'a>) -> Result<Relay<'a>, Malformed> {

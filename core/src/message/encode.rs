@@ -210,8 +210,15 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
     put_u64(buffer, heartbeat.wall.0);
     put_u64(buffer, heartbeat.published);
     put_bytes(buffer, heartbeat.unlinked);
-    if heartbeat.skips_syncs {
-        put_u8(buffer, 1);
+    let flags = u8::from(heartbeat.skips_syncs) | u8::from(heartbeat.disk.is_some()) << 1;
+    if flags != 0 {
+        put_u8(buffer, flags);
+    }
+    if let Some(disk) = heartbeat.disk {
+        for span in [disk.last_sync, disk.waiting] {
+            put_u32(buffer, span.as_millis().try_into().unwrap_or(u32::MAX));
+        }
+        put_u8(buffer, disk.snapshot as u8);
     }
     start
 }

@@ -25,6 +25,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bytes::Reader;
 use crate::ids::{ClientId, Epoch, Index, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::peers::DiskReport;
 use crate::resp::Proto;
 use crate::ring::Ack;
 use crate::room::Occupancy;
@@ -157,8 +158,10 @@ pub(crate) struct Heartbeat<'a> {
     pub(crate) life: Life,
     /// The latest life of the receiver that the sender has heard.
     pub(crate) knows: Life,
-    /// Its disk has not answered for too long, so its partitions need other leaders.
+    /// Its disk has not answered for too long.
     pub(crate) stalled: bool,
+    /// From the level of release 0.5 on.
+    pub(crate) disk: Option<DiskReport>,
     /// It hears the receiver.
     pub(crate) hears: bool,
     /// It hears the receiver without a relay.

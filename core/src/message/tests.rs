@@ -44,6 +44,11 @@ fn messages_between_engines_come_back() {
         life: Life(1),
         knows: Life(4),
         stalled: true,
+        disk: Some(crate::peers::DiskReport {
+            last_sync: crate::time::Span::millis(1_300),
+            waiting: crate::time::Span::millis(20),
+            snapshot: crate::peers::SnapshotStage::Due,
+        }),
         users: true,
         skips_syncs: true,
         hears: false,

@@ -139,7 +139,7 @@ impl Peers {
         test(self, node) || (!self.peer(node).is_some_and(sure) && self.is_up_by_gossip(node))
     }
 
-    /// Whether a node runs, hears this one, and has a disk that answers.
+    /// Whether a node runs, hears this one, and has a disk that keeps up.
     pub(crate) fn seems_fit(&self, node: NodeId, now: Instant) -> bool {
         self.seems(node, now, |peers, node| peers.connected(node) && peers.fit(node))
     }

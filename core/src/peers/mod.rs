@@ -5,6 +5,7 @@
 //! partitions, a node heard through a relay is heard.
 
 mod contact;
+mod disks;
 mod rooms;
 
 use alloc::vec::Vec;
@@ -16,6 +17,8 @@ use crate::ring::Level;
 use crate::time::{Instant, Now, Span, WallTime};
 
 use contact::Contact;
+use disks::PeerDisk;
+pub(crate) use disks::{DiskReport, SnapshotStage};
 use rooms::Rooms;
 
 /// One other node.
@@ -33,6 +36,7 @@ pub(crate) struct Peer {
     pub(crate) alive: bool,
     /// Reports that its disk does not answer.
     pub(crate) stalled: bool,
+    pub(crate) disk: PeerDisk,
     /// Reports that it hears this node; assumed at first.
     pub(crate) hears: bool,
     /// Reports that the cluster has users.
@@ -98,6 +102,8 @@ pub(crate) struct Peers {
     begun_at: Instant,
     /// This node's disk does not answer.
     pub(crate) stalled: bool,
+    /// What this engine tells others about its disk.
+    pub(crate) disk: DiskReport,
     /// This node knows of users of the cluster.
     pub(crate) has_users: bool,
     /// Some node acknowledges entries before they are synced, or has done so. Then a leader may
@@ -141,6 +147,7 @@ impl Peers {
             heard: None,
             alive: false,
             stalled: false,
+            disk: PeerDisk::default(),
             hears: true,
             users: false,
             doubted: false,
@@ -386,11 +393,6 @@ impl Peers {
     /// Bytes that wait to be sent on the way to a node.
     pub(crate) fn unsent(&self, node: NodeId) -> usize {
         self.peer(self.way_to(node)).map_or(0, |peer| peer.unsent)
-    }
-
-    /// Alive, and its disk answers: fit to lead.
-    pub(crate) fn fit(&self, node: NodeId) -> bool {
-        self.peer(node).is_some_and(|peer| peer.alive && !peer.stalled)
     }
 
     /// The level of the protocol that a node speaks, if the gossip knows the node.

@@ -28,6 +28,15 @@ pub(crate) struct Electing {
     transferred: bool,
     /// Elections lost in a row: disks may be too slow for the election timeout.
     pub(super) lost: u32,
+    /// When the vote of this replica reached its disk, unless a leader was elected since.
+    pub(super) voted_at: Option<Instant>,
+}
+
+impl Electing {
+    /// A leader is elected.
+    pub(super) fn end(&mut self) {
+        (self.lost, self.voted_at) = (0, None);
+    }
 }
 
 impl Raft {
@@ -106,7 +115,9 @@ impl Raft {
         }
         self.plan_campaign(context.config.timing.election_timeout, context);
         let voting_for_itself = self.role == Role::Candidate && !self.hard_state_is_durable();
-        if context.peers.stalled || voting_for_itself || self.installing {
+        let goes_on =
+            voting_for_itself || self.is_saving_vote(context) || self.awaits_votes(context);
+        if goes_on || self.is_outpaced(context) || self.installing {
             return;
         }
         self.role = Role::PreCandidate;
@@ -150,6 +161,7 @@ impl Raft {
             self.lead(context);
             return;
         }
+        self.electing.voted_at = Some(context.now);
         // The sync of the own vote may have used up the election timeout: it begins again. It is
         // longer after each lost election.
         let patience = context.config.timing.election_timeout.0 << self.electing.lost.min(4) >> 1;
@@ -199,9 +211,12 @@ impl Raft {
             return;
         }
         let hears_leader = self.leader.is_some_and(|leader| {
-            leader == self.me || (leader != from && context.peers.fit(leader))
+            leader == self.me || (leader != from && context.peers.alive(leader))
         });
-        if hears_leader && !request.transfer {
+        // A pre-vote would begin the next election before any node knows of this replica's vote.
+        // That of a disk which hangs would promise a vote that never comes, and so split the votes.
+        let abstains = || self.is_saving_vote(context) || self.is_outpaced(context);
+        if hears_leader && !request.transfer || request.pre && !is_unclean && abstains() {
             return;
         }
         let own = (self.log.last_term(), self.log.last());
@@ -263,6 +278,7 @@ impl Raft {
         if let Some(to) = self.electing.vote_due.take()
             && planted!(self.vote == Some(to), context.config.bug, VotesTwice => true)
         {
+            self.electing.voted_at = Some(context.now);
             self.plan_campaign(context.config.timing.election_timeout, context);
             self.send_vote(to, self.term, false, true, context);
         }
@@ -342,7 +358,7 @@ impl Raft {
             && !self.lacks_entries()
             && !self.installing
             && !self.barred
-            && !context.peers.stalled
+            && !self.is_outpaced(context)
             && self.config().is_voter(self.me);
         let current = term == self.term && self.leader == Some(from) && self.log.last() == last;
         if fit && current {
@@ -375,7 +391,7 @@ impl Raft {
         self.role = Role::Leader;
         self.leader = Some(self.me);
         self.campaign_at = None;
-        self.electing.lost = 0;
+        self.electing.end();
         let alone = self.config().is_alone();
         let no_lease = alone || self.electing.transferred;
         let hold_until = if planted!(no_lease, context.config.bug, NoCommitWait => true) {

@@ -185,7 +185,7 @@ impl Raft {
             context.events.push(Event::Following { partition: self.partition, term, leader: from });
         }
         self.campaign_at = None;
-        self.electing.lost = 0;
+        self.electing.end();
         true
     }
 

@@ -17,6 +17,7 @@ mod membership;
 mod progress;
 mod repair;
 mod resend;
+mod slow_disks;
 mod sole;
 mod term_starts;
 #[cfg(test)]

@@ -4,6 +4,7 @@ use crate::config::planted;
 use crate::ids::NodeId;
 use crate::message::{self, Message};
 use crate::raft::progress::{Progress, State};
+use crate::raft::slow_disks::transfer_timeout;
 use crate::raft::{Context, Journal, Leading, Raft};
 use crate::time::Instant;
 
@@ -19,7 +20,7 @@ pub(super) struct Transfer {
 
 impl Transfer {
     pub(super) fn new<J>(to: NodeId, context: &Context<'_, J>) -> Self {
-        Self { to, until: context.now.plus(context.config.timing.election_timeout), ordered: false }
+        Self { to, until: context.now.plus(transfer_timeout(context)), ordered: false }
     }
 }
 
@@ -97,8 +98,7 @@ impl Raft {
         let target = leading.progress.iter().find(|follower| follower.node == transfer.to);
         if target.is_some_and(|follower| follower.counted() == self.log.last()) {
             // `TimeoutNow` may arrive late: until then, this leader must not read by a lease.
-            let until =
-                transfer.until.max(context.now.plus(context.config.timing.election_timeout));
+            let until = transfer.until.max(context.now.plus(transfer_timeout(context)));
             leading.transfer = Some(Transfer { ordered: true, until, ..transfer });
             let (partition, term, last) = (self.partition, self.term, self.log.last());
             message::send(

@@ -1,7 +1,6 @@
 //! What a replica does when its engine reports an event: of another node, of the disk, or of this
 //! node. A method that returns `bool` says whether the replica has to finish in this turn.
 
-use crate::config::Bug;
 use crate::context::Context;
 use crate::event::StepDown;
 use crate::ids::{Index, NodeId, Term};
@@ -103,10 +102,9 @@ impl Replica {
         }
     }
 
-    /// A sync does not return. A leader resigns, if other nodes can take over.
+    /// A sync does not return. A leader resigns, if faster nodes can take over.
     pub(crate) fn disk_stalled(&mut self, context: &mut Context<'_>) -> bool {
-        let fit = |node| node != context.config.node && context.peers.fit(node);
-        let resigns = self.raft.leads() && self.raft.config().quorum(Bug::None, fit);
+        let resigns = self.raft.leads() && self.raft.is_outpaced(&context.raft());
         if resigns {
             self.raft.resign(StepDown::DiskStalled, &mut context.raft());
         }

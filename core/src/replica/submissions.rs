@@ -15,6 +15,10 @@ use crate::message::Fate;
 use crate::replica::Replica;
 use crate::replica::forwarding::Verdict;
 use crate::resp::ArgsBuffer;
+use crate::time::Span;
+
+/// A step may need two commits in a row, and each may wait for a sync that is under way.
+const SYNCS_OF_STEP: u64 = 4;
 
 /// What the leader of partition 0 has got for its coordinator.
 #[derive(Debug, Default)]
@@ -116,10 +120,21 @@ pub(crate) fn propose<'a>(
     replica.submissions.has_batch &= replies.is_empty();
 }
 
-/// Tells other nodes that their transactions are not lost, however long the queue is.
+/// How long a step of a transaction may wait for a partition. Slow syncs extend the patience. A
+/// disk that hangs completes none, so it gains no time.
+pub(crate) fn patience_with(id: PartitionId, context: &Context<'_>) -> Span {
+    let disks = context.peers.disks(context.config.node, context.now.mono);
+    let reports = context.ring.row(id).nodes().filter_map(|node| disks.of(node));
+    let slowest = reports.map(|report| report.last_sync).max().unwrap_or_default();
+    context.config.timing.patience.max(Span(SYNCS_OF_STEP * slowest.0))
+}
+
+/// Tells other nodes that their transactions are not lost, as long as this leader commits.
 pub(crate) fn reassure(replica: &Replica, context: &mut Context<'_>) {
+    let patience = patience_with(replica.id, context);
+    let works = replica.accepts() && replica.raft.commits(context.now.mono, patience);
     let mut nodes = BTreeSet::new();
-    for origin in replica.submissions.origins().filter(|_| is_settled(replica)) {
+    for origin in replica.submissions.origins().filter(|_| works) {
         if matches!(origin, Origin::Peer { node, .. } if nodes.insert(node)) {
             context.not_taken(replica.id, origin, Fate::Running, Term(0), None);
         }

@@ -174,6 +174,11 @@ impl Wal {
         self.syncs.awaited().is_some_and(|(asked, _)| *asked == token)
     }
 
+    /// Whether that request is a report, which returns without a sync.
+    pub(crate) fn awaits_report(&self) -> bool {
+        self.syncs.awaited().is_some_and(|(_, it)| it.queue() == Queue::Reports)
+    }
+
     /// The bytes that the sync or report in flight covers, if the log may have to wait for one. The
     /// engine measures the disk with it.
     pub fn in_flight(&self) -> Option<u64> {

@@ -304,7 +304,7 @@ Own {
     /// answer them
     max_staleness_ms: u64 = Timing::default().max_staleness.as_millis(),
         env "DRIFTLESS_MAX_STALENESS_MS", value "MS", in 0..=*MS.end();
-    /// Milliseconds that a disk sync may take before this node gives up its leaderships
+    /// Milliseconds that a disk sync may take before this node gives way to faster nodes
     disk_stall_ms: u64 = Timing::default().disk_stall.as_millis(),
         env "DRIFTLESS_DISK_STALL_MS", value "MS", in MS;
     /// Milliseconds between two comparisons of the replicas of a partition

@@ -220,7 +220,7 @@ impl Context<'_> {
         let worker = &mut machine.threads[thread].worker.queues[queue];
         took += if queue == SNAPSHOTS { settings.snapshot_sync() } else { 0 };
         took += mem::take(&mut worker.unwritten) * MS / settings.bytes;
-        took *= machine.disk_faults.slowness;
+        took = (took * machine.disk_faults.slowness).max(machine.disk_faults.shortest_sync);
         let at = (self.machines.now + took).max(machine.disk_faults.stalled_until);
         let fails = mem::take(&mut machine.disk_faults.fail_sync);
         let (node, thread) = (node as u8, thread as u8);

@@ -68,6 +68,8 @@ pub(crate) struct DiskFaults {
     pub(crate) stalled_until: Time,
     /// Factor by which syncs take longer.
     pub(crate) slowness: u64,
+    /// No sync takes less than this.
+    pub(crate) shortest_sync: Time,
     /// The next sync fails.
     pub(crate) fail_sync: bool,
     /// The next write finds no space.

@@ -84,6 +84,8 @@ pub(crate) enum NodeFault {
     CopyDisk,
     StallDisk(Time),
     SlowDisk(Time),
+    /// Each sync takes at least this long.
+    SlowSyncs(Time, Time),
     SyncError,
     NoSpace,
     /// Its wall clock is set to be wrong by this many milliseconds.
@@ -131,6 +133,7 @@ impl Action {
                 | Of::Damage(_, span)
                 | Of::StallDisk(span)
                 | Of::SlowDisk(span)
+                | Of::SlowSyncs(_, span)
                 | Of::FreezeClock(span)
                 | Of::Drift(_, span),
             ) => Some(span),
@@ -191,6 +194,9 @@ impl NodeFault {
             Self::CopyDisk => format!("disk {node} copy"),
             Self::StallDisk(span) => format!("disk {node} stall {}", Span(span).show()),
             Self::SlowDisk(span) => format!("disk {node} slow {}", For(span)),
+            Self::SlowSyncs(sync, span) => {
+                format!("slow-syncs {} {node} {}", Span(sync).show(), For(span))
+            }
             Self::SyncError => format!("disk {node} sync-error"),
             Self::NoSpace => format!("disk {node} no-space"),
             Self::SetClock(error) => {

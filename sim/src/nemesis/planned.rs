@@ -181,9 +181,17 @@ impl Draw<'_> {
         ));
     }
 
+    /// The storage under all nodes is throttled for a few syncs.
+    fn slow_down_all_disks(&mut self, span: Time) {
+        for node in 0..self.target.machines().nodes.len() {
+            self.hit(node, NodeFault::SlowSyncs(span / 3, span));
+        }
+    }
+
     fn inject_disk_fault(&mut self, fault: Fault, node: usize, span: Time) {
         let how = match fault {
             Fault::DiskStall => return self.hit(node, NodeFault::StallDisk(span)),
+            Fault::DiskSlow if node == 0 => return self.slow_down_all_disks(span),
             Fault::DiskSlow => return self.hit(node, NodeFault::SlowDisk(span)),
             Fault::SyncError => return self.hit(node, NodeFault::SyncError),
             Fault::NoSpace => return self.hit(node, NodeFault::NoSpace),

@@ -138,6 +138,9 @@ const WITNESSES: &[Witness] = &[
         "export_may_lack_the_writes_of_a_removed_node"
     ),
     witness!(NoProbe, "AsDocumented", "eventual_probe_finds_a_lost_piece"),
+    witness!(SlowLeaderResigns, "SlowIsNotDead", "slow_disks_elect_a_leader"),
+    witness!(HungLeaderStays, "SlowIsNotDead", "slow_disks_elect_a_leader"),
+    witness!(ElectionIgnoresDisks, "SlowIsNotDead", "slow_disks_elect_a_leader"),
 ];
 
 thread_local! {

@@ -30,6 +30,7 @@ impl Parser<'_> {
             }
             "quiet" => return Ok(Action::Apply(world::Action::Quiet(lasts))),
             "slow-cpu" | "drift" | "clock" | "disk" => return self.fault_with_detail(verb, lasts),
+            "slow-syncs" => NodeFault::SlowSyncs(span(&self.word()?)?, lasts),
             "crash" => NodeFault::Crash(lasts),
             "power-cut" => NodeFault::PowerCut(lasts),
             "start-alone" => NodeFault::StartAlone(lasts),

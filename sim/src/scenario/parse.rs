@@ -109,6 +109,10 @@ impl Parser<'_> {
             "drawn-faults" => on_world(World::let_faults_in),
             "end" => Action::Run(0),
             "finish" => Action::Finish,
+            "slow-disks" => {
+                let sync = span(&self.word()?)?;
+                on_world(move |world| world.slow_down_disks(sync))
+            }
             "upgrade" => Action::Apply(world::Action::Upgrade),
             "export" => self.export()?,
             "visit" => self.visit()?,

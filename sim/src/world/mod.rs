@@ -40,6 +40,7 @@ mod process;
 mod restraint;
 mod ring;
 mod scenario_api;
+mod slow_disks;
 mod state;
 mod turn;
 

@@ -137,6 +137,7 @@ impl World {
         machine.clock.correct(now, off);
         machine.disk_faults.stalled_until = 0;
         machine.disk_faults.slowness = 1;
+        machine.disk_faults.shortest_sync = 0;
         machine.disk_faults.fail_sync = false;
         machine.disk_faults.fail_write = false;
         machine.turn_cost = self.options.turn_cost;

@@ -15,6 +15,7 @@ use crate::network::Links;
 use crate::queue::{SECOND, Time};
 use crate::world::World;
 use crate::world::process::Stop;
+use crate::world::slow_disks::draw_slow_disks;
 
 /// The longest grace period that a run waits for, in seconds.
 const SHORT_GRACE: u32 = 3;
@@ -30,7 +31,9 @@ pub(super) fn check_restraint(world: &mut World) {
         return;
     }
     let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::RESTRAINT);
-    let has_troubled = silence_nodes(world, chance) || trouble_follower(world, chance);
+    let has_troubled = silence_nodes(world, chance)
+        || trouble_follower(world, chance)
+        || draw_slow_disks(world, chance);
     let most = world.machines.now + world.options.phases.settle;
     if has_troubled && !world.run_while(most, |world| world.unsettled().is_none()) {
         let what = world.unsettled().unwrap_or_default();

@@ -48,7 +48,13 @@ impl Partition {
             || self.has_commands()
     }
 
-    /// A node cannot lead: its disk does not answer, or its leaderships are unknown.
+    /// The disk of a node is stalled, so eventual commands may be better off elsewhere. A leader
+    /// decides by itself whether to give way.
+    pub(in crate::engine) fn peer_stalled(&self) -> bool {
+        self.eventual.as_ref().is_some_and(|it| it.has_commands())
+    }
+
+    /// A node cannot lead, because its leaderships are unknown.
     pub(in crate::engine) fn peer_unfit(
         &mut self,
         node: NodeId,

@@ -91,7 +91,9 @@ impl Strays {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        if self.retiring || context.peers.stalled || self.partitions.is_empty() {
+        // Clients would wait for the syncs of an election.
+        let is_slow = context.peers.disk.sync_time() >= context.config.timing.disk_stall;
+        if self.retiring || is_slow || self.partitions.is_empty() {
             return;
         }
         self.leaving.retain(|id| {

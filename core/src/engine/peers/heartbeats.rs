@@ -125,6 +125,7 @@ impl Heartbeats {
             life: context.life,
             knows: peer.life,
             stalled: peers.stalled,
+            disk: (context.ring.level() >= Level::RELEASE_0_5).then_some(peers.disk),
             hears: peer.alive,
             direct: peer.near,
             needs: peer.contact.is_needed(context.now.mono),
@@ -227,7 +228,6 @@ impl Heartbeats {
             return;
         }
         let restarted = heartbeat.life > known;
-        let newly_stalled = heartbeat.stalled && !peer.stalled;
         let (deaf, cured) = (peer.hears && !heartbeat.hears, !peer.hears && heartbeat.hears);
         if restarted || heartbeat.stalled != peer.stalled || deaf || cured {
             peer.changed_at = now;
@@ -238,6 +238,7 @@ impl Heartbeats {
             || restarted && Flaw::RestartClosesSubscribers.active(context.flaw);
         peer.received = received.max(heartbeat.published);
         peer.stalled = heartbeat.stalled;
+        peer.disk.note(heartbeat.disk, heartbeat.stalled, now, &context.config.timing);
         peer.hears = heartbeat.hears;
         peer.users = heartbeat.users;
         peer.doubted = false;
@@ -261,8 +262,8 @@ impl Heartbeats {
             partitions.each(context, |partition, context| partition.peer_restarted(from, context));
             context.lines.reset(from);
             self.greet(from, partitions, context);
-        } else if newly_stalled {
-            partitions.each(context, |partition, context| partition.peer_unfit(from, context));
+        } else if heartbeat.stalled {
+            partitions.each(context, |partition, _| partition.peer_stalled());
         }
         if deaf {
             partitions.each(context, |partition, context| partition.peer_deaf(from, context));

@@ -11,6 +11,7 @@ use crate::engine::transactions::local::LocalDrafts;
 use crate::engine::transactions::send;
 use crate::ids::{BatchId, PartitionId};
 use crate::message::{Order, Report};
+use crate::replica::submissions::patience_with;
 use crate::ring::Level;
 use crate::time::{Instant, Span, WallTime};
 
@@ -117,12 +118,12 @@ impl Attempt {
         context: &mut Context<'_>,
     ) -> Option<Instant> {
         let (now, timing) = (context.now.mono, &context.config.timing);
-        let is_late = now >= self.begun.plus(self.way).plus(timing.patience);
+        let is_late = |id| now >= self.begun.plus(self.way).plus(patience_with(id, context));
         let silence = Span(timing.election_timeout.0 + 2 * self.way.0);
         let waits_for =
             |id| slow.contains_key(id) && !Flaw::SlowParticipantFails.active(context.flaw);
         let is_silent = |id, heard_at| now.since(heard_at) >= silence && !waits_for(id);
-        let silent = self.awaited.iter().filter(|(id, at)| is_late || is_silent(*id, **at));
+        let silent = self.awaited.iter().filter(|(id, at)| is_late(**id) || is_silent(*id, **at));
         self.failed.extend(silent.map(|(id, _)| *id));
         if self.awaited.is_empty() || !self.failed.is_empty() || self.error.is_some() {
             return None;

@@ -18,6 +18,7 @@ use crate::replica::channels::repeat_latest_change;
 use crate::replica::forwarding::early::EarlyReplies;
 use crate::replica::forwarding::no_leader::{NO_LEADER, why_no_leader};
 use crate::replica::forwarding::queue::{Queue, Resend};
+use crate::replica::submissions::patience_with;
 use crate::resp::ArgsBuffer;
 use crate::ring::Level;
 use crate::time::{Instant, Span};
@@ -402,7 +403,7 @@ impl Outbox {
         }
         // Transactions leave the coordinator's queue one batch at a time.
         if answer.partition == PartitionId::RING && matches!(fate, Fate::Done | Fate::Running) {
-            self.patient_until = context.now.mono.plus(context.config.timing.patience);
+            self.patient_until = context.now.mono.plus(patience_with(answer.partition, context));
         }
         match fate {
             Fate::Done if self.keeps(answer, answer.bytes, context) => {}

@@ -76,6 +76,10 @@ impl World {
                 machine.disk_faults.slowness = 20;
                 self.begin(Effect::SlowDisk(node), span);
             }
+            NodeFault::SlowSyncs(sync, span) => {
+                machine.disk_faults.shortest_sync = sync;
+                self.begin(Effect::SlowSyncs(node), span);
+            }
             NodeFault::SyncError => self.fail_disk(node, false),
             NodeFault::NoSpace => self.fail_disk(node, true),
             NodeFault::SetClock(error) => machine.clock.correct(now, error),

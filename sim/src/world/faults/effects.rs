@@ -48,6 +48,8 @@ pub(crate) enum Effect {
     SlowCpu(usize),
     /// Syncs take long.
     SlowDisk(usize),
+    /// Syncs take a fixed time, at least.
+    SlowSyncs(usize),
     /// A wall clock stands still.
     Frozen(usize),
     /// A monotonic clock has another rate than its usual one, which is given here.
@@ -133,6 +135,7 @@ impl World {
             Effect::Suspended(node, since) => context!(self).resume_machine(node, since),
             Effect::SlowCpu(node) => self.machines.nodes[node].turn_cost = self.options.turn_cost,
             Effect::SlowDisk(node) => self.machines.nodes[node].disk_faults.slowness = 1,
+            Effect::SlowSyncs(node) => self.machines.nodes[node].disk_faults.shortest_sync = 0,
             Effect::Frozen(node) => {
                 let now = self.machines.now;
                 self.machines.nodes[node].clock.thaw(now);

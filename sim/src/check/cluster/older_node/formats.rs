@@ -55,7 +55,7 @@ pub(super) type Variant = ([u8; 2], u8, Format);
 pub(super) const FRAME: Format = &[Fixed(12), OneOf("message", MESSAGES)];
 
 const MESSAGES: &[Variant] = &[
-    ([1, 1], 0, &[Fixed(53), Bytes, IfAny(&[OneOf("heartbeat flag", &[([1, 1], 12, &[])])])]),
+    ([1, 1], 0, &[Fixed(53), Bytes, IfAny(&[OneOf("heartbeat flags", HEARTBEAT_FLAGS)])]),
     ([2, 2], 0, &[]),                                            // AskLeads
     ([3, 3], 0, &[Fixed(8), Bytes]),                             // Leads
     ([4, 4], 0, &[Fixed(61), Each(&[Fixed(8), Within(ENTRY)])]), // AppendEntries
@@ -91,6 +91,8 @@ const MESSAGES: &[Variant] = &[
 ];
 
 const VERSION: Field = OneOf("version", &[([1, 1], 0, &[])]);
+
+const HEARTBEAT_FLAGS: &[Variant] = &[([1, 1], 12, &[]), ([2, 3], 14, &[Fixed(9)])];
 
 const FATES: &[Variant] = &[([0, 6], 0, &[]), ([7, 7], 13, &[])];
 

@@ -1,0 +1,54 @@
+//! What the speed of disks means for elections. Slow is not dead: a vote takes as long as a sync.
+//!
+//! **Invariant: a replica stands back only for a majority of faster voters, and gives up no
+//! election that slow disks explain.** Raft is safe whenever these steps happen.
+
+use crate::config::{Bug, Flaw};
+use crate::ids::Index;
+use crate::raft::{Context, Raft};
+use crate::time::Span;
+
+/// A vote may wait for a sync that is under way, and then for its own.
+const SYNCS_OF_VOTE: u64 = 2;
+
+impl Raft {
+    /// Whether the disk here is stalled, and a majority could work much faster without it.
+    pub(crate) fn is_outpaced<J>(&self, context: &Context<'_, J>) -> bool {
+        if Flaw::SlowLeaderResigns.active(context.flaw) {
+            return context.peers.stalled;
+        }
+        let disks = context.peers.disks(self.me, context.now);
+        self.config().quorum(Bug::None, |node| disks.outpaces(node, self.me))
+            && !Flaw::HungLeaderStays.active(context.flaw)
+    }
+
+    /// Whether the vote of this replica is on its way to the disk. No other node knows it yet.
+    pub(super) fn is_saving_vote<J>(&self, context: &Context<'_, J>) -> bool {
+        self.vote.is_some()
+            && !self.hard_state_is_durable()
+            && !Flaw::ElectionIgnoresDisks.active(context.flaw)
+    }
+
+    /// Whether other votes may still be on their way to the disks, in the election in which this
+    /// replica has voted. The longer those syncs run, the longer this holds.
+    pub(super) fn awaits_votes<J>(&self, context: &Context<'_, J>) -> bool {
+        let Some(voted_at) = self.electing.voted_at else { return false };
+        let syncs = self.majority_sync_time(context).0.saturating_mul(SYNCS_OF_VOTE);
+        let most = Span(syncs.saturating_add(context.config.timing.heartbeat_every.0));
+        context.now.since(voted_at) < most && !Flaw::ElectionIgnoresDisks.active(context.flaw)
+    }
+
+    /// How long the fastest majority needs for a sync. A minority that hangs does not count.
+    fn majority_sync_time<J>(&self, context: &Context<'_, J>) -> Span {
+        let disks = context.peers.disks(self.me, context.now);
+        let speed = |node| Index(disks.of(node).map_or(0, |it| u64::MAX - it.sync_time().0));
+        Span(u64::MAX - self.config().agreed(Bug::None, speed).0)
+    }
+}
+
+/// How long a leader waits for a step of a transfer. Its clients wait too, so this is bounded.
+pub(super) fn transfer_timeout<J>(context: &Context<'_, J>) -> Span {
+    let timing = &context.config.timing;
+    let syncs = Span(SYNCS_OF_VOTE * context.peers.disk.last_sync.0);
+    timing.election_timeout.max(syncs.min(timing.patience))
+}
