@@ -3,7 +3,7 @@
 
 use crate::config::Size;
 use crate::context::Context;
-use crate::engine::partitions::{Partition, Partitions};
+use crate::engine::partitions::{Partition, Partitions, stagger};
 use crate::ids::PartitionId;
 use crate::room::Occupancy;
 
@@ -29,6 +29,7 @@ impl Partitions {
             partition.replica.as_ref().is_some_and(|it| it.operation_bytes() >= LARGE_WRITE)
         });
         self.cheap_log = LOG_TO_KEYS * with_large_writes.map(Partition::data).sum::<u64>();
+        self.stagger.review(self.iter().map(Partition::data).sum(), context);
         self.replace_outdated_snapshot(room, context);
         if context.books.budget().process().is_some() && !context.wal.has_snapshot_under_way() {
             self.shorten_replay(context);
@@ -43,9 +44,10 @@ impl Partitions {
             Some((items.checked_sub(partition.data() / BYTES_AN_ITEM)?, partition.id))
         };
         let most = REPLAY_ITEMS.within(&context.config.limits) as u64;
-        if self.iter().filter_map(excess).map(|(items, _)| items).sum::<u64>() > most {
+        let items: u64 = self.iter().filter_map(excess).map(|(items, _)| items).sum();
+        if items > most {
             let (_, id) = self.iter().filter_map(excess).max().expect("the sum has a term");
-            self.begin_snapshot(id, context);
+            self.begin_snapshot(id, items > stagger::urgent_at(most), context);
         }
     }
 
@@ -62,7 +64,7 @@ impl Partitions {
         };
         let smallest = self.iter().filter(is_outdated).min_by_key(|partition| partition.data());
         if let Some(id) = smallest.map(|partition| partition.id) {
-            self.begin_snapshot(id, context);
+            self.begin_snapshot(id, room.needs_compaction(), context);
         }
     }
 

@@ -6,6 +6,7 @@ pub(super) mod leads;
 mod partition;
 pub(super) mod rebalance;
 mod shadows;
+mod stagger;
 pub(super) mod verify;
 
 use alloc::boxed::Box;
@@ -44,6 +45,7 @@ pub(super) struct Partitions {
     log_limit: u64,
     /// Bytes of log that are cheaper to keep than to replace by snapshots.
     cheap_log: u64,
+    stagger: stagger::Stagger,
     pub(super) shadows: shadows::Shadows,
     pub(super) stranded: forwarding::Stranded,
 }
@@ -394,15 +396,18 @@ impl Partitions {
     pub(super) fn shorten_log(&mut self, context: &mut Context<'_>) {
         let limits = &context.config.limits;
         let usual = limits.wal_bytes.max(context.wal.snapshot_bytes()).max(self.cheap_log);
-        let most = usual.min(limits.volume_bytes / 3).min(self.log_limit);
-        if let Some(id) = context.wal.wants_snapshot(most) {
-            self.begin_snapshot(id, context);
+        let room = (limits.volume_bytes / 3).min(self.log_limit);
+        if let Some(id) = context.wal.wants_snapshot(self.stagger.due_at(usual, room)) {
+            let is_urgent = context.wal.bytes() > stagger::urgent_at(usual).min(room);
+            self.begin_snapshot(id, is_urgent, context);
         }
+        self.stagger.report(context);
     }
 
     #[cold]
-    fn begin_snapshot(&mut self, id: PartitionId, context: &mut Context<'_>) {
-        if !self.has_room_for_snapshot(id, context) {
+    fn begin_snapshot(&mut self, id: PartitionId, is_urgent: bool, context: &mut Context<'_>) {
+        if !self.has_room_for_snapshot(id, context) || !(is_urgent || self.stagger.ask(id, context))
+        {
             return;
         }
         let eventual = self.get_mut(id).and_then(|partition| partition.eventual.as_mut());

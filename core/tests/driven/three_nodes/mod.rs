@@ -17,6 +17,7 @@ mod rights;
 mod scripts;
 mod scrub;
 mod sentinel;
+mod snapshots;
 mod three;
 mod tracking;
 mod traffic;
