@@ -95,6 +95,8 @@ crate::tally::counted! {
         CaughtUpByCopy,
         /// A sole voter commits and applies its own entries while it recovers.
         CommittedInRecovery,
+        /// All disks of a settled cluster take seconds for each sync.
+        AllDisksSlow,
     }
 }
 

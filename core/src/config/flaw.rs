@@ -220,6 +220,12 @@ pub enum Flaw {
     ReplacedEntrySent,
     /// A leader sends the chunks that it reads, whatever their checksums.
     ReadNotVerified,
+    /// A leader with a stalled disk resigns, although all other disks are just as slow.
+    SlowLeaderResigns,
+    /// A leader whose disk hangs stays, although its followers work.
+    HungLeaderStays,
+    /// An election is given up after its timeout, although the votes are still being synced.
+    ElectionIgnoresDisks,
 }
 
 impl Flaw {

@@ -143,6 +143,9 @@ const WITNESSES: &[Witness] = &[
     witness!(NoFileKept, "CatchesUp", "a_short_absence_needs_no_copy"),
     witness!(ReplacedEntrySent, "CommittedImmutable", "a_replaced_entry_is_not_fed"),
     witness!(ReadNotVerified, "StateEqual", "a_bad_read_spreads_nothing"),
+    witness!(SlowLeaderResigns, "SlowIsNotDead", "slow_disks_elect_a_leader"),
+    witness!(HungLeaderStays, "SlowIsNotDead", "slow_disks_elect_a_leader"),
+    witness!(ElectionIgnoresDisks, "SlowIsNotDead", "slow_disks_elect_a_leader"),
 ];
 
 thread_local! {

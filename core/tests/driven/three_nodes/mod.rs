@@ -19,6 +19,7 @@ mod rights;
 mod scripts;
 mod scrub;
 mod sentinel;
+mod snapshots;
 mod three;
 mod tracking;
 mod traffic;
