@@ -211,7 +211,7 @@ impl Raft {
             return;
         }
         let hears_leader = self.leader.is_some_and(|leader| {
-            leader == self.me || (leader != from && context.peers.alive(leader))
+            leader == self.me || (leader != from && context.peers.may_lead(leader))
         });
         // A pre-vote would begin the next election before any node knows of this replica's vote.
         // That of a disk which hangs would promise a vote that never comes, and so split the votes.

@@ -18,7 +18,9 @@ impl Raft {
             return context.peers.stalled;
         }
         let disks = context.peers.disks(self.me, context.now);
-        self.config().quorum(Bug::None, |node| disks.outpaces(node, self.me))
+        // A follower that has lost its data cannot elect a successor.
+        let is_intact = |node| self.follower(node).is_none_or(|follower| !follower.damaged);
+        self.config().quorum(Bug::None, |node| disks.outpaces(node, self.me) && is_intact(node))
             && !Flaw::HungLeaderStays.active(context.flaw)
     }
 

@@ -19,6 +19,8 @@ use crate::time::Span;
 
 /// A step may need two commits in a row, and each may wait for a sync that is under way.
 const SYNCS_OF_STEP: u64 = 4;
+/// However slow the disks are, a step waits no longer than this many times the usual patience.
+const MOST_PATIENCES: u64 = 6;
 
 /// What the leader of partition 0 has got for its coordinator.
 #[derive(Debug, Default)]
@@ -120,13 +122,16 @@ pub(crate) fn propose<'a>(
     replica.submissions.has_batch &= replies.is_empty();
 }
 
-/// How long a step of a transaction may wait for a partition. Slow syncs extend the patience. A
-/// disk that hangs completes none, so it gains no time.
+/// How long a step of a transaction may wait for a partition. Slow syncs of a majority extend the
+/// patience. A disk that hangs completes none, so it gains no time.
 pub(crate) fn patience_with(id: PartitionId, context: &Context<'_>) -> Span {
     let disks = context.peers.disks(context.config.node, context.now.mono);
     let reports = context.ring.row(id).nodes().filter_map(|node| disks.of(node));
-    let slowest = reports.map(|report| report.last_sync).max().unwrap_or_default();
-    context.config.timing.patience.max(Span(SYNCS_OF_STEP * slowest.0))
+    let mut syncs: Vec<Span> = reports.map(|report| report.last_sync).collect();
+    syncs.sort_unstable();
+    let median = syncs.get(syncs.len() / 2).map_or(0, |sync| sync.0);
+    let usual = context.config.timing.patience.0;
+    Span((SYNCS_OF_STEP * median).clamp(usual, MOST_PATIENCES * usual))
 }
 
 /// Tells other nodes that their transactions are not lost, as long as this leader commits.

@@ -77,7 +77,7 @@ impl Kept {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Undone {
     pub(crate) form: Form,
-    /// Whether an earlier command of its client is handed back. It must not pass that one.
+    /// Whether an earlier command of its client is handed back or runs anew. It must not pass it.
     pub(crate) is_behind: bool,
 }
 
@@ -100,6 +100,8 @@ pub(crate) struct Keeping {
     open: BTreeMap<PartitionId, usize>,
     trials: usize,
     handed_back: usize,
+    /// The sequence number after that of the last command that a resharding has handed back.
+    anew_until: u64,
     pub(super) bytes: usize,
     /// The generation of their guards, and when the last script among them was sent.
     pub(crate) generation: u64,
@@ -195,7 +197,11 @@ impl Sessions {
             State::Split(gather) if !gather.is_caught => Form::Part,
             _ => Form::Other,
         };
-        Some(Undone { form, is_behind: client.slots.range(..at).any(is_handed_back) })
+        let follows_one = (client.first + 1..=ticket.sequence).contains(&client.keeping.anew_until);
+        Some(Undone {
+            form,
+            is_behind: follows_one || client.slots.range(..at).any(is_handed_back),
+        })
     }
 
     /// Hands a kept command back, because its partition is gone.
@@ -207,6 +213,7 @@ impl Sessions {
         };
         client.keeping.close(&kept);
         client.keeping.handed_back += 1;
+        client.keeping.anew_until = client.keeping.anew_until.max(ticket.sequence + 1);
         kept.route.is_gone = true;
         *state = State::HandedBack(kept, Retry::Behind(0));
         self.resending.insert(ticket.client);

@@ -50,6 +50,11 @@ impl Wal {
         }
     }
 
+    /// Whether such a snapshot is in progress.
+    pub(crate) fn receives_snapshot(&self) -> bool {
+        self.open.values().any(|open| matches!(open, OpenSnapshot::Writing(it) if it.is_received))
+    }
+
     /// Whether only the end of such a snapshot can free the oldest segment.
     #[inline]
     pub(crate) fn awaits_leader(&self) -> bool {

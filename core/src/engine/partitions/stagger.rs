@@ -13,8 +13,8 @@ use crate::peers::SnapshotStage;
 use crate::ring::Level;
 use crate::time::{Instant, Span};
 
-/// The heartbeats for which an engine listens: one to the others, and one back.
-const LISTENS_FOR: u64 = 2;
+/// The heartbeats for which an engine listens: one to the others, one back, and their way.
+const LISTENS_FOR: u64 = 3;
 /// A snapshot is no longer due if nothing has asked for it for this long.
 const DUE_FOR: Span = Span::millis(2_000);
 
@@ -70,7 +70,8 @@ impl Stagger {
 
     /// At the end of a turn: decides what the next heartbeats say.
     pub(super) fn report(&mut self, context: &mut Context<'_>) {
-        let is_writing = context.wal.has_snapshot_under_way();
+        // A copy that comes in may take hours, and no commit waits for its receiver.
+        let is_writing = context.wal.has_snapshot_under_way() && !context.wal.receives_snapshot();
         self.due.take_if(|due| is_writing || context.now.mono.since(due.asked_at) >= DUE_FOR);
         context.peers.disk.snapshot = match self.due {
             _ if is_writing => SnapshotStage::Writing,

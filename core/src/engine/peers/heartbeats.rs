@@ -237,6 +237,7 @@ impl Heartbeats {
         let lost = heartbeat.published > received
             || restarted && Flaw::RestartClosesSubscribers.active(context.flaw);
         peer.received = received.max(heartbeat.published);
+        let newly_stalled = heartbeat.stalled && !peer.stalled;
         peer.stalled = heartbeat.stalled;
         peer.disk.note(heartbeat.disk, heartbeat.stalled, now, &context.config.timing);
         peer.hears = heartbeat.hears;
@@ -262,6 +263,8 @@ impl Heartbeats {
             partitions.each(context, |partition, context| partition.peer_restarted(from, context));
             context.lines.reset(from);
             self.greet(from, partitions, context);
+        } else if newly_stalled && !context.peers.may_lead(from) {
+            partitions.each(context, |partition, context| partition.peer_unfit(from, context));
         } else if heartbeat.stalled {
             partitions.each(context, |partition, _| partition.peer_stalled());
         }

@@ -99,12 +99,12 @@ impl Replica {
         let Snapshot { store, answers, config, stamp, .. } = snapshot;
         if force {
             if self.raft.log.term(index) != Some(term) || index > self.raft.commit() {
-                return;
+                return context.drop_apart(store);
             }
             self.lose_waiters(index, context);
         } else {
             if !overruled && !self.raft.snapshot_is_news(index, term, context.config.bug) {
-                return;
+                return context.drop_apart(store);
             }
             self.lose_waiters(index, context);
             // In an idle partition, no entry follows that would tell the later waiters.
@@ -233,6 +233,7 @@ impl Snapshots {
     fn abort_taking(&mut self, context: &mut Context<'_>) {
         if let Some(taking) = self.taking.take() {
             context.wal.abort_snapshot(taking.partition, &mut context.out.disk);
+            context.drop_apart(taking.snapshot.store);
         }
     }
 }

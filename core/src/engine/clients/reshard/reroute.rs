@@ -57,6 +57,8 @@ pub(super) fn go_on(router: &Router, partitions: &mut Partitions, context: &mut 
         let Request { origin, spec, args, keyspace, proto, .. } = stored.request(&mut buffer);
         let goes_on = match origin {
             _ if origin.ticket().is_none_or(|ticket| ticket.client == ENGINE) => false,
+            // The engine of the client has counted the subscription, and must not do so again.
+            _ if matches!(spec.scope, Scope::Subscribe(_) | Scope::Unsubscribe(_)) => false,
             Origin::Client(ticket) => {
                 let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
                 send_again(&asked, partition, router, partitions, context)
