@@ -121,8 +121,9 @@ impl Case<'_> {
             is_relied_on.then_some(Shortfall::Refilling)?
         };
         // The replicas of a new partition are empty, and have lost nothing.
-        let awaits_birth = row.is_new() && !ring.is_fixed() && shortfall == Shortfall::Refilling;
-        Some(if awaits_birth { Shortfall::Leaderless } else { shortfall })
+        let awaits_bootstrap =
+            row.is_new() && !ring.is_fixed() && shortfall == Shortfall::Refilling;
+        Some(if awaits_bootstrap { Shortfall::Leaderless } else { shortfall })
     }
 
     fn of_consensus(&self, view: &ReplicaView<'_>, row: Row<'_>) -> Option<Shortfall> {

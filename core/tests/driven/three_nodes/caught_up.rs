@@ -1,9 +1,9 @@
 //! The verdict on whether another node may stop, compared with what the replicas hold.
 
 use driftless_core::config::Limits;
-use driftless_core::engine::{Judge, Shortfall, Verdict};
+use driftless_core::engine::{Judge, Shortfall, Verdict, frames, kind_of_frame};
 use driftless_core::placement::KeyspaceSet;
-use driftless_core::{Index, PartitionId};
+use driftless_core::{Index, NodeId, PartitionId};
 
 use crate::three_nodes::three::{Files, MS, Three};
 
@@ -76,10 +76,20 @@ fn a_paused_follower_learns_that_it_lags_even_if_its_copy_does_not_come() {
     three.stop(away);
     write(&mut three, leader, "key", 200);
     three.nodes[away].misses = Some("InstallSnapshot(");
+    three.nodes[leader].sent.clear();
     three.go_on(away);
-    three.run(2 * SECOND);
-    let missed = held(&three, leader);
-    assert_eq!(verdict(&three, away).is_caught_up(), held(&three, away) >= missed);
+    for _ in 0..200 {
+        three.run(10 * MS);
+        // It also misses what is sent together with a chunk.
+        let is_chunk = |frame: &&[u8]| kind_of_frame(frame) == "InstallSnapshot";
+        for (_, bytes) in std::mem::take(&mut three.nodes[leader].sent) {
+            let (chunks, others): (Vec<_>, Vec<_>) = frames(&bytes).partition(is_chunk);
+            if !chunks.is_empty() && !others.is_empty() {
+                three.deliver(NodeId(leader as u32 + 1), away, others.concat());
+            }
+        }
+    }
+    assert_eq!(verdict(&three, away).shortfalls, [(ONLY, Shortfall::Lagging)]);
 }
 
 #[test]

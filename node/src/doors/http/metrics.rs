@@ -346,10 +346,10 @@ const FEED_ROWS: [FeedRow; 3] = [
     ("follower_left_bytes", "Bytes that a follower lacks of the partitions led here.", |it| {
         Some(it.left_bytes)
     }),
-    ("follower_left_seconds", "Time that a follower needs for them, while it gains.", |it| {
+    ("follower_left_seconds", "Time that a follower needs to catch up, while it gains.", |it| {
         it.seconds_left
     }),
-    ("follower_lacks_disk_bytes", "Disk that this node lacks to keep them.", |it| {
+    ("follower_lacks_disk_bytes", "Disk that this node lacks to feed a follower.", |it| {
         Some(it.lacks_disk_bytes)
     }),
 ];
