@@ -1,9 +1,10 @@
 //! One comparison, at the replica that learns (R11 to R13). No piece depends on a state of the
 //! source, but each says where the next one begins. So to hide a long round trip, the comparison
-//! splits into *lanes*, in each of which it asks for one piece after the other.
+//! splits into *sections*, in each of which it asks for one piece after the other.
 //!
-//! **Invariant: the lanes cover exactly the cells that are not compared yet, and a lane keeps its
-//! end while it keeps its position.** So no late piece reaches into the cells of another lane.
+//! **Invariant: the sections cover exactly the cells that are not compared yet, and a section keeps
+//! its end while it keeps its position.** So no late piece reaches into the cells of another
+//! section.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -25,8 +26,9 @@ use crate::message::Eventual;
 use crate::room::{Lack, Resource};
 use crate::time::Instant;
 
-/// The most lanes that ask at once. A source of an earlier release answers all of them in one turn.
-pub(super) const MOST_LANES: usize = 48;
+/// The most sections that ask at once. A source of an earlier release answers all of them in one
+/// turn.
+pub(super) const MOST_SECTIONS: usize = 48;
 
 /// A comparison with the replica that sent a summary.
 #[derive(Debug)]
@@ -35,7 +37,7 @@ pub(super) struct Comparison {
     number: u64,
     offer: Offer,
     /// In the order of their cells.
-    lanes: Vec<Lane>,
+    sections: Vec<Section>,
     /// How many of them ask: the first ones.
     width: usize,
     window: Window,
@@ -53,7 +55,7 @@ pub(super) struct Comparison {
 
 /// Some cells that are compared in their order.
 #[derive(Debug)]
-struct Lane {
+struct Section {
     rest: Range<Position>,
     ask_at: Instant,
     /// The first request for its next piece.
@@ -62,9 +64,9 @@ struct Lane {
     is_put_off: bool,
 }
 
-impl Lane {
+impl Section {
     fn new(rest: Range<Position>, ask_at: Instant) -> Self {
-        assert!(!rest.is_empty(), "a lane ends with its last cell");
+        assert!(!rest.is_empty(), "a section ends with its last cell");
         Self { rest, ask_at, asked: None, is_put_off: false }
     }
 }
@@ -76,7 +78,7 @@ impl Comparison {
         Self {
             number: context.chance.bits(),
             offer,
-            lanes: [Lane::new(Position::default()..Position::END, now)].into(),
+            sections: [Section::new(Position::default()..Position::END, now)].into(),
             width: 1,
             window: Window::default(),
             awaits_disk: false,
@@ -94,7 +96,7 @@ impl Comparison {
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        self.lanes.is_empty()
+        self.sections.is_empty()
     }
 
     pub(super) fn has_skipped(&self) -> bool {
@@ -107,7 +109,11 @@ impl Comparison {
     }
 
     pub(super) fn deadline(&self) -> Instant {
-        self.lanes.iter().take(self.width).map(|lane| lane.ask_at).fold(self.until, Instant::min)
+        self.sections
+            .iter()
+            .take(self.width)
+            .map(|section| section.ask_at)
+            .fold(self.until, Instant::min)
     }
 
     /// Asks for the next pieces if that is due, or asks again. A routine comparison gives a slow
@@ -122,8 +128,8 @@ impl Comparison {
         let (now, config) = (context.now.mono, context.config);
         let has_room = log.has_room(config.limits.snapshot_bytes);
         let resumes = self.awaits_disk && has_room;
-        let is_due = |lane: &Lane| lane.ask_at <= now || resumes && lane.is_put_off;
-        if !self.lanes.iter().take(self.width).any(is_due) {
+        let is_due = |section: &Section| section.ask_at <= now || resumes && section.is_put_off;
+        if !self.sections.iter().take(self.width).any(is_due) {
             return;
         }
         let pauses = planted!(self.offer.is_routine, config.bug, RepairPausesForDisk => true);
@@ -132,20 +138,25 @@ impl Comparison {
         let awaits_eviction = rooms.is_overfull()
             && rooms.lack(config.node, now, config.timing.patience)
                 == Some(Lack::ForNow(Resource::Memory));
-        if self.lanes.iter().take(self.width).any(|lane| is_due(lane) && lane.asked.is_some()) {
+        if self
+            .sections
+            .iter()
+            .take(self.width)
+            .any(|section| is_due(section) && section.asked.is_some())
+        {
             self.window.close();
             self.width = 1;
             // The others ask anew once the window has room for them.
-            self.lanes[1..].iter_mut().for_each(|lane| lane.asked = None);
+            self.sections[1..].iter_mut().for_each(|section| section.asked = None);
         }
         let (comparison, source) = (self.number, self.offer.head.actor);
         let (waits, mut bytes) = (!has_room || awaits_eviction, 0);
-        for lane in self.lanes.iter_mut().take(self.width).filter(|lane| is_due(lane)) {
-            (lane.ask_at, lane.is_put_off) = (self.window.resend_at(context), waits);
+        for section in self.sections.iter_mut().take(self.width).filter(|section| is_due(section)) {
+            (section.ask_at, section.is_put_off) = (self.window.resend_at(context), waits);
             if !waits {
-                lane.asked.get_or_insert(self.window.depart(now));
+                section.asked.get_or_insert(self.window.depart(now));
                 let mut ask = Vec::new();
-                crdt.ask_within(lane.rest.clone(), &mut ask);
+                crdt.ask_within(section.rest.clone(), &mut ask);
                 bytes += ask.len();
                 let message = Eventual::AskPiece { comparison, source, ask: &ask };
                 context.send_eventual(self.offer.from, id, message);
@@ -169,7 +180,7 @@ impl Comparison {
     }
 
     /// Takes a piece, and returns its entry for the log, which may be empty. Nothing changes if it
-    /// is malformed, or is not the next one of a lane.
+    /// is malformed, or is not the next one of a section.
     pub(super) fn take(
         &mut self,
         piece: &[u8],
@@ -179,7 +190,8 @@ impl Comparison {
     ) -> Result<Vec<u8>, Malformed> {
         let mut entry = Vec::new();
         let position = &start_of_piece(piece)?;
-        let Some(place) = self.lanes.iter().position(|lane| lane.rest.start == *position) else {
+        let Some(place) = self.sections.iter().position(|section| section.rest.start == *position)
+        else {
             return Ok(entry);
         };
         let taken = crdt.receive_piece(position, piece, &self.offer.seen, receiving, &mut entry)?;
@@ -195,25 +207,25 @@ impl Comparison {
         Ok(entry)
     }
 
-    /// A lane has got a piece of some `bytes`, which ends at `next`. The rest of it splits if the
-    /// window has room for more lanes.
+    /// A section has got a piece of some `bytes`, which ends at `next`. The rest of it splits if
+    /// the window has room for more sections.
     fn go_on(&mut self, place: usize, next: Position, bytes: usize, context: &mut Context<'_>) {
         let (now, config) = (context.now.mono, context.config);
-        let Lane { rest, asked, .. } = self.lanes.remove(place);
+        let Section { rest, asked, .. } = self.sections.remove(place);
         asked.inspect(|departure| self.window.arrive(*departure, bytes, now));
         let usual = bytes.max(config.limits.chunk_bytes);
-        self.width = self.window.pieces(usual, context).min(MOST_LANES);
+        self.width = self.window.pieces(usual, context).min(MOST_SECTIONS);
         let mut ask_at = context.pace(bytes);
         self.until = ask_at.max(now).plus(config.timing.patience);
         if next >= rest.end {
             return;
         }
-        let parts = self.width.saturating_sub(self.lanes.len());
+        let parts = self.width.saturating_sub(self.sections.len());
         let mut starts = [next].into_iter().chain(next.splits(rest.end, parts)).peekable();
         for place in place.. {
             let Some(start) = starts.next() else { break };
             let end = starts.peek().copied().unwrap_or(rest.end);
-            self.lanes.insert(place, Lane::new(start..end, ask_at));
+            self.sections.insert(place, Section::new(start..end, ask_at));
             if end < rest.end {
                 ask_at = context.pace(bytes);
             }

@@ -8,14 +8,14 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::dots::Actor;
-use crate::eventual::comparison::MOST_LANES;
+use crate::eventual::comparison::MOST_SECTIONS;
 use crate::ids::NodeId;
 use crate::message::Eventual;
 
 /// The requests and pieces that a partition handles in a turn.
 const IN_A_TURN: usize = 2;
 /// The most that wait: those of its own comparison, and of three others.
-const MOST_WAITING: usize = 4 * MOST_LANES;
+const MOST_WAITING: usize = 4 * MOST_SECTIONS;
 
 /// The requests and pieces that wait for a later turn.
 #[derive(Debug, Default)]
