@@ -480,8 +480,8 @@ impl DiskSettings {
         self.hiccups = self.hiccups - self.hiccup_rate() + rate.min(10_000);
     }
 
-    /// The extra time of each sync of a snapshot. Unless it is 0, the disk has the threads of a node:
-    /// syncs overlap, and a running engine may read files.
+    /// The extra time of each sync of a snapshot. Unless it is 0, the disk has the threads of a
+    /// node: syncs overlap, and a running engine may read files.
     pub(crate) fn snapshot_sync(&self) -> Time {
         self.hiccups / Self::PACKED * 1_000
     }

@@ -112,7 +112,8 @@ impl Case<'_> {
         let is_settled = row.voters().contains(&self.me) && (!row.is_new() || ring.is_fixed());
         let is_relied_on = is_settled || self.is_starting;
         let shortfall = if ring.is_eventual(id) {
-            self.of_eventual(id, row).filter(|_| is_relied_on)?
+            let unsure = self.is_unsure(row).then_some(Shortfall::Lagging);
+            self.of_eventual(id, row).or(unsure).filter(|_| is_relied_on)?
         } else if let Some(view) = self.engine.view(id) {
             // The log learns of a new voter before the ring does.
             let votes = !view.damaged && !row.is_new() && view.config.is_voter(self.me);
@@ -144,7 +145,13 @@ impl Case<'_> {
         }
         // The commit index of a new leader may be far too low, until it has committed an entry.
         let works = (view.commits() && view.has_caught_up()) || view.is_in_handover();
-        (!works).then_some(Shortfall::Leaderless)
+        (!works || self.is_unsure(row)).then_some(Shortfall::Leaderless)
+    }
+
+    /// Whether the other replicas may have gone on while this process was paused.
+    fn is_unsure(&self, row: Row<'_>) -> bool {
+        self.engine.heartbeats.has_just_resumed(self.engine.shared.now.mono)
+            && row.nodes().any(|node| node != self.me)
     }
 
     fn of_eventual(&self, id: PartitionId, row: Row<'_>) -> Option<Shortfall> {

@@ -76,8 +76,8 @@ impl Engine {
 }
 
 impl Turn<'_> {
-    /// The answer to a [`DiskRead`](crate::extra::DiskRead). After an error, `bytes` is what could be
-    /// read, perhaps nothing. The engine checks them, and never stops because of them.
+    /// The answer to a [`DiskRead`](crate::extra::DiskRead). After an error, `bytes` is what could
+    /// be read, perhaps nothing. The engine checks them, and never stops because of them.
     pub fn disk_read(&mut self, token: ReadToken, bytes: &[u8]) {
         if let Engine { shared, partitions, failed: false, .. } = &mut *self.engine {
             partitions.on_read(token, bytes, &mut shared.context(self.out));

@@ -182,7 +182,7 @@ impl Engine {
         if core::mem::replace(&mut self.clock_ahead, ahead) != ahead {
             out.events.push(Event::ClockAhead { ahead, wall: now.wall });
         }
-        heartbeats.begin_turn(self.wake, now.mono, now.wall, timing.heartbeat_every);
+        heartbeats.begin_turn(self.wake, now.mono, now.wall, timing);
         let first = !core::mem::replace(&mut self.started, true);
         Turn::begin(self, out, first)
     }

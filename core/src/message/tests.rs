@@ -47,8 +47,8 @@ fn messages_between_engines_come_back() {
         knows: Life(4),
         stalled: true,
         disk: Some(crate::peers::DiskReport {
-            last_sync: crate::time::Span::millis(1_300),
-            waiting: crate::time::Span::millis(20),
+            last_sync: Span::millis(1_300),
+            waiting: Span::millis(20),
             snapshot: crate::peers::SnapshotStage::Due,
         }),
         users: true,

@@ -108,7 +108,7 @@ mod tests {
         let held = |ms: u64| (2 * (ms - 10_000)).min(ms);
         let close: Vec<_> = close_at(held).collect();
         assert!(close.iter().all(|ms| ms - held(*ms) < 700), "from {} ms on", close[0]);
-        assert!(close.ends_with(&Vec::from_iter(20_000..30_000)));
+        assert!(close.ends_with(&(20_000..30_000).collect::<Vec<_>>()));
     }
 
     #[test]

@@ -279,7 +279,7 @@ impl Replica {
             }
             Message::InstallSnapshot(chunk) => self.on_chunk(from, chunk, context)?,
             Message::InstallSnapshotReply(taken) => {
-                self.feeds.on_reply(from, taken, context.now.mono)
+                self.feeds.on_reply(from, taken, context.now.mono);
             }
             Message::TimeoutNow { term, last, .. } => {
                 raft.on_timeout_now(from, *term, *last, &mut context.raft());

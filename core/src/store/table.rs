@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use crate::ids::Keyspace;
 use crate::store::Version;
-use crate::store::collection::{Collection, Edit, Layout};
+use crate::store::collection::{Collection, Edit, Items, Layout};
 use crate::store::content::{Body, Content, Kind};
 use crate::store::deadline::Deadline;
 use crate::store::hash::Hasher;
@@ -331,7 +331,7 @@ impl Table {
     pub(super) fn overdue_hashes(&self, now: Deadline) -> impl Iterator<Item = usize> {
         let hashes = self.deadlines[FIELDS].range(..=(now, u64::MAX));
         let entries = hashes.flat_map(|&ended| self.sharing(FIELDS, ended));
-        entries.map(|entry| entry.to_value().items(Kind::Hash).map_or(1, |fields| fields.len()))
+        entries.map(|entry| entry.to_value().items(Kind::Hash).map_or(1, Items::len))
     }
 
     /// The first entry, by its key, among those with this deadline and hash. Either the key has

@@ -15,6 +15,7 @@ mod peers;
 mod pieces;
 mod rdb_transfer;
 mod recover;
+mod reporting;
 mod requests;
 
 use std::collections::BTreeSet;
@@ -30,7 +31,7 @@ use driftless_core::{
     Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs, Span,
 };
 use driftless_recording::{Input, Recorder};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::Sleep;
 
 pub(crate) use recover::{explain, recover_recorded};
@@ -51,7 +52,7 @@ use crate::memory::HeapWatch;
 use crate::net::{self, Listener};
 use crate::passwords::Passwords;
 use crate::runtime_settings::RuntimeSettings;
-use crate::status::{self, NodeStatus};
+use crate::status::NodeStatus;
 use acceptor::Acceptor;
 use arena::Arena;
 use batching::Batching;
@@ -139,6 +140,7 @@ pub(crate) async fn drive_recorded(
             driver.update_status(now);
             driver.check_memory()?;
         }
+        driver.refresh_status();
         if let Some(error) = driver.disk_error.take() {
             return Err(NodeError::Disk { engine: driver.id.0, problem: error });
         }
@@ -195,6 +197,8 @@ struct Driver {
     /// When the status may be updated next, and whether it is out of date.
     status_due: Moment,
     status_stale: bool,
+    /// Those who wait for the status as it is now.
+    refreshes: Vec<oneshot::Sender<()>>,
     /// Changes of partitions that the log does not have yet.
     changes: PartitionChanges,
     /// Nodes that have left the cluster.
@@ -255,6 +259,7 @@ impl Driver {
             status: parts.status,
             status_due: Moment(0),
             status_stale: true,
+            refreshes: Vec::new(),
             changes: PartitionChanges::default(),
             left: BTreeSet::new(),
             busy: Span(0),
@@ -395,11 +400,7 @@ impl Driver {
                     self.clients.open(client, self.inbox.ready_queue());
                 }
                 Note::Saves(saves) => self.inputs.saves = Some(saves),
-                Note::RefreshStatus(shown) => {
-                    self.status.update_engine(self.id, &self.engine, self.disk.syncs());
-                    // The receiver may be gone.
-                    let _ = shown.send(());
-                }
+                Note::RefreshStatus(shown) => self.refreshes.push(shown),
                 Note::Retire { now } => {
                     self.inputs.retire = Some(if now { Span(0) } else { RETIRE });
                 }
@@ -555,16 +556,6 @@ impl Driver {
             events::report_extra(event, &self.status);
         }
         self.changes.report_in_time(self.id, now, &self.status);
-    }
-
-    fn update_status(&mut self, now: Now) {
-        self.status.publish_changes(&self.engine);
-        self.status_stale |= !self.engine.finished().is_empty();
-        if self.status_stale && now.mono >= self.status_due {
-            self.status_stale = false;
-            self.status_due = now.mono.plus(status::UPDATE_EVERY);
-            self.status.update_engine(self.id, &self.engine, self.disk.syncs());
-        }
     }
 
     /// Without leaderships, the engine takes no more commands and answers those that it has. A

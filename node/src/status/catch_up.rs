@@ -44,7 +44,9 @@ impl CatchUp {
         let verdicts: Vec<_> = self.0.iter().map(|it| lock(it).verdict.clone()).collect();
         let count = |wanted: Shortfall| {
             let all = verdicts.iter().flat_map(|verdict| &verdict.shortfalls);
-            all.filter(|(_, shortfall)| *shortfall == wanted).count() as u64
+            let ids: Vec<_> = all.filter(|(_, it)| *it == wanted).map(|(id, _)| *id).collect();
+            // Users do not count the partition of the ring, unless it is the only one to blame.
+            (ids.len() - usize::from(ids.len() > 1 && ids.contains(&PartitionId::RING))) as u64
         };
         CatchUpFacts {
             caught_up: verdicts.iter().all(Verdict::is_caught_up),

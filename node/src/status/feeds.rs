@@ -70,7 +70,8 @@ impl Forecast {
         let peak = samples.iter().rev().max_by_key(|it| it.left_bytes)?;
         let gained = peak.left_bytes.checked_sub(now.left_bytes).filter(|bytes| *bytes > 0)?;
         let took = Some(now.at - peak.at).filter(|took| *took >= SAMPLE_EVERY)?;
-        Some((took.as_secs_f64() * now.left_bytes as f64 / gained as f64).ceil() as u64)
+        let millis = took.as_millis() * u128::from(now.left_bytes) / u128::from(gained);
+        u64::try_from(millis.div_ceil(1_000)).ok()
     }
 }
 

@@ -1,6 +1,7 @@
 //! The thread that reads files for a running engine. A bad read returns nothing, too little, wrong
 //! bits, or the bytes of another place.
 
+use driftless_core::FileId;
 use driftless_core::extra::{DiskRead, ExtraEvent};
 use driftless_core::rng::Chance;
 
@@ -24,6 +25,8 @@ pub(crate) struct Reader {
     /// Whether a read has gone wrong, and whether the next one has to.
     has_failed: bool,
     pub(crate) fails_next: bool,
+    /// The snapshots that the engine has found unreadable. Each ends a copy.
+    pub(crate) bad_snapshots: u64,
 }
 
 impl Context<'_> {
@@ -32,7 +35,9 @@ impl Context<'_> {
         let Some(engine) = &self.machines.nodes[node].threads[thread].engine else { return };
         let extra = engine.extra_outputs();
         let (read, events) = (extra.read, extra.events.clone());
-        events.iter().for_each(|event| self.note_feed(node, thread, event));
+        for event in &events {
+            self.note_feed(node, thread, event);
+        }
         let Some(read) = read else { return };
         self.hash.number(tag::READ, read.offset);
         let (machine, settings) = (&mut self.machines.nodes[node], &self.options.disk);
@@ -88,6 +93,8 @@ impl Context<'_> {
                     let what = format!("node {name} cannot read a good file; {file:?} at {offset}");
                     self.report_violation(catches_up::NAME, what);
                 }
+                let reader = &mut self.machines.nodes[node].threads[thread].reader;
+                reader.bad_snapshots += u64::from(!matches!(file, FileId::Segment(_)));
             }
             _ => {}
         }

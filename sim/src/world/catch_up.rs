@@ -107,7 +107,7 @@ impl Trial {
             world.damage_disk(node, Damage::Wiped);
         }
         self.write(world, missed)?;
-        let (copies, begun) = (world.turns.copies, world.now());
+        let (copies, begun) = (world.copies_of_good_files(), world.now());
         world.start(node);
         // The link gains on the writes, except in pauses. A copy may be a quarter of the keys old.
         let needed = lacked * 5 / 4 * self.every / (LINK_PART * 3 / 4 - 1);
@@ -122,7 +122,10 @@ impl Trial {
                 pauses_at = world.now() + BETWEEN_PAUSES;
             }
         }
-        let (copies, held) = (world.turns.copies - copies, self.partitions(world).len() as u64);
+        let (copies, held) = (
+            world.copies_of_good_files().saturating_sub(copies),
+            self.partitions(world).len() as u64,
+        );
         let most = if absence == Absence::Short { 0 } else { held };
         Rare::CaughtUpByCopy.count_if(copies > 0);
         if copies > most {
@@ -194,5 +197,13 @@ impl Trial {
     fn partitions(&self, world: &World) -> Vec<PartitionId> {
         let (ring, node) = (world.machines.rings.newest(), NodeId(self.node as u32 + 1));
         world.partitions().filter(|id| ring.row(*id).voters().contains(&node)).collect()
+    }
+}
+
+impl World {
+    /// The copies that leaders have begun, without those whose file turned out to be unreadable.
+    fn copies_of_good_files(&self) -> u64 {
+        let threads = self.machines.nodes.iter().flat_map(|node| &node.threads);
+        self.turns.copies.saturating_sub(threads.map(|it| it.reader.bad_snapshots).sum())
     }
 }

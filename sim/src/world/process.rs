@@ -81,8 +81,7 @@ impl World {
             state.disk.skip_syncs();
         }
         let listing = state.disk.written_listing();
-        let seed = Seed::from_number(number);
-        let limits = &self.options.limits;
+        let (seed, limits) = (Seed::from_number(number), &self.options.limits);
         let mut extra = ExtraConfig::default();
         extra.budget = within_budget::limit(within_budget::of_process(limits), limits);
         extra.syncs_overlap = self.options.disk.snapshot_sync() > 0;

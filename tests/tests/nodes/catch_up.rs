@@ -40,7 +40,7 @@ fn await_follower(cluster: &Cluster, (leader, follower): (usize, usize), round: 
     cmd("READONLY").exec(&mut client).unwrap();
     for key in 0..40 {
         until("the follower has the last value", || {
-            client.get::<_, Vec<u8>>(key).ok().filter(|value| *value == [round; VALUE_BYTES])
+            client.get::<_, Vec<u8>>(key).ok().filter(|value| *value == vec![round; VALUE_BYTES])
         });
     }
 }

@@ -55,7 +55,7 @@ impl Clients {
                 Some(Sender::Unanswered) => {}
                 Some(Sender::ReshardPause) => resharding.take_count(ticket, &reply),
                 Some(Sender::Copier(source)) => {
-                    resharding.take_import(source, ticket, &reply, context.now.mono)
+                    resharding.take_import(source, ticket, &reply, context.now.mono);
                 }
             }
         }

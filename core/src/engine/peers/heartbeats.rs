@@ -3,7 +3,7 @@
 
 use core::hint::cold_path;
 
-use crate::config::{Flaw, Fsync};
+use crate::config::{Flaw, Fsync, Timing};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::partitions::leads::LeadSums;
@@ -26,6 +26,8 @@ pub(in crate::engine) struct Heartbeats {
     /// After a late turn, the engine first reads the messages that have arrived. No node counts as
     /// silent before this time.
     reads_until: Option<Instant>,
+    /// After a pause of the process, what it knows of others may be outdated until this time.
+    unsure_until: Instant,
     /// This node's own wall clock, for its heartbeats.
     wall: WallTime,
 }
@@ -33,7 +35,8 @@ pub(in crate::engine) struct Heartbeats {
 impl Heartbeats {
     pub(in crate::engine) fn new(wall: WallTime) -> Self {
         let (leads, zero) = (LeadSums::default(), Instant(0));
-        Self { leads, has_new_contact: false, next: zero, silence: zero, reads_until: None, wall }
+        let (next, silence, unsure_until) = (zero, zero, zero);
+        Self { leads, has_new_contact: false, next, silence, reads_until: None, unsure_until, wall }
     }
 
     /// Makes a heartbeat due at once, for a new process or a new ring.
@@ -48,12 +51,21 @@ impl Heartbeats {
         due: Instant,
         now: Instant,
         wall: WallTime,
-        every: Span,
+        timing: &Timing,
     ) {
         self.wall = wall;
+        let every = timing.heartbeat_every;
+        if now.since(due) >= timing.election_timeout {
+            self.unsure_until = now.plus(Span(2 * timing.election_timeout.0));
+        }
         if self.reads_until.is_none() && now.since(due) >= every {
             self.reads_until = Some(now.plus(every));
         }
+    }
+
+    /// Whether the process was paused lately, so that others may not have told it what it missed.
+    pub(in crate::engine) fn has_just_resumed(&self, now: Instant) -> bool {
+        now < self.unsure_until
     }
 
     /// The first moment from `at` on at which silence counts.

@@ -48,7 +48,8 @@ fn spares_disk(raft: &Raft, context: &Context<'_>) -> bool {
         && !is_needed(raft, context)
 }
 
-/// Whether the other voters cannot commit by themselves: too few run, or they seem to hold back too.
+/// Whether the other voters cannot commit by themselves: too few run, or they seem to hold back
+/// too.
 fn is_needed(raft: &Raft, context: &Context<'_>) -> bool {
     let stands = raft.commit_age(context.now.mono) >= context.config.timing.resend_every;
     let holds_back = |node| stands && Some(node) != raft.leader() && has_long_log(node, context);

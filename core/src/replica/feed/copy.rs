@@ -1,7 +1,7 @@
 //! Sends a follower all keys, chunk by chunk.
 //!
-//! **Invariant: a copy holds each chunk until the follower has taken it.** So it goes on there after
-//! any silence.
+//! **Invariant: a copy holds each chunk until the follower has taken it.** So it goes on there
+//! after any silence.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -209,8 +209,8 @@ impl Copy {
         if self.is_sent() { self.in_flight } else { rest.max(self.in_flight) }
     }
 
-    /// Goes back to the first chunk that is not taken, if the follower has been silent for too long.
-    /// More bytes on their way take longer.
+    /// Goes back to the first chunk that is not taken, if the follower has been silent for too
+    /// long. More bytes on their way take longer.
     fn repeat_if_due(&mut self, raft: &Raft, flow: &mut Flow, context: &mut Context<'_>) {
         let (node, config, now) = (self.to.node, context.config, context.now.mono);
         let way = config.way_of(self.in_flight + context.peers.unsent(node) as u64);

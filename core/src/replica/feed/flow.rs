@@ -13,8 +13,8 @@ const LOOK_PART: u64 = 16;
 /// The window and the pace of a feed.
 ///
 /// **Invariant: the bytes in flight are about those that the follower takes in one period**, which
-/// is [`resend_every`](crate::config::Timing). So a window grows until it fills any link whose round
-/// trip is shorter than that, and nothing else waits longer behind it.
+/// is [`resend_every`](crate::config::Timing). So a window grows until it fills any link whose
+/// round trip is shorter than that, and nothing else waits longer behind it.
 #[derive(Debug)]
 pub(super) struct Flow {
     /// The bytes that the follower has taken: in all, in this period, and in the one before.

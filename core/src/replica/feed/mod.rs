@@ -28,7 +28,8 @@ use flow::Flow;
 use log::LogFeed;
 use source::Source;
 
-/// A silent follower keeps its feed for this many [`resend_every`](crate::config::Timing): a minute.
+/// A silent follower keeps its feed for this many [`resend_every`](crate::config::Timing): a
+/// minute.
 const PATIENCE: u64 = 240;
 /// A log of this many [`log_bytes`](crate::config::Limits) is cheap, however few the keys are.
 const CHEAP_LOGS: u64 = 4;
@@ -209,9 +210,8 @@ impl Feeds {
         let waits = |feed: &Feed| {
             let has_copied =
                 planted!(feed.has_copied, context.config.bug, LogDroppedAfterSnapshot => false);
-            !feed.uses_files
-                && (has_copied || feed.copy.is_some())
-                && feed.is_present(context.peers)
+            let is_copying = feed.copy.is_some() && feed.flow.taken_bytes() > 0;
+            !feed.uses_files && (has_copied || is_copying) && feed.is_present(context.peers)
         };
         if self.list.iter().any(waits) {
             most.saturating_mul(CHEAP_LOGS).max(store.live_memory() as u64)
@@ -326,7 +326,8 @@ impl Feed {
             && (copy.is_repair() || behind <= 2 * cheap_log(store, context.config));
         let end = copy.end(follower, raft, context).or((!is_of_use).then_some(End::GivenUp));
         let Some(end) = end else { return };
-        // A probe tells whether the follower has the copy. Without the log behind it, that is no help.
+        // A probe tells whether the follower has the copy. Without the log behind it, that is no
+        // help.
         if follower.state == State::Snapshot && !copy.is_repair() && end != End::Removed {
             raft.snapshot_over(node, context.now.mono);
             self.flow.wake_at(context.now.mono);

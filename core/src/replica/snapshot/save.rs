@@ -73,8 +73,8 @@ impl Snapshots {
     }
 }
 
-/// Whether the disk can hold a new snapshot of `data` bytes. A write that fails would stop the node,
-/// and then no client could delete a key.
+/// Whether the disk can hold a new snapshot of `data` bytes. A write that fails would stop the
+/// node, and then no client could delete a key.
 pub(crate) fn has_room_on_disk(data: u64, context: &Context<'_>) -> bool {
     let Some(room) = context.peers.rooms.of(context.config.node) else { return true };
     let free = room.disk.saturating_sub(room.used.files());

@@ -18,8 +18,8 @@ use crate::replica::state::Snapshot;
 use crate::store::Store;
 use crate::time::{Instant, Span};
 
-/// The periods of [`Silence`] after which a snapshot is given up: over a minute in all, or a few in a
-/// row while its sender is in reach. That leader has then given it up itself.
+/// The periods of [`Silence`] after which a snapshot is given up: over a minute in all, or a few in
+/// a row while its sender is in reach. That leader has then given it up itself.
 const MOST_PERIODS: u32 = 48;
 const MOST_PERIODS_IN_REACH: u32 = 4;
 

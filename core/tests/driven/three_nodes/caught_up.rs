@@ -59,9 +59,9 @@ fn a_follower_that_returns_is_caught_up_only_with_what_it_has_missed() {
             if restarts {
                 three.start(away);
             } else {
-                // A process that was paused knows nothing of that before it hears its leader.
+                // Its first turn shows a paused process that it may have missed writes.
                 three.go_on(away);
-                three.run_while(SECOND, |three| verdict(three, away).is_caught_up());
+                three.turn(away, |_| ());
             }
             await_caught_up(&mut three, away);
             assert!(held(&three, away) >= missed, "{log_bytes} bytes, restarts: {restarts}");

@@ -199,7 +199,7 @@ fn back_up(deaf_after: Option<usize>) -> u64 {
 
 #[test]
 fn a_backup_through_a_follower_has_many_pages_on_their_way() {
-    let round_trips = [None, Some(20)].map(|deaf_after| back_up(deaf_after));
+    let round_trips = [None, Some(20)].map(back_up);
     assert!(round_trips[0] <= 8 && round_trips[1] <= 16, "{round_trips:?}");
 }
 

@@ -1,5 +1,5 @@
-//! **`CatchesUp`**: a replica whose disk and link are faster than the writes catches up while they go
-//! on, through short pauses, and costs the majority no error.
+//! **`CatchesUp`**: a replica whose disk and link are faster than the writes catches up while they
+//! go on, through short pauses, and costs the majority no error.
 //!
 //! `world` takes a node away, and lets it return under steady writes. Every disk is as small as the
 //! checklist allows. Then:

@@ -66,7 +66,9 @@ fn a_replica_that_moves_to_a_node_does_not_take_it_out_of_service() {
     let gateway = cluster.join(&["--role", "gateway"]);
     let other = cluster.join(&[]);
     ring::settled(&cluster, 0);
-    [0, gateway, other].into_iter().for_each(|at| cluster.await_caught_up(at));
+    for at in [0, gateway, other] {
+        cluster.await_caught_up(at);
+    }
     ring::change(&cluster, &["set", "factor", "1"]);
     let epoch = ring::begin(&cluster, &["drain", "1"]);
     until("the partitions have moved", || {
