@@ -118,7 +118,10 @@ impl Wal {
         let disk = if self.begun { disk } else { &mut self.deferred };
         let (mut snapshot, unsynced, synced) =
             match self.open.remove(&partition).expect("a snapshot is in progress") {
-                OpenSnapshot::Writing(writer) => (writer.end(disk), writer.unsynced(), false),
+                OpenSnapshot::Writing(writer) => {
+                    let (synced, file) = (writer.written() - writer.unsynced(), writer.end(disk));
+                    (file, file.bytes - synced, false)
+                }
                 OpenSnapshot::OnDisk(snapshot) => (snapshot, 0, true),
             };
         snapshot.vote_floor = self.partition(partition).vote_floor;
