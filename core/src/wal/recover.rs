@@ -34,8 +34,6 @@ pub struct WalRecovery {
     pub(crate) synced_end: Option<SyncedEnd>,
     /// Segments on disk and their sizes, oldest first.
     segments: Vec<(u64, u64)>,
-    /// Those that the last header no longer needs. They may have been kept for a follower.
-    leftovers: Vec<FileId>,
     snapshots: BTreeSet<FileId>,
     /// The number of segments, from the oldest, that the search for the last header has not read
     /// yet.
@@ -111,7 +109,6 @@ impl WalRecovery {
             listed_holes: Vec::new(),
             ends: BTreeMap::new(),
             segments,
-            leftovers: Vec::new(),
             snapshots,
             fed: 0,
             to_read: Vec::new(),
@@ -290,7 +287,7 @@ impl WalRecovery {
         let new_damage = self.new_damage.unwrap_or_else(|| self.apply_damage());
         let may_be_lost = begin.peers && self.known.life == Life(0);
         let may_be_lost = planted!(may_be_lost, self.bug, LostDiskIsNew => false);
-        let mut unused_files = core::mem::take(&mut self.leftovers);
+        let mut unused_files = Vec::new();
         if !new_damage {
             // After new damage, snapshots without a record stay: damage may have destroyed the
             // record.
@@ -357,8 +354,6 @@ impl WalRecovery {
     /// Uses the last valid header.
     fn use_header(&mut self, segment: u64, header: Header) {
         (self.unsearched, self.last_header) = (0, (segment, header.previous.segment));
-        let old = self.segments.extract_if(.., |(number, _)| *number < header.oldest.min(segment));
-        self.leftovers = old.map(|(number, _)| FileId::Segment(number)).collect();
         self.listed_holes = header.holes;
         self.ends = header.ends.into_iter().collect();
     }

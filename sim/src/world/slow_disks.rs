@@ -19,7 +19,6 @@ use crate::world::World;
 use crate::world::process::Stop;
 
 /// The name in violations.
-const NAME: &str = "SlowIsNotDead";
 
 /// The syncs of a write: its own, and one that was under way.
 const WRITE_SYNCS: u64 = 2;
@@ -55,7 +54,7 @@ impl World {
         let mut trouble = SlowDisks { world: self, partition, client, sync };
         if let Err(what) = trouble.play() {
             let what = format!("partition {}: {what}; a sync takes {ms} ms", partition.0);
-            self.report_violation(NAME, what);
+            self.report_violation("SlowIsNotDead", what);
         }
         clients!(self).disconnect_client(client);
         for node in 0..self.machines.nodes.len() {

@@ -106,7 +106,13 @@ impl Cluster {
     /// Lines about one node.
     fn act(&mut self, verb: &str, node: NodeId, rest: &[&str]) -> Played {
         match (verb, rest) {
-            ("campaign", []) => self.turn(node, |it| it.turn(Raft::campaign)),
+            ("campaign", []) => self.turn(node, |it| {
+                it.turn(|raft, context| {
+                    // The wait for other votes is over, although the clock of a story stands still.
+                    raft.electing.voted_at = None;
+                    raft.campaign(context);
+                })
+            }),
             ("propose", [text]) => self.turn(node, |it| {
                 it.turn(|raft, context| {
                     raft.propose(text.as_bytes(), context);
