@@ -18,8 +18,6 @@ use crate::rare::Rare;
 use crate::world::World;
 use crate::world::process::Stop;
 
-/// The name in violations.
-
 /// The syncs of a write: its own, and one that was under way.
 const WRITE_SYNCS: u64 = 2;
 /// Those of a split vote and another election. Candidates sync first, and then their voters.
