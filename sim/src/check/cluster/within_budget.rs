@@ -52,7 +52,8 @@ pub(crate) fn booked(books: &Books) -> usize {
 
 /// What is wrong with these books, or with the most bytes of replies that they have ever shown.
 pub(crate) fn judge_books(node: usize, books: &Books) -> Option<String> {
-    judge(node, booked(books).max(books.most_held(Holder::Replies)))
+    let what = judge(node, booked(books).max(books.most_held(Holder::Replies)))?;
+    Some(format!("{what}; {:?}", HOLDERS.map(|holder| (holder, books.held(holder)))))
 }
 
 /// What is wrong if the clients of an engine hold these bytes.

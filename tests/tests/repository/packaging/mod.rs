@@ -204,7 +204,7 @@ fn the_health_check_of_the_image_works() {
         let mut check = health_check(port);
         check.env("DRIFTLESS_PASSWORD", password).output().expect("it starts").status.success()
     };
-    assert!(well("secret"));
+    until("the node serves", || well("secret").then_some(()));
     assert!(!well("another"));
     cluster.kill(0);
     assert!(!well("secret"));
