@@ -550,7 +550,7 @@ impl Outbox {
             if let Some((spec, change)) = self.queue.subscription(overdue) {
                 repeat_latest_change(id, spec, &change, self, context);
             }
-            let origin = self.queue.finish(overdue).expect("only what is not done is overdue");
+            let origin = self.queue.give_up(overdue).expect("only what is not done is overdue");
             let why = replica.map_or(NO_LEADER, |it| why_no_leader(&it.raft, context.peers));
             context.answer(id, origin, proto, |reply| reply.error(why));
         }

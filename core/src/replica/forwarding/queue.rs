@@ -477,6 +477,17 @@ impl Queue {
         None
     }
 
+    /// Finishes an overdue command. Its place may stay for long behind a write in doubt, and the
+    /// engine repeats its own commands. So their bytes go at once; only those of clients are read
+    /// again, to keep their order.
+    pub(super) fn give_up(&mut self, id: u64) -> Option<Origin> {
+        let item = self.items.get_mut(id.checked_sub(self.first)? as usize)?;
+        if item.origin.client().is_none() {
+            self.bytes -= core::mem::take(&mut item.args).len();
+        }
+        self.finish(id)
+    }
+
     /// The row and the arguments of a command, if it reports a change of subscribers.
     pub(super) fn subscription(&self, id: u64) -> Option<(&'static Spec, Vec<u8>)> {
         let item = self.item(id).filter(|item| matches!(item.spec.scope, Scope::Subscribe(_)))?;

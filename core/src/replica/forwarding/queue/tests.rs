@@ -122,6 +122,18 @@ fn finished_commands_leave_in_order_and_are_settled_once() {
 }
 
 #[test]
+fn a_command_of_the_engine_that_is_given_up_behind_a_write_in_doubt_holds_no_bytes() {
+    let mut queue = queue("w");
+    send(&mut queue, 1, 1);
+    let of_write = queue.bytes();
+    push(&mut queue, &[b"GET", &[b'k'; 1_000]]);
+    queue.items[1].origin = Origin::None;
+    assert_eq!(queue.next_overdue(Instant(9)).map(|(id, _)| id), Some(1));
+    assert!(queue.give_up(1).is_some());
+    assert_eq!((queue.len(), queue.bytes()), (2, of_write));
+}
+
+#[test]
 fn overdue_commands_fail_unless_a_leader_may_have_taken_them() {
     let mut queue = queue("wrww");
     send(&mut queue, 1, 3);
