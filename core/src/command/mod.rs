@@ -33,6 +33,7 @@ mod hashes;
 mod hyperloglog;
 mod import;
 mod inspect;
+mod key_range;
 mod keys;
 mod keyspaces;
 mod lists;
@@ -91,6 +92,7 @@ pub use evict::encode_evict;
 pub(crate) use flush::{has_flush, is_flush};
 pub(crate) use guard::{Guard, broken_guard};
 pub use import::{Import, Imported, RING_IMPORT};
+pub(crate) use key_range::{KEYRANGE, KEYRANGE_STEP, RangeQuery};
 pub(crate) use keyspaces::{
     MOVE, MOVE_APART, SWAP_APART, SWAPDB, crosses_keyspaces, keyspaces_of, swaps_apart,
 };

@@ -4,6 +4,7 @@
 //! engine can send it. Nodes know it from the level of release 0.4 on.
 
 use crate::command::across::CALLS_RO;
+use crate::command::key_range::KEYRANGE_STEP;
 use crate::command::run::{Done, Reading, Run, Stop, View};
 use crate::command::scripts::{FUNCTION_VIA, is_via};
 use crate::command::spec::Spec;
@@ -33,11 +34,11 @@ pub(crate) static EXEC_RO: Spec = Spec {
 pub(crate) fn resolve_sent(args: &Args<'_>) -> Result<&'static Spec, Unresolved> {
     resolve(args).or_else(|unresolved| match args.get(0) {
         Some(NAME) if Transaction::parse(args).is_ok_and(|it| it.only_reads()) => Ok(&EXEC_RO),
-        Some(name) if name == CALLS_RO.name.as_bytes() && CALLS_RO.accepts(args.len()) => {
-            Ok(&CALLS_RO)
-        }
         _ if is_via(args) => Ok(&FUNCTION_VIA),
-        _ => Err(unresolved),
+        name => [&CALLS_RO, &KEYRANGE_STEP]
+            .into_iter()
+            .find(|row| name == Some(row.name.as_bytes()) && row.accepts(args.len()))
+            .ok_or(unresolved),
     })
 }
 

@@ -18,7 +18,9 @@ use crate::command::spec::{Argument, Spec};
 use crate::command::table::CommandId;
 use crate::ids::{Key, Keyspace, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
-use crate::ring::{Ack, Change, Kind, Level, MIGRATION, Migration, Ring, Setting, State};
+use crate::ring::{
+    Ack, Change, Kind, Level, MIGRATION, Migration, Ring, Setting, State, VIRTUAL_NODES,
+};
 use crate::store::Store;
 
 /// The command by which the leader of partition 0 changes the ring. Nobody else may send it.
@@ -206,6 +208,7 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         ("grace-s", settings.grace_s.into()),
         ("move-mb", settings.move_mb.into()),
         ("level", ring.level().0.into()),
+        (VIRTUAL_NODES, ring.virtual_nodes().into()),
     ];
     let list = |nodes: &[NodeId]| {
         nodes.iter().map(|node| node.0.to_string()).collect::<Vec<_>>().join(",")

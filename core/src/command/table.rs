@@ -18,7 +18,7 @@ use crate::command::{
     blocking, changes, channels, expiry, field_expiry, hashes, inspect, keys, lists, numbers, ring,
     scan, set_operations, sets, shared_settings, sort, strings, substrings, transaction, users,
 };
-use crate::command::{dump, keyspaces, restore};
+use crate::command::{dump, key_range, keyspaces, restore};
 use crate::resp::{Args, Reply};
 
 /// The rows of all families, each family sorted by name. A new file of commands is added here.
@@ -44,6 +44,7 @@ const FAMILIES: &[&[Spec]] = &[
     info::ROWS,
     inspect::ROWS,
     introspect::ROWS,
+    key_range::ROWS,
     keys::ROWS,
     keyspaces::ROWS,
     lists::ROWS,

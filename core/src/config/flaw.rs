@@ -226,6 +226,8 @@ pub enum Flaw {
     HungLeaderStays,
     /// An election is given up after its timeout, although the votes are still being synced.
     ElectionIgnoresDisks,
+    /// A range query ends as soon as its page is full, although smaller names may follow.
+    RangeEndsAtFullPage,
 }
 
 impl Flaw {

@@ -42,6 +42,7 @@ impl Engine {
         clients.reroute(partitions, context);
         clients.resume(partitions, context);
         clients.parked.submitter.go_on(&clients.router, partitions, context);
+        clients.parked.ranges.go_on(&clients.router, &clients.resharding, partitions, context);
         clients.transactions.go_on(partitions, context);
         clients.publish_for_scripts(partitions, context);
         clients.copy_keys(partitions, context);

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use super::balance::Problem;
 use super::mix::mix;
 use super::share::{self, Share};
-use super::{Site, quota, sorted_sites};
+use super::{Site, quota, ring, sorted_sites};
 use crate::ids::NodeId;
 
 /// The balanced table that needs the fewest new replicas.
@@ -63,6 +63,27 @@ pub fn next(
         row
     };
     replicas.iter().enumerate().map(ordered).collect()
+}
+
+/// The balanced table that consistent hashing gives, however many replicas have to move. Nodes that
+/// stay in their row keep their order, so that [`next`] changes few leaders.
+pub(crate) fn rehash(
+    table: &[Vec<NodeId>],
+    sites: &[Site],
+    factor: usize,
+    virtual_nodes: u32,
+) -> Vec<Vec<NodeId>> {
+    let (sites, partitions) = (sorted_sites(sites, factor), table.len() as u32);
+    let quota = quota::quotas(&sites, partitions, factor);
+    let held = ring::assign(&sites, &quota, partitions, factor, virtual_nodes);
+    let nodes = |row: &[usize]| row.iter().map(|&site| sites[site].node).collect();
+    let hashed: Vec<Vec<NodeId>> = held.chunks(factor).map(nodes).collect();
+    // Quotas and shares are computed separately. No later plan may find a replica to move.
+    let mut rows = next(&hashed, &sites, factor, None);
+    for (row, present) in rows.iter_mut().zip(table) {
+        row.sort_by_key(|node| present.iter().position(|old| old == node).unwrap_or(usize::MAX));
+    }
+    rows
 }
 
 /// The preferred leader of each partition, with the fewest changes to the `present` leaders.

@@ -20,9 +20,11 @@ use alloc::vec::Vec;
 use crate::ids::{NodeId, PartitionId};
 
 pub use change::next;
+pub(crate) use change::rehash;
 pub use colocation::Colocation;
 pub use partitioning::{KeyspaceSet, Partitioning};
 pub(crate) use prefix::shared_prefix;
+pub(crate) use ring::DEFAULT_VIRTUAL_NODES;
 pub use slot::{SLOTS, slot_of, tag_of};
 
 /// The largest weight of a site. It limits the size of the hash ring.
@@ -66,7 +68,7 @@ impl Placement {
             partitioning.expect("there is at least one partition, and each has at least one slot");
         let sorted = sorted_sites(sites, factor);
         let quota = quota::quotas(&sorted, partitions, factor);
-        let mut held = ring::assign(&sorted, &quota, partitions, factor);
+        let mut held = ring::assign(&sorted, &quota, partitions, factor, DEFAULT_VIRTUAL_NODES);
         leaders::even_out(&mut held, &quota.sites, factor);
         let replicas = held.iter().map(|&site| sorted[site].node).collect();
         let nodes = sorted.iter().map(|site| site.node).collect();

@@ -11,7 +11,7 @@ use super::quota::Quota;
 
 /// The virtual nodes of a site with weight 100. The arcs of two equal sites then differ by a few
 /// percent. Quotas correct the rest.
-const POINTS: u32 = 128;
+pub(crate) const DEFAULT_VIRTUAL_NODES: u32 = 128;
 
 /// Assigns `factor` sites to each partition. Returns them partition after partition, as indexes
 /// into `sites`.
@@ -23,8 +23,14 @@ const POINTS: u32 = 128;
 /// Such a choice always exists. A fractional one does: each site takes `quota / left` of every
 /// partition. The limits of sites are nested in those of zones, so they form a laminar family. For
 /// such limits, an integral choice exists as well.
-pub(super) fn assign(sites: &[Site], quota: &Quota, partitions: u32, factor: usize) -> Vec<usize> {
-    let mut ring = points(sites);
+pub(super) fn assign(
+    sites: &[Site],
+    quota: &Quota,
+    partitions: u32,
+    factor: usize,
+    virtual_nodes: u32,
+) -> Vec<usize> {
+    let mut ring = points(sites, virtual_nodes);
     let mut assignment = Assignment::new(quota, factor);
     let mut held = Vec::with_capacity(partitions as usize * factor);
     for partition in 1..=partitions {
@@ -42,10 +48,10 @@ pub(super) fn assign(sites: &[Site], quota: &Quota, partitions: u32, factor: usi
 }
 
 /// All virtual nodes in order, each with its site.
-fn points(sites: &[Site]) -> Vec<(u64, usize)> {
+fn points(sites: &[Site], virtual_nodes: u32) -> Vec<(u64, usize)> {
     let mut ring = Vec::new();
     for (place, site) in sites.iter().enumerate() {
-        for number in 0..(site.weight * POINTS / 100).max(1) {
+        for number in 0..(site.weight * virtual_nodes / 100).max(1) {
             ring.push((point_of_site(site.node.0, number), place));
         }
     }

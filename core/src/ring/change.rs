@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::colocate::COLOCATE;
 use super::migration::MIGRATION;
+use super::virtual_nodes::VIRTUAL_NODES;
 use super::{Ack, Failure, Kind, Level, MOST_COPIES, Member, NodeRole, Ring, Row, State, Step};
 use crate::config::{Bug, planted};
 use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
@@ -109,7 +110,8 @@ impl Setting {
             "partitions" => Self::Partitions(Some(number(SLOTS.into())?)),
             _ => {
                 let known = "ack.0 to ack.15, atomic-multi-key, colocate, factor, grace-s, kind.0 to \
-                             kind.15, leaders-zone, move-mb, partitions or third-replica";
+                             kind.15, leaders-zone, move-mb, partitions, third-replica or \
+                             virtual-nodes";
                 return Err(format!("unknown setting {name:?}: use {known}"));
             }
         })
@@ -151,6 +153,7 @@ impl Ring {
         let (switch, values) = match name {
             COLOCATE => return self.set_colocation(value),
             MIGRATION => return self.set_migration(value),
+            VIRTUAL_NODES => return self.set_virtual_nodes(value),
             THIRD_REPLICA => (&mut self.third_replica, "on or off"),
             ATOMIC_MULTI_KEY => (&mut self.atomic_multi_key, "yes or no"),
             _ => return self.set(Setting::parse(name, value)?),

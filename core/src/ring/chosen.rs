@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 
 use super::change::ATOMIC_MULTI_KEY;
 use super::colocate::COLOCATE;
-use super::{Ring, Settings};
-use crate::placement::Colocation;
+use super::{Ring, Settings, VIRTUAL_NODES};
+use crate::placement::{Colocation, DEFAULT_VIRTUAL_NODES};
 
 impl Ring {
     /// The settings that differ from their defaults, as RING SET reads them.
@@ -16,6 +16,7 @@ impl Ring {
         let usual = Settings::default();
         let defaults = [Colocation::NONE, Colocation::QUEUES, Colocation::QUEUES_0_4];
         let is_own_list = !defaults.contains(&self.colocation);
+        let virtual_nodes = Some(self.virtual_nodes()).filter(|it| *it != DEFAULT_VIRTUAL_NODES);
         let single = [
             ("factor", factor.map(|it| it.to_string())),
             ("partitions", partitions.map(|it| it.to_string())),
@@ -24,6 +25,7 @@ impl Ring {
             ("move-mb", (*move_mb != usual.move_mb).then(|| move_mb.to_string())),
             (ATOMIC_MULTI_KEY, self.atomic_multi_key.then(|| "yes".into())),
             (COLOCATE, is_own_list.then(|| self.colocation.to_string())),
+            (VIRTUAL_NODES, virtual_nodes.map(|it| it.to_string())),
         ];
         let single = single.into_iter().filter_map(|(name, value)| Some((name.into(), value?)));
         let kinds = self

@@ -5,6 +5,7 @@
 //!   members | rows`. Above level 0, `level u8 | eventual | list of at most one closing` follows.
 //!   From [`Level::PATCHES`] on, so does a list of at most one `partitions u32 | source u32`.
 //!   [`Level::RELEASE_0_3`] adds `flags u8`, and the prefixes if a flag says so.
+//!   From [`Level::RELEASE_0_5`] on, another flag announces [`VirtualNodes`] after them.
 //! * eventual: `keyspaces u16`, and unless there are none, `partitioning | rows`
 //! * closing: `keyspace u8 | since u64 | failure u8`, with 0 for no failure
 //! * partitions: `partitioning | unused u32 | paused nodes | list of at most one resharding`
@@ -21,6 +22,7 @@ use alloc::vec::Vec;
 use super::eventual::Eventual;
 use super::reshard::{GivenUp, MOST_DOUBLINGS};
 use super::rows::Rows;
+use super::virtual_nodes::VirtualNodes;
 use super::{
     Ack, Change, Closing, Failure, Level, MOST_COPIES, Member, Migration, NodeRole, Participant,
     Phase, Reshard, Ring, Row, Settings, State, Step, ZONE_BYTES,
@@ -39,6 +41,7 @@ const COLOCATES_QUEUES: u8 = 4;
 const PREFIXES_FOLLOW: u8 = 8;
 /// From [`Level::RELEASE_0_4`] on, the two bits from this one up hold the [`Migration`].
 const MIGRATION_SHIFT: u8 = 4;
+const VIRTUAL_NODES_FOLLOW: u8 = 64;
 
 const JOIN: u8 = 1;
 const REACHED: u8 = 2;
@@ -125,6 +128,7 @@ impl Ring {
             atomic_multi_key: false,
             migration: Migration::None,
             colocation: Colocation::NONE,
+            virtual_nodes: None,
             eventual: Eventual::default(),
             closing: None,
             given_up: None,
@@ -179,6 +183,7 @@ impl Ring {
         let flag = |is_set, flag| if is_set { flag } else { 0 };
         list | flag(self.third_replica, THIRD_REPLICA)
             | flag(self.atomic_multi_key, ATOMIC_MULTI_KEY)
+            | flag(self.virtual_nodes.is_some(), VIRTUAL_NODES_FOLLOW)
             | (self.migration as u8) << MIGRATION_SHIFT
     }
 
@@ -186,6 +191,9 @@ impl Ring {
         put_u8(bytes, self.flags());
         if self.flags() & PREFIXES_FOLLOW != 0 {
             self.colocation.put(bytes);
+        }
+        if let Some(virtual_nodes) = self.virtual_nodes {
+            virtual_nodes.put(bytes);
         }
     }
 
@@ -200,6 +208,9 @@ impl Ring {
             self.colocation = Colocation::take(reader)?;
         } else if flags & COLOCATES_QUEUES != 0 {
             self.colocation = Colocation::QUEUES;
+        }
+        if flags & VIRTUAL_NODES_FOLLOW != 0 && self.level >= Level::RELEASE_0_5 {
+            self.virtual_nodes = Some(VirtualNodes::take(reader, self.epoch)?);
         }
         require(flags == self.flags())
     }

@@ -23,6 +23,7 @@ mod rows;
 mod space;
 #[cfg(test)]
 mod tests;
+mod virtual_nodes;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -39,9 +40,11 @@ pub use plan::Silent;
 pub use reshard::{Phase, Reshard, Step};
 pub use rows::Row;
 pub use space::Space;
+pub(crate) use virtual_nodes::VIRTUAL_NODES;
 
 use eventual::Eventual;
 use rows::Rows;
+use virtual_nodes::VirtualNodes;
 
 /// The highest replication factor.
 pub const MOST_COPIES: usize = 15;
@@ -76,6 +79,8 @@ pub struct Ring {
     migration: Migration,
     /// See [`Ring::wanted_colocation`].
     colocation: Colocation,
+    /// See [`Ring::virtual_nodes`].
+    virtual_nodes: Option<VirtualNodes>,
     eventual: Eventual,
     closing: Option<Closing>,
     given_up: Option<reshard::GivenUp>,
@@ -191,6 +196,7 @@ impl Ring {
             atomic_multi_key: false,
             migration: Migration::None,
             colocation: Colocation::NONE,
+            virtual_nodes: None,
             eventual: Eventual::default(),
             closing: None,
             given_up: None,

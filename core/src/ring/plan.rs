@@ -256,9 +256,12 @@ impl Ring {
         }
         let target =
             |row: &Row<'_>| planted!(row.target.to_vec(), bug, TableFromNothing => Vec::new());
-        let table: Vec<Vec<NodeId>> = rows.iter().map(target).collect();
+        let mut table: Vec<Vec<NodeId>> = rows.iter().map(target).collect();
         if sites.is_empty() || rows.is_empty() {
             return table;
+        }
+        if self.is_rehashing() {
+            table = placement::rehash(&table, &sites, factor, self.virtual_nodes());
         }
         let leaders = zones.get(self.settings.leaders_zone.as_deref().unwrap_or(PRIMARY_ZONE));
         placement::next(&table, &sites, factor, leaders.copied())

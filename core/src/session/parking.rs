@@ -42,18 +42,26 @@ pub(crate) enum Parked {
     Across,
     /// A command across eventual partitions waits for one of its stages.
     Stage,
+    /// KEYRANGE waits for a round of steps, or for its turn to begin one.
+    Range,
 }
 
 impl Parked {
     /// Whether the reply of the partitions goes to the owner of the command instead of the client.
     fn catches_reply(self) -> bool {
-        matches!(self, Self::Watch | Self::Exec | Self::Across | Self::Stage | Self::Users)
+        matches!(
+            self,
+            Self::Watch | Self::Exec | Self::Across | Self::Stage | Self::Users | Self::Range
+        )
     }
 
     /// Whether the command begins only once all earlier replies of its client are out. Its owner
     /// gets a notice then.
     fn follows_replies(self) -> bool {
-        matches!(self, Self::Element | Self::Replicas | Self::Save | Self::Backup | Self::Across)
+        matches!(
+            self,
+            Self::Element | Self::Replicas | Self::Save | Self::Backup | Self::Across | Self::Range
+        )
     }
 
     /// Whether the client counts as blocked, as in Redis. That may last any time.

@@ -22,6 +22,17 @@ impl Store {
         count: usize,
         visit: &mut dyn FnMut(&[u8], Value<'_>),
     ) -> Option<u64> {
+        self.walk(keyspace, cursor, count, visit)
+    }
+
+    /// The same, for a visitor that keeps names without copying them.
+    pub(crate) fn walk<'s>(
+        &'s self,
+        keyspace: Keyspace,
+        cursor: u64,
+        count: usize,
+        mut visit: impl FnMut(&'s [u8], Value<'s>),
+    ) -> Option<u64> {
         if prefix_number(from_prefix_number(cursor)) != cursor {
             return None;
         }

@@ -6,11 +6,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::command::access::absent::is_of_redis;
+use crate::command::key_range::KEYRANGE;
 use crate::command::spec::{Spec, category};
 use crate::command::table::{self, CommandId};
 use crate::resp::Args;
 
 const UNKNOWN: &str = "Unknown command or category name in ACL";
+const SCAN: CommandId = CommandId::named("scan");
 const WORDS: usize = CommandId::MOST / 64;
 
 /// A set of commands.
@@ -107,6 +109,10 @@ impl Commands {
             let spec = table::lookup(name.as_bytes()).ok_or(UNKNOWN)?;
             for one in core::iter::once(spec).chain(spec.subcommands()) {
                 self.set(one.id, allow);
+            }
+            // KEYRANGE shows the same names, and stored rules may be older than that command.
+            if spec.id == SCAN {
+                self.set(KEYRANGE, allow);
             }
         }
         Ok(())

@@ -58,7 +58,10 @@ fn level_of_rule(rule: &[u8]) -> Option<Level> {
     match table::every().find(|spec| spec.name == name) {
         Some(spec) => Some(level_of_name(spec)),
         // It has a first argument, or only Redis has its command.
-        None => Commands::none().apply(&rule).ok().map(|()| Level::RELEASE_0_3),
+        None => Commands::none().apply(&rule).ok().map(|()| {
+            let command = name.split_once('|').and_then(|(it, _)| table::lookup(it.as_bytes()));
+            command.map_or(Level::FIRST, level_of_name).max(Level::RELEASE_0_3)
+        }),
     }
 }
 

@@ -110,6 +110,25 @@ fn rules_that_make_no_sense_are_refused_and_change_nothing() {
 }
 
 #[test]
+fn keyrange_has_the_rights_of_scan_unless_a_later_rule_names_it() {
+    for (rules, scans, ranges) in [
+        ("+scan", true, true),
+        ("+@read ~app:*", true, true),
+        ("+@all -@dangerous", true, true),
+        ("+get (+scan)", true, true),
+        ("+@all -scan", false, false),
+        ("+@all -@keyspace +keys", false, false),
+        ("+keyrange -scan", false, false),
+        ("+scan -keyrange", true, false),
+        ("-scan +keyrange", false, true),
+    ] {
+        let stored = user(&text(&user(rules)));
+        assert_eq!(may(&stored, "SCAN 0").is_ok(), scans, "{rules}");
+        assert_eq!(may(&stored, "KEYRANGE - +").is_ok(), ranges, "{rules}");
+    }
+}
+
+#[test]
 fn commands_and_keys_are_allowed_together() {
     let reader = user("on nopass +@read ~app:* ~{tag}*");
     let writer = user("on nopass +@all -@dangerous %R~in:* %W~out:*");

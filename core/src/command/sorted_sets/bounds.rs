@@ -25,9 +25,9 @@ pub(super) enum Bounds<'a> {
     Names(Place<'a>, Place<'a>),
 }
 
-/// A place between members.
+/// A place between names, of members or of keys.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Place<'a> {
+pub(in crate::command) enum Place<'a> {
     First,
     Before(&'a [u8]),
     Behind(&'a [u8]),
@@ -44,11 +44,7 @@ impl<'a> Bounds<'a> {
                 let (low, high) = scores.ok_or("ERR min or max is not a float")?;
                 Ok(Self::Scores(low, high))
             }
-            By::Name => {
-                let places = Place::parse(low, false).zip(Place::parse(high, true));
-                let (low, high) = places.ok_or("ERR min or max not valid string range item")?;
-                Ok(Self::Names(low, high))
-            }
+            By::Name => Place::parse_range(low, high).map(|(low, high)| Self::Names(low, high)),
         }
     }
 
@@ -95,6 +91,26 @@ fn score(text: &[u8], upper: bool) -> Option<u64> {
 }
 
 impl<'a> Place<'a> {
+    /// Reads the lower and the upper bound of a range of names.
+    pub(in crate::command) fn parse_range(
+        low: &'a [u8],
+        high: &'a [u8],
+    ) -> Result<(Self, Self), &'static str> {
+        let places = Self::parse(low, false).zip(Self::parse(high, true));
+        places.ok_or("ERR min or max not valid string range item")
+    }
+
+    /// Whether it comes after a name.
+    #[inline]
+    pub(in crate::command) fn is_after(self, other: &[u8]) -> bool {
+        match self {
+            Self::First => false,
+            Self::Before(name) => other < name,
+            Self::Behind(name) => other <= name,
+            Self::Last => true,
+        }
+    }
+
     fn parse(text: &'a [u8], upper: bool) -> Option<Self> {
         match text {
             b"-" => Some(Self::First),
@@ -113,16 +129,10 @@ impl<'a> Place<'a> {
         if score(0) == score(set.len().saturating_sub(1)) {
             return self.rank_among_lowest(set);
         }
-        let is_before = |other: &[u8]| match self {
-            Self::First => false,
-            Self::Before(name) => other < name,
-            Self::Behind(name) => other <= name,
-            Self::Last => true,
-        };
         let (mut low, mut high) = (0, set.len());
         while low < high {
             let middle = low.midpoint(high);
-            if member(middle).is_some_and(|(_, name)| is_before(name)) {
+            if member(middle).is_some_and(|(_, name)| self.is_after(name)) {
                 low = middle + 1;
             } else {
                 high = middle;

@@ -8,6 +8,7 @@ pub(super) mod pop;
 pub(super) mod range;
 mod score;
 
+pub(super) use bounds::Place;
 pub(super) use score::ScoreText;
 
 use crate::command::run::Run;

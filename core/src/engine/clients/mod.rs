@@ -42,7 +42,7 @@ use alloc::vec::Vec;
 
 use crate::command::connection::{Connection, Measured, Refusals, Settings};
 use crate::command::spec::flag;
-use crate::command::{Collected, CommandId, Scope, Spec};
+use crate::command::{Collected, CommandId, KEYRANGE, Scope, Spec};
 use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
@@ -316,6 +316,7 @@ impl Clients {
             Scope::Subscribe(_) | Scope::Unsubscribe(_) => {
                 self.change_subscriptions(asked, partitions, context);
             }
+            _ if asked.spec.id == KEYRANGE => self.parked.ranges.begin(asked, context),
             _ if asked.spec.runs_script() => self.start_script(asked, partitions, context),
             _ if cluster_mode::may_be_repeated(asked, context) => {
                 self.router.route_via_node(asked, partitions, context);

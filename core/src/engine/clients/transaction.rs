@@ -454,15 +454,14 @@ fn home_of(
     keyspace: Keyspace,
     ring: &Ring,
 ) -> Result<Home, &'static str> {
+    if matches!(spec.scope, Scope::Wait | Scope::Changes)
+        || spec.has(NO_MULTI)
+        || spec.id == CLIENT_REPLY
+    {
+        return Err("ERR Command not allowed inside a transaction");
+    }
     if !may_join(spec) {
-        let never = matches!(spec.scope, Scope::Wait | Scope::Changes)
-            || spec.has(NO_MULTI)
-            || spec.id == CLIENT_REPLY;
-        return if never {
-            Err("ERR Command not allowed inside a transaction")
-        } else {
-            Ok(Home::Anywhere)
-        };
+        return Ok(Home::Anywhere);
     }
     if spec.id == FLUSHALL && !ring.eventual_keyspaces().is_empty() {
         return Err(BOTH_KINDS);

@@ -3,6 +3,7 @@
 mod eventual;
 mod founding;
 mod kind;
+mod virtual_nodes;
 
 use alloc::vec;
 use alloc::vec::Vec;

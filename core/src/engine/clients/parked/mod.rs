@@ -10,6 +10,7 @@ pub(super) mod census;
 pub(super) mod exec;
 pub(super) mod login;
 pub(super) mod questions;
+mod ranges;
 mod saves;
 pub(super) mod spanning;
 pub(super) mod wait;
@@ -28,6 +29,7 @@ use across::Submitter;
 use blocking::Blocked;
 use census::Census;
 use login::Logins;
+use ranges::Ranges;
 use saves::Savers;
 use spanning::Spans;
 use wait::Waits;
@@ -41,6 +43,7 @@ pub(in crate::engine) struct ParkedCommands {
     pub(in crate::engine) savers: Savers,
     pub(in crate::engine) census: Census,
     pub(in crate::engine) submitter: Submitter,
+    pub(in crate::engine) ranges: Ranges,
     pub(super) spans: Spans,
 }
 
@@ -70,6 +73,7 @@ impl ParkedCommands {
             Parked::Exec => exec::take_applied(ticket, reply, context),
             Parked::Across => self.submitter.take(ticket, reply, parts.router, partitions, context),
             Parked::Stage => self.spans.take(ticket, reply, parts.router, partitions, context),
+            Parked::Range => self.ranges.take(ticket.client, reply, context),
             Parked::Element
             | Parked::Replicas
             | Parked::Login
@@ -95,6 +99,7 @@ impl ParkedCommands {
             Parked::Save => self.savers.start(client, context),
             Parked::Backup => backups.start(client, context),
             Parked::Across => self.submitter.start(client),
+            Parked::Range => self.ranges.start(client),
             Parked::Login
             | Parked::Users
             | Parked::Tracking
@@ -137,6 +142,7 @@ impl ParkedCommands {
             Parked::Census => self.census.client_gone(client),
             Parked::Across => self.submitter.client_gone(client),
             Parked::Stage => self.spans.client_gone(client),
+            Parked::Range => self.ranges.client_gone(client),
             // Their state ends with the session, or their owner looks after all its clients.
             Parked::Watch
             | Parked::Exec
@@ -154,7 +160,7 @@ impl ParkedCommands {
 
     /// The bytes that owners keep, except those that count for their clients.
     pub(super) fn memory(&self) -> usize {
-        let Self { logins, census, submitter, spans, .. } = self;
-        logins.memory() + census.memory() + submitter.memory() + spans.memory()
+        let Self { logins, census, submitter, spans, ranges, .. } = self;
+        logins.memory() + census.memory() + submitter.memory() + spans.memory() + ranges.memory()
     }
 }

@@ -146,7 +146,8 @@ impl Clients {
             return false;
         }
         let open: usize = context.sessions.iter().map(|(_, client)| client.unanswered()).sum();
-        pause.reported = open <= self.parked.blocked_commands() && !self.parked.blocked.is_taking();
+        let resting = self.parked.blocked_commands() + self.parked.ranges.resting();
+        pause.reported = open <= resting && !self.parked.blocked.is_taking();
         pause.reported
     }
 
