@@ -1,6 +1,7 @@
 //! The operations of a client.
 
 use std::collections::BTreeMap;
+use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::call::{Attempts, RequestKind, Shared};
 use crate::link::Link;
 use crate::proto::{
     self, BatchRequest, CallRequest, DeleteRequest, DeleteResponse, ExpireRequest, GetRequest,
-    GetResponse, SetRequest,
+    GetResponse, KeyBound, KeyRangeRequest, SetRequest,
 };
 use crate::{
     Batch, Builder, Entry, Error, Keys, Outcome, Put, ResumePoint, Status, Value, Watch, Watched,
@@ -312,6 +313,43 @@ impl Client {
     /// ```
     pub fn scan(&self, prefix: impl Into<Vec<u8>>) -> Keys {
         Keys::new(self.shared.clone(), prefix.into())
+    }
+
+    /// The first `limit` keys of a range, in byte order. The limit is at most 10,000, and 0 stands
+    /// for 100. The next page begins after the last key, and a shorter page is the last one.
+    ///
+    /// Paging returns each key that exists throughout exactly once. Each page visits all keys of
+    /// the keyspace, so keep names in a sorted set if you query them often.
+    ///
+    /// ```
+    /// # mod node { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/mod.rs")); }
+    /// # node::Node::start().run(async |node| {
+    /// # let client = node.client().await?;
+    /// use std::ops::Bound::Excluded;
+    ///
+    /// for key in ["d", "b", "a", "c"] {
+    ///     client.put(key, "1").await?;
+    /// }
+    /// assert_eq!(client.range("a".."d", 2).await?, [b"a", b"b"]);
+    /// assert_eq!(client.range::<&str>((Excluded("b"), Excluded("d")), 2).await?, [b"c"]);
+    /// # Ok(()) });
+    /// ```
+    pub async fn range<K: AsRef<[u8]>>(
+        &self,
+        range: impl RangeBounds<K>,
+        limit: u32,
+    ) -> Result<Vec<Vec<u8>>, Error> {
+        let [min, max] = [range.start_bound(), range.end_bound()].map(|bound| match bound {
+            Bound::Included(key) => Some(KeyBound { key: key.as_ref().into(), exclusive: false }),
+            Bound::Excluded(key) => Some(KeyBound { key: key.as_ref().into(), exclusive: true }),
+            Bound::Unbounded => None,
+        });
+        let request = KeyRangeRequest { min, max, limit };
+        let ask = |link: Link| {
+            let request = request.clone();
+            async move { link.key_range().page(request).await }
+        };
+        Ok(self.shared.call(None, RequestKind::Read, ask).await?.keys)
     }
 
     /// Sends several operations in one message. They are done in order, and each succeeds or fails

@@ -19,6 +19,7 @@ use tonic::codegen::http::{HeaderValue, Request, Response, StatusCode, Uri};
 
 use crate::error::Broken;
 use crate::proto::cluster_client::ClusterClient;
+use crate::proto::key_range_client::KeyRangeClient;
 use crate::proto::kv_client::KvClient;
 
 /// Interval of HTTP/2 keep-alive pings, and the time limit for their answers.
@@ -75,6 +76,12 @@ impl Link {
     /// The service for keys and values. The node limits the size of its messages itself.
     pub(crate) fn kv(&self) -> KvClient<Self> {
         let client = KvClient::with_origin(self.clone(), self.origin.clone());
+        client.max_decoding_message_size(usize::MAX)
+    }
+
+    /// The service for range queries.
+    pub(crate) fn key_range(&self) -> KeyRangeClient<Self> {
+        let client = KeyRangeClient::with_origin(self.clone(), self.origin.clone());
         client.max_decoding_message_size(usize::MAX)
     }
 

@@ -134,6 +134,34 @@ pub struct ScanResponse {
     #[prost(uint64, tag = "2")]
     pub cursor: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyRangeRequest {
+    /// Missing: from the first key.
+    #[prost(message, optional, tag = "1")]
+    pub min: ::core::option::Option<KeyBound>,
+    /// Missing: to the last key.
+    #[prost(message, optional, tag = "2")]
+    pub max: ::core::option::Option<KeyBound>,
+    /// The most keys in the page, up to 10000. 0: 100.
+    #[prost(uint32, tag = "3")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyBound {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: ::prost::alloc::vec::Vec<u8>,
+    /// Whether the range leaves out this key itself.
+    #[prost(bool, tag = "2")]
+    pub exclusive: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyRangeResponse {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// The `min` of the next page. Missing on the last page.
+    #[prost(message, optional, tag = "2")]
+    pub next: ::core::option::Option<KeyBound>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchRequest {
     /// The last places that an earlier watch reported, to continue it. The watch of any other
@@ -359,7 +387,7 @@ pub struct RingNodeRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RingSetRequest {
-    /// factor, partitions, grace-s, leaders-zone or move-mb.
+    /// factor, partitions, grace-s, leaders-zone, move-mb or virtual-nodes.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -644,6 +672,115 @@ pub mod kv_client {
             let path = http::uri::PathAndQuery::from_static("/driftless.v1.Kv/Call");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("driftless.v1.Kv", "Call"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated client implementations.
+pub mod key_range_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Range queries over the names of keys, as by the command KEYRANGE.
+    #[derive(Debug, Clone)]
+    pub struct KeyRangeClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> KeyRangeClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> KeyRangeClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            KeyRangeClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns the first keys of a range in byte order. Paging returns each key that exists throughout
+        /// exactly once. Each page visits all keys of the keyspace.
+        pub async fn page(
+            &mut self,
+            request: impl tonic::IntoRequest<super::KeyRangeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::KeyRangeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/driftless.v1.KeyRange/Page",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("driftless.v1.KeyRange", "Page"));
             self.inner.unary(req, path, codec).await
         }
     }

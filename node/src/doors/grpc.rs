@@ -2,6 +2,7 @@
 
 mod cluster;
 mod health;
+mod key_range;
 mod kv;
 mod request;
 mod response;
@@ -34,6 +35,7 @@ use crate::memory::Metered;
 use crate::net;
 use crate::proto::DESCRIPTION;
 use crate::proto::cluster_server::ClusterServer;
+use crate::proto::key_range_server::KeyRangeServer;
 use crate::proto::kv_server::KvServer;
 use crate::proto::ring_server::RingServer;
 
@@ -61,6 +63,7 @@ pub(super) fn router(context: &Arc<Context>) -> Router {
     let valid = "the build has generated the description";
     let most = context.runtime_settings.bounds().request;
     Routes::new(KvServer::new(kv::Kv).max_decoding_message_size(most))
+        .add_service(KeyRangeServer::new(key_range::KeyRange).max_decoding_message_size(most))
         .add_service(RingServer::new(ring::Ring).max_decoding_message_size(SHORT))
         .add_service(
             ClusterServer::new(cluster::Cluster(context.clone())).max_decoding_message_size(SHORT),

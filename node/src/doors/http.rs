@@ -65,6 +65,7 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/get/{*key}", get(data::get))
         .route("/delete/{*key}", delete(data::delete))
         .route("/keys", get(data::keys))
+        .route("/keys/range", get(data::range))
         .route("/keys/largest", get(largest::largest))
         .route("/membership", get(cluster::membership))
         .route("/nodes", get(cluster::nodes))

@@ -4,6 +4,7 @@
 //! all doors have the guarantees of the Redis port.
 
 mod commands;
+mod key_range;
 mod watch;
 
 use std::future::poll_fn;
@@ -18,6 +19,7 @@ use tokio::io::{AsyncRead as _, AsyncReadExt as _, AsyncWriteExt as _, DuplexStr
 use tokio::sync::oneshot;
 
 pub use commands::{CommandError, Expiry, Login, check_fits, starts_with};
+pub(crate) use key_range::KeyRange;
 pub use watch::{ChangeKind, KeyChange, Update, Watch, WatchedKeys};
 
 use crate::answer::{Answer, put_command};

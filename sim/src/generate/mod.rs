@@ -239,7 +239,11 @@ impl Words<'_> {
     fn joining(&mut self) -> Command {
         loop {
             let command = self.on_keys();
-            let joins = spec_of(&command).is_some_and(|spec| !spec.keys.is_empty());
+            let spec = spec_of(&command);
+            if spec.is_some_and(|spec| spec.has(flag::NO_MULTI)) {
+                continue;
+            }
+            let joins = spec.is_some_and(|spec| !spec.keys.is_empty());
             if joins || self.chance.chance(1, 6) {
                 return command;
             }
@@ -294,7 +298,7 @@ pub fn spec_of(command: &[impl AsRef<[u8]>]) -> Option<&'static Spec> {
 fn is_revised(spec: &Spec, command: &Command) -> bool {
     let has = |option: &str| command.iter().any(|word| word == option.as_bytes());
     let is_condition = |word: &Bytes| matches!(&word[..], b"NX" | b"XX" | b"GT" | b"LT");
-    ["delifeq", "xackdel", "xdelex", "xnack"].contains(&spec.name)
+    ["delifeq", "keyrange", "xackdel", "xdelex", "xnack"].contains(&spec.name)
         || ["KEEPREF", "DELREF", "ACKED", "BYPOLYGON"].into_iter().any(has)
         || [["=", "LIMIT"], ["AGGREGATE", "COUNT"], ["nosort", "DESC"], ["RETRYCOUNT", WRONG[5]]]
             .into_iter()

@@ -22,6 +22,7 @@ impl Draw<'_> {
             self.later(1, FaultStep::Operate);
             self.schedule_settings();
             self.schedule_migrations();
+            self.schedule_virtual_nodes();
             if elastic.reshards {
                 self.schedule_colocations();
             }
@@ -45,6 +46,19 @@ impl Draw<'_> {
         let raises = (options.workload.ack == Ack::All).then_some(["ack.0", "all"]);
         for [name, value] in slows.into_iter().chain(raises) {
             let words = ["RING", "SET", name, value].map(String::from).into();
+            let (client, node) = ("operator".into(), chance.up_to(nodes - 1) as usize);
+            self.later(chance.up_to(most), FaultStep::Aside(Action::Send { client, node, words }));
+        }
+    }
+
+    /// In a quarter of the seeds, changes the number of virtual nodes once or twice.
+    fn schedule_virtual_nodes(&mut self) {
+        let options = self.target.options();
+        let (most, nodes) = (options.phases.faults, options.nodes as u64);
+        let mut chance = Chance::new(Seed::from_number(options.seed), stream::VIRTUAL_NODES);
+        for _ in 0..chance.up_to(7).saturating_sub(5) {
+            let count = (1_u32 << chance.up_to(10)).to_string();
+            let words = ["RING", "SET", "virtual-nodes", &count].map(String::from).into();
             let (client, node) = ("operator".into(), chance.up_to(nodes - 1) as usize);
             self.later(chance.up_to(most), FaultStep::Aside(Action::Send { client, node, words }));
         }

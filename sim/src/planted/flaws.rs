@@ -146,6 +146,7 @@ const WITNESSES: &[Witness] = &[
     witness!(SlowLeaderResigns, "SlowIsNotDead", "slow_disks_elect_a_leader"),
     witness!(HungLeaderStays, "SlowIsNotDead", "slow_disks_elect_a_leader"),
     witness!(ElectionIgnoresDisks, "SlowIsNotDead", "slow_disks_elect_a_leader"),
+    witness!(RangeEndsAtFullPage, "AsModelled", "range_pages_are_those_of_the_model"),
 ];
 
 thread_local! {

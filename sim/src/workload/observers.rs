@@ -254,7 +254,9 @@ impl Observers {
             }
             let words: Vec<_> = command.iter().map(Vec::as_slice).collect();
             let cache = clients.connections.observed.caches.get_mut(&client).expect("it tracks");
-            if !spec_of(&words).is_some_and(|spec| spec.has(flag::READONLY)) {
+            let has = |flag| spec_of(&words).is_some_and(|spec| spec.has(flag));
+            let in_transaction = in_transaction && !has(flag::NO_MULTI);
+            if !has(flag::READONLY) {
                 cache.writes(&command);
                 clients.send_untagged(client, &words);
             } else if !cache.has_any(&command) {

@@ -10,11 +10,16 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse, health_server};
 
 use crate::doors::context::Context;
-use crate::proto::{cluster_server, kv_server, ring_server};
+use crate::proto::{cluster_server, key_range_server, kv_server, ring_server};
 
 /// The empty name stands for the whole node.
-const SERVICES: [&str; 4] =
-    ["", kv_server::SERVICE_NAME, cluster_server::SERVICE_NAME, ring_server::SERVICE_NAME];
+const SERVICES: [&str; 5] = [
+    "",
+    kv_server::SERVICE_NAME,
+    key_range_server::SERVICE_NAME,
+    cluster_server::SERVICE_NAME,
+    ring_server::SERVICE_NAME,
+];
 /// Time between two looks at the health, for a client that watches it.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 

@@ -59,7 +59,7 @@ async fn checked(
         _ => None,
     };
     sessions.admit(request.headers()).await.map_err(status)?;
-    if !method.starts_with("Kv/") {
+    if !method.starts_with("Kv/") && !method.starts_with("KeyRange/") {
         return Ok(request);
     }
     let ((head, body), bounds) = (request.into_parts(), sessions.bounds());

@@ -184,6 +184,7 @@ pub(super) async fn ring_status(
         "nodes_alive": alive,
         "slots": SLOTS,
         "replication_factor": ring.factor(),
+        "virtual_nodes": ring.virtual_nodes(),
         "partition_count": status.partitioning().partitions(),
         "partitions": partitions(&context),
     });

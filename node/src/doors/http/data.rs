@@ -1,5 +1,6 @@
 //! Keys and values over HTTP.
 
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::doors::context::Context;
 use crate::doors::session::{Sessions, with_ack};
 use crate::doors::text;
 use crate::doors::value::{self, Found};
-use crate::local_client::{Expiry, starts_with};
+use crate::local_client::{Expiry, KeyRange, starts_with};
 
 /// Default number of keys in a page.
 const PAGE: u64 = 100;
@@ -44,6 +45,17 @@ pub(super) struct Page {
     #[serde(rename = "prefix")]
     _prefix: Option<String>,
     count: Option<u64>,
+}
+
+/// Bounds may be any bytes, so [`key::from_query`] reads those that are there.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Range {
+    from: Option<String>,
+    after: Option<String>,
+    to: Option<String>,
+    before: Option<String>,
+    limit: Option<u32>,
 }
 
 /// `POST /put`
@@ -138,6 +150,34 @@ pub(super) async fn keys(
     // JavaScript cannot represent all cursors as numbers.
     let cursor = if cursor == 0 { Value::Null } else { cursor.to_string().into() };
     Ok(Json(json!({"keys": keys, "count": keys.len(), "cursor": cursor})))
+}
+
+/// `GET /keys/range`: the first keys between two names, in byte order.
+pub(super) async fn range(
+    Extension(sessions): Extension<Arc<Sessions>>,
+    uri: Uri,
+    headers: HeaderMap,
+    range: Result<Query<Range>, QueryRejection>,
+) -> Result<Json<Value>, Problem> {
+    let Query(Range { from, after, to, before, limit }) =
+        range.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+    let read = |name: &str| key::from_query(&uri, &format!("{name}="));
+    let bound = |included: Option<&str>, excluded: Option<&str>| match (included, excluded) {
+        (None, None) => Ok(Bound::Unbounded),
+        (Some(name), None) => Ok(Bound::Included(read(name))),
+        (None, Some(name)) => Ok(Bound::Excluded(read(name))),
+        (Some(one), Some(other)) => {
+            Err(Problem::bad_request(format!("Give `{one}` or `{other}`, not both")))
+        }
+    };
+    let min = bound(from.and(Some("from")), after.and(Some("after")))?;
+    let max = bound(to.and(Some("to")), before.and(Some("before")))?;
+    let mut session = sessions.session(&headers).await?;
+    let page = session.key_range(KeyRange { min, max, limit }).await?;
+    value::check_shown(page.keys.iter().map(Vec::as_slice), sessions.bounds())?;
+    let keys: Vec<_> = page.keys.iter().map(|key| key::to_json(key)).collect();
+    let next = page.next.as_deref().map(key::to_json);
+    Ok(Json(json!({"keys": keys, "count": keys.len(), "next": next})))
 }
 
 fn no_such_key(key: &[u8]) -> Problem {

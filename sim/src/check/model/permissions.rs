@@ -149,6 +149,7 @@ impl Rules {
 fn covers(name: &str, spec: &Spec) -> bool {
     match category::NAMES.iter().position(|known| *known == name) {
         Some(bit) => spec.all_categories() & (1 << bit) != 0,
+        None if name == "scan" => matches!(spec.name, "scan" | "keyrange"),
         None => name == "@all" || name == spec.name || spec.name.split('|').next() == Some(name),
     }
 }

@@ -19,6 +19,7 @@ mod hollow;
 mod idle;
 mod instructions;
 mod job_queues;
+mod key_range;
 mod loads;
 mod machine;
 mod power_cuts;
@@ -122,6 +123,8 @@ enum Command {
     Follow(follow::Follow),
     /// Works on a set of millions of members, and measures how long other clients wait.
     BigKey(big_key::BigKey),
+    /// Measures a page of KEYRANGE among many keys, and the slowest PING meanwhile.
+    KeyRange(key_range::KeyRange),
     /// A command of release 0.1, which has nothing left to check.
     #[command(hide = true)]
     Pauses {
@@ -164,6 +167,7 @@ impl Command {
             | Self::CatchUp(catch_up::CatchUp { program, .. })
             | Self::VersusSentinel(versus::VersusSentinel { program, .. })
             | Self::BesideRedis(beside_redis::BesideRedis { program, .. })
+            | Self::KeyRange(key_range::KeyRange { program, .. })
             | Self::Elastic(elastic::Elastic { program, .. })
             | Self::Eviction(eviction::Eviction { program, .. }) => program.given.is_none(),
             Self::Routine(_)
@@ -224,6 +228,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
         Command::Instructions(arguments) => instructions::run(&arguments),
         Command::Copies(arguments) => copies::run(&arguments),
+        Command::KeyRange(arguments) => key_range::run(&arguments),
         Command::Restart(arguments) => restart::run(&arguments),
         Command::Engines(arguments) => engines::run(&arguments),
         Command::Eviction(arguments) => eviction::run(&arguments),

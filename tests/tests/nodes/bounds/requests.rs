@@ -19,6 +19,7 @@ const OWN: &[(&str, &str)] = &[
     ("shutdown", "ABORT"),
     ("debug|sleep", "0"),
     ("changes", "1 $ COUNT 1000000"),
+    ("keyrange", "- + LIMIT 10000"),
     ("xgroup|create", "{t}stream new 0"),
     ("xtrim", "{t}stream MAXLEN 0"),
     ("zrangestore", "{t}new {t}sorted 0 -1"),

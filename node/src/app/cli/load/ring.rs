@@ -11,7 +11,7 @@ use crate::app::cli::{Cli, connect};
 use crate::app::ring::{ask, is_done};
 
 /// These describe the machines of the old cluster, so a load only shows them.
-const SHOWN: [&str; 3] = ["factor", "partitions", "leaders-zone"];
+const SHOWN: [&str; 4] = ["factor", "partitions", "leaders-zone", "virtual-nodes"];
 /// Pause between two looks at the ring.
 const LOOK: Duration = Duration::from_millis(100);
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use driftless_core::command::spec::flag;
 use driftless_core::command::{Merge, Scope};
 use driftless_core::placement::Partitioning;
-use driftless_core::resp::{Value, decode};
+use driftless_core::resp::{Items, Value, decode};
 use driftless_core::{Key, Keyspace, PartitionId};
 
 use super::fits::{self, Way, page};
@@ -85,6 +85,9 @@ impl Judge<'_> {
             // Partitions may apply the changes of two clients in different orders.
             Excuse::ScriptUnknown.count();
             return Ok(None);
+        }
+        if let ("keyrange", Value::Array(page)) = (request.spec.name, got) {
+            return self.explain_range(request, page.clone()).map(|()| None);
         }
         let has_choice =
             self.in_cluster_mode && request.spec.keys.is_empty() && !Texts::concern(request);
@@ -300,6 +303,36 @@ impl Judge<'_> {
                 .collect();
         }
         sums.contains(&sum)
+    }
+
+    /// A page of KEYRANGE is sorted, and each of its names was there at some step. It has each name
+    /// that was there at all steps, unless it is full before that name.
+    fn explain_range(&self, request: &Request, page: Items<'_>) -> Result<(), String> {
+        let answers = self.answers(self.partitioning.first(), &Work::of(request.clone()));
+        if let Some((_, error @ Answer::Error(_))) = answers.first() {
+            return Err(format!("`{error}`"));
+        }
+        let limit = request.args().get(3).and_then(|it| str::from_utf8(it).ok()?.parse().ok());
+        let limit: usize = limit.unwrap_or(100);
+        let names = page.map(|it| if let Value::Bulk(name) = it { Some(name) } else { None });
+        let names: Vec<&[u8]> = names.collect::<Option<_>>().ok_or("only names")?;
+        if names.len() > limit || !names.is_sorted_by(|one, next| one < next) {
+            return Err(format!("at most {limit} different names, in byte order"));
+        }
+        for name in &names {
+            let step = array_of(&[encode(&Value::Bulk(b"1")), array([Value::Bulk(name)].iter())]);
+            if !self.allows(self.home_of(request, name), request, &step) {
+                return Err(format!("a page without `{}`", name.escape_ascii()));
+            }
+        }
+        self.partitioning
+            .each_partition()
+            .find_map(|it| self.blindness(it))
+            .inspect(|it| it.count());
+        let is_due = |name: &[u8]| names.len() < limit || name < names[limit - 1];
+        let lasting = self.lasting_names(request);
+        let missing = lasting.iter().find(|name| is_due(name) && !names.contains(&&name[..]));
+        missing.map_or(Ok(()), |name| Err(format!("a page with `{}`", name.escape_ascii())))
     }
 
     /// The names that a scan had to return: each step since its start has had them.

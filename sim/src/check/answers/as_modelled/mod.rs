@@ -13,7 +13,7 @@
 //!
 //! Finds: `CopyForgetsDeadline`, `MSetNxSetsSome`, `FlushMissesKeyspace`, `EvictedByName`,
 //! `ScriptIgnoresKeyPatterns`, `FailedScriptUndone`, `OnlyFirstStreamAwaited`,
-//! `WatchAcrossAlwaysFails`.
+//! `WatchAcrossAlwaysFails`, `RangeEndsAtFullPage`.
 
 mod aborts;
 mod across;

@@ -244,7 +244,8 @@ const RING_ENDS: &[Variant] = &[
     ([13, 13], 13, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
     ([14, 14], 14, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
 ];
-/// The bit 8 announces prefixes. The bits 16 and 32 are the marker of a migration.
+/// The bit 8 announces prefixes. The bits 16 and 32 are the marker of a migration. The bit 64
+/// announces the virtual nodes.
 const RING_FLAGS: Field = OneOf(
     "ring flags",
     &[
@@ -256,6 +257,14 @@ const RING_FLAGS: Field = OneOf(
         ([40, 43], 13, &[Short]),
         ([48, 55], 13, &[]),
         ([56, 59], 13, &[Short]),
+        ([64, 71], 14, &[Fixed(10)]),
+        ([72, 75], 14, &[Short, Fixed(10)]),
+        ([80, 87], 14, &[Fixed(10)]),
+        ([88, 91], 14, &[Short, Fixed(10)]),
+        ([96, 103], 14, &[Fixed(10)]),
+        ([104, 107], 14, &[Short, Fixed(10)]),
+        ([112, 119], 14, &[Fixed(10)]),
+        ([120, 123], 14, &[Short, Fixed(10)]),
     ],
 );
 const EVENTUAL_ROWS: Field = IfSet(2, &[Fixed(10), Rows]);
