@@ -7,7 +7,7 @@ use driftless_tests::ring::{self, Layout};
 
 #[test]
 fn a_new_number_moves_replicas_under_load_and_outlasts_a_restart() {
-    let mut cluster = Cluster::start_steady(4, &["--partitions", "8", "--fsync", "never"]);
+    let mut cluster = Cluster::start(4, &["--partitions=8", "--fsync=never", "--patience-ms=30s"]);
     let held = |layout: Layout| [0, 1, 2, 3].map(|at| layout.held(at));
     let before = held(ring::settled(&cluster, 0));
     assert_eq!(ring::number(&cluster, "virtual-nodes"), 128);
