@@ -140,15 +140,17 @@ fn feed(
     }
 }
 
-/// The end of an error, which names the first damaged file.
+/// The end of an error, which names the first damaged file. Segments come first: a snapshot seems to
+/// be missing if the log has lost the record of its successor.
 fn first_damage(events: &[Event]) -> String {
-    let first = events.iter().find_map(|event| match *event {
-        Event::Damaged { file, offset } => {
-            Some(format!(" ({} is damaged or missing from byte {offset})", file_name(file)))
-        }
+    let damaged = events.iter().filter_map(|event| match *event {
+        Event::Damaged { file, offset } => Some((file, offset)),
         _ => None,
     });
-    first.unwrap_or_default()
+    let first = damaged.min_by_key(|(file, _)| !matches!(file, FileId::Segment(_)));
+    first.map_or_else(String::new, |(file, offset)| {
+        format!(" ({} is damaged or missing from byte {offset})", file_name(file))
+    })
 }
 
 pub(super) fn too_large(keys: usize, process: usize) -> String {
@@ -177,5 +179,19 @@ pub(crate) fn explain(error: &WalError) -> String {
              with --accept-loss to continue with all readable data",
             partition.0
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::parse_name;
+
+    #[test]
+    fn a_damaged_segment_is_named_before_the_snapshot_that_it_has_replaced() {
+        let events = ["snapshot-1-2.snap", "segment-2.log", "segment-3.log"]
+            .map(|name| Event::Damaged { file: parse_name(name).unwrap(), offset: 0 });
+        assert!(first_damage(&events).contains("segment-2.log"));
+        assert!(first_damage(&events[..1]).contains("snapshot-1-2.snap"));
     }
 }
