@@ -62,6 +62,12 @@ impl Part {
         self.stage
     }
 
+    /// Asks its first question only at this time.
+    pub(super) fn postpone(&mut self, start: Instant) {
+        assert_eq!(self.questions, 0, "it holds no write back meanwhile");
+        (self.since, self.ask_at) = (start, start);
+    }
+
     /// Begins a stage, if the present one is `from`.
     pub(super) fn go(&mut self, from: Stage, to: Stage, now: Instant) {
         if self.stage == from {
@@ -108,6 +114,10 @@ impl Part {
             config.timing.patience
         };
         self.waits().then(|| self.since.plus(wait))
+    }
+
+    pub(super) fn is_overdue(&self, context: &Context<'_>) -> bool {
+        self.gives_up_at(context).is_some_and(|at| at <= context.now.mono)
     }
 
     /// Takes an answer, unless it is late or concerns another shadow.

@@ -48,6 +48,8 @@ pub(super) struct Run {
     failure: Option<String>,
     /// Whether a leader has changed, or a replica has gone.
     is_disturbed: bool,
+    /// Whether a hold has ended by itself.
+    has_lapsed: bool,
     /// Until then, it may begin anew.
     tries_until: Instant,
 }
@@ -75,6 +77,7 @@ impl Run {
             has_moment: false,
             failure: None,
             is_disturbed: false,
+            has_lapsed: false,
             tries_until,
         }
     }
@@ -88,7 +91,7 @@ impl Run {
         let is_silent = |part: &Part| {
             !context.ring.is_eventual(part.partition)
                 && part.stage() == Stage::Probing
-                && part.gives_up_at(context).is_some_and(|at| at <= context.now.mono)
+                && part.is_overdue(context)
         };
         if is_all_eventual(context.ring) && self.parts.iter().any(is_silent) {
             assert!(!self.has_moment, "the client has no part of the backup yet");
@@ -97,8 +100,8 @@ impl Run {
         }
     }
 
-    /// Begins anew if a handover, a move or a resharding has spoilt the moment. The client has no
-    /// part of it yet.
+    /// Begins anew if a handover, a move, a resharding or a long write has spoilt the moment. The
+    /// client has no part of it yet.
     pub(super) fn retry_if_disturbed(
         &mut self,
         partitions: &mut Partitions,
@@ -107,8 +110,16 @@ impl Run {
         if self.has_moment || context.now.mono >= self.tries_until {
             return;
         }
-        if self.is_disturbed || self.parts.iter().any(|part| !context.ring.has(part.partition)) {
-            let next = Self::attempt(self.extent, self.tries_until, context);
+        let is_slow = |part: &Part| part.stage() == Stage::Holding && part.is_overdue(context);
+        let has_lapsed = self.has_lapsed || self.parts.iter().any(is_slow);
+        let is_replaced = self.parts.iter().any(|part| !context.ring.has(part.partition));
+        if has_lapsed || is_replaced || self.is_disturbed {
+            let mut next = Self::attempt(self.extent, self.tries_until, context);
+            if has_lapsed {
+                // The writes that have waited get as much time as the hold had.
+                let start = context.now.mono.plus(context.config.longest_hold());
+                next.parts.iter_mut().for_each(|part| part.postpone(start));
+            }
             core::mem::replace(self, next).end(partitions, context);
         }
     }
@@ -129,6 +140,7 @@ impl Run {
         let part = self.parts.iter_mut().find(|part| part.partition == partition);
         if let Some(Err(failure)) = part.map(|part| part.take(answer, window, context)) {
             self.is_disturbed |= matches!(failure, BackupFailure::Deposed | BackupFailure::Gone);
+            self.has_lapsed |= failure == BackupFailure::Lapsed;
             self.failure.get_or_insert_with(|| explain(failure, partition, answer.node));
         }
     }
@@ -187,7 +199,7 @@ impl Run {
             if !self.has_moment && !context.ring.has(part.partition) {
                 return Err(format!("other partitions have replaced partition {number}"));
             }
-            if gives_up_at.is_some_and(|at| at <= context.now.mono) {
+            if part.is_overdue(context) {
                 return Err(format!("partition {number} does not answer in time"));
             }
             let again = part.ask(self.id, partitions, context);
