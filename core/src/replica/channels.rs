@@ -24,6 +24,7 @@ use crate::context::{Context, Origin, Request};
 use crate::ids::{Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::message::{self, EventPlace, Message, Published, SubscriberList};
 use crate::replica::Replica;
+use crate::replica::events::lose_events;
 use crate::replica::forwarding::Outbox;
 use crate::replica::reads::WaitingRead;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
@@ -209,6 +210,9 @@ impl Replica {
     pub(super) fn serve_channels(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         if self.applied < self.raft.commit() && self.raft.leads() {
             self.channels.held_up = self.raft.commit();
+        } else if self.applied < self.channels.held_up && self.store.has_event_setting() {
+            self.channels.held_up = Index(0);
+            lose_events(context);
         }
         if self.store.has_events() {
             self.collect_events(context);

@@ -10,7 +10,7 @@
 //!   subscribers of these channels, so events need no other leader.
 //! * If a leader steps down while a long write holds up later entries, no leader publishes their
 //!   events: the next one may have applied these entries as a follower. So all subscribers are
-//!   closed.
+//!   closed at once. When that write ends, this replica may lead again, or have got a snapshot.
 //!
 //! A leader that crashes may take its latest events with it, as with other messages.
 
@@ -103,7 +103,7 @@ impl Replica {
 }
 
 /// Lets all nodes notice that they have missed events.
-fn lose_events(context: &mut Context<'_>) {
+pub(super) fn lose_events(context: &mut Context<'_>) {
     if planted!(HeldUpEventsLost, context.config.bug) {
         return;
     }
