@@ -10,7 +10,7 @@
 use core::fmt;
 
 use crate::bytes::Malformed;
-use crate::ids::BatchId;
+use crate::ids::{BatchId, Life};
 
 /// Leaders evict until this part of the limit is free. It takes the writes that arrive while an
 /// eviction is committed, the old values that a snapshot keeps, and the buffers of the process.
@@ -203,6 +203,14 @@ pub struct Occupancy {
     pub used: Usage,
 }
 
+/// The place of a report of room among those of its engine. A relay may deliver one late, and no key
+/// must be evicted for a shortage that is known to be over.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Serial {
+    pub(crate) life: Life,
+    pub(crate) number: u64,
+}
+
 /// Why a node takes no growing write now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lack {
@@ -284,7 +292,12 @@ impl Occupancy {
 
     /// Whether the next snapshots would reach into the reserve of the disk.
     pub(crate) fn needs_compaction(&self) -> bool {
-        self.used.files() + self.used.data > self.disk - self.disk / RESERVE_PART
+        self.used.files() + self.used.data > self.usable_disk()
+    }
+
+    /// Bytes of the disk without its reserve.
+    pub(crate) fn usable_disk(&self) -> u64 {
+        self.disk - self.disk / RESERVE_PART
     }
 
     /// Bytes of log at which snapshots begin. The log may double before they are complete.

@@ -11,13 +11,19 @@ use crate::event::Event;
 use crate::ids::{EngineId, NodeId, PartitionId, Term};
 use crate::message::{self, EventPlace, Message, Published, SubscriberList};
 
+/// Bytes of a frame beside its channel and message, roughly.
+const FRAME_BYTES: usize = 64;
+
 impl Context<'_> {
-    /// Sends a message in a channel to a node with subscribers.
+    /// Sends a message in a channel to a node with subscribers. One large reply can swamp a link, so
+    /// messages have some room of their own behind it. Beyond that, the subscribers are closed.
     pub(crate) fn publish(&mut self, node: NodeId, published: &Published<'_>) {
-        let reachable = self.peers.alive(node) && !is_swamped(node, self);
+        let (is_late, most_late) = (is_swamped(node, self), self.peer_bytes() / 2);
         let Some(peer) = self.peers.peer_mut(node) else { return };
         peer.published += 1;
-        if !reachable {
+        let bytes = FRAME_BYTES + published.channel.len() + published.message.len();
+        peer.published_late = if is_late { peer.published_late.saturating_add(bytes) } else { 0 };
+        if !peer.alive || peer.published_late > most_late {
             return;
         }
         let message = Message::Published(Published { number: peer.published, ..*published });

@@ -17,7 +17,7 @@ use crate::message::{self, Memo, Message};
 use crate::outputs::Outputs;
 use crate::ring::{Level, Migration};
 use crate::room::{
-    Capacity, EVICTION_PAUSED, Lack, Occupancy, Policy, Resource, SPARE_PART, Usage,
+    Capacity, EVICTION_PAUSED, Lack, Occupancy, Policy, Resource, SPARE_PART, Serial, Usage,
 };
 use crate::time::{Instant, Span};
 
@@ -58,7 +58,8 @@ pub(super) struct Meter {
     first: Option<PartitionId>,
     /// After a resharding, other engines may count the old partitions until then.
     settles_at: Instant,
-    /// The last report to each node.
+    /// The number of reports so far, and the last one to each node.
+    reports: u64,
     told: BTreeMap<NodeId, Told>,
     /// The last [`Event::Full`], and the earliest time for the next one.
     event: (Option<Resource>, Instant),
@@ -87,6 +88,7 @@ impl Default for Meter {
             most_growth,
             first: None,
             settles_at,
+            reports: 0,
             told,
             event,
         }
@@ -107,8 +109,15 @@ impl Turn<'_> {
         }
     }
 
-    pub(super) fn on_room(&mut self, from: NodeId, room: Occupancy) {
+    pub(super) fn on_room(&mut self, from: NodeId, room: Occupancy, serial: Option<Serial>) {
         let Engine { shared, meter, .. } = &mut *self.engine;
+        if let Some((serial, peer)) = serial.zip(shared.peers.peer_mut(from)) {
+            let last = peer.last_room;
+            if serial.life < peer.life || serial.life == last.life && serial.number <= last.number {
+                return;
+            }
+            peer.last_room = serial;
+        }
         if meter.capacity.is_some() {
             shared.peers.rooms.note(from, room, shared.now.mono);
             meter.is_stale = true;
@@ -321,6 +330,8 @@ impl Meter {
         // Leaders derive quotas from the free memory.
         let step =
             peers.rooms.storable.map_or(u64::MAX, |free| (free / 8).max(GROWTH_BETWEEN_REPORTS));
+        self.reports += 1;
+        let serial = Serial { life: context.life, number: self.reports };
         let reads = |node| peers.level(node) >= Some(Level::EVICTION);
         for peer in peers.peers().iter().filter(|peer| peer.alive && peer.contact.is_open()) {
             let knows = |told: &Told| {
@@ -331,7 +342,8 @@ impl Meter {
             };
             if context.begun && reads(peer.node) && !self.told.get(&peer.node).is_some_and(knows) {
                 self.told.insert(peer.node, Told { room, life: peer.life, at: now });
-                message::send(&mut context.out.sends, peer.node.0, &Message::Room(room));
+                let serial = (peers.level(peer.node) >= Some(Level::RELEASE_0_5)).then_some(serial);
+                message::send(&mut context.out.sends, peer.node.0, &Message::Room(room, serial));
             }
         }
     }

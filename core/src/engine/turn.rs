@@ -249,7 +249,7 @@ impl Turn<'_> {
                 })?;
             }
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
-            Message::Room(room) => self.on_room(from, room),
+            Message::Room(room, serial) => self.on_room(from, room, serial),
             Message::PauseReplies(on) => context.hear_pause(Way::Node(from), on),
             Message::Crowded(bar) => clients.memory.evicted += crowding::hear(bar, context),
             Message::Withdrawn(id, reads) => departed::withdraw(from, id, reads, context),

@@ -7,11 +7,11 @@ use super::{
     ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, CROWDED, DEPARTED,
     DIGEST, EVENTUAL, EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT,
     Handback, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot,
-    InstallSnapshotReply, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, PAUSE_REPLIES, PIECE,
-    PUBLISHED, Piece, Published, QUERY, QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY,
-    RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply, STORED_USERS,
-    SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, memo,
-    query, room,
+    InstallSnapshotReply, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, NUMBERED_ROOM,
+    PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, QUERY, QUERY_REPLY, RELAY, REQUEST_VOTE,
+    REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply,
+    STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check,
+    eventual, memo, query, room,
 };
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
@@ -82,7 +82,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
     let message = match kind {
         HEARTBEAT => Message::Heartbeat(take_heartbeat(&mut reader)?),
         RELAY => Message::Relay(take_relay(&mut reader)?),
-        ROOM => Message::Room(room::take(&mut reader)?),
+        ROOM | NUMBERED_ROOM => room::take_message(kind == NUMBERED_ROOM, &mut reader)?,
         ASK_LEADS => Message::AskLeads,
         PAUSE_REPLIES => Message::PauseReplies(flag(reader.u8()?)?),
         CROWDED => Message::Crowded(reader.u64()?),

@@ -7,16 +7,16 @@ use super::{
     ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, CROWDED, DEPARTED,
     DIGEST, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat,
     INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADS, LED,
-    MESSAGES_LOST, Message, PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE,
-    REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply,
-    STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check,
-    eventual, memo, query, room,
+    MESSAGES_LOST, Message, NUMBERED_ROOM, PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published,
+    RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay,
+    RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList,
+    TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, memo, query, room,
 };
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::outputs::Buffers;
 use crate::resp::Proto;
-use crate::room::Occupancy;
+use crate::room::{Occupancy, Serial};
 
 /// Opens a frame in the buffer of a node; [`finish`] closes it.
 pub(super) fn begin(buffer: &mut Vec<u8>, kind: u8) -> usize {
@@ -60,9 +60,13 @@ pub(crate) fn put_proto(buffer: &mut Vec<u8>, proto: Proto) {
     put_u8(buffer, if proto == Proto::Resp3 { 3 } else { 2 });
 }
 
-fn put_room(buffer: &mut Vec<u8>, report: &Occupancy) -> usize {
-    let start = begin(buffer, ROOM);
+fn put_room(buffer: &mut Vec<u8>, report: &Occupancy, serial: Option<Serial>) -> usize {
+    let start = begin(buffer, if serial.is_some() { NUMBERED_ROOM } else { ROOM });
     room::put(buffer, report);
+    if let Some(Serial { life, number }) = serial {
+        put_u64(buffer, life.0);
+        put_u64(buffer, number);
+    }
     start
 }
 
@@ -121,7 +125,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::AskRing => begin(buffer, ASK_RING),
         Message::Ring(bytes) => put_opaque(buffer, RING, bytes),
         Message::RingChanges(bytes) => put_opaque(buffer, RING_CHANGES, bytes),
-        Message::Room(report) => put_room(buffer, report),
+        Message::Room(report, serial) => put_room(buffer, report, *serial),
         Message::AskLeads => begin(buffer, ASK_LEADS),
         Message::PauseReplies(is_on) => put_fields(buffer, PAUSE_REPLIES, &[(*is_on).into()], &[]),
         Message::Crowded(bar) => put_fields(buffer, CROWDED, &bar.to_le_bytes(), &[]),

@@ -28,7 +28,7 @@ use crate::ids::{ClientId, Epoch, Index, Keyspace, Life, NodeId, PartitionId, Te
 use crate::peers::DiskReport;
 use crate::resp::Proto;
 use crate::ring::Ack;
-use crate::room::Occupancy;
+use crate::room::{Occupancy, Serial};
 use crate::time::{Span, WallTime};
 
 pub(crate) use backup::{
@@ -63,8 +63,8 @@ fn check(body: &[u8]) -> u32 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Message<'a> {
     Heartbeat(Heartbeat<'a>),
-    /// The limits of the sender's node, and what it uses.
-    Room(Occupancy),
+    /// The limits of the sender's node, and what it uses. Nodes before 0.5 know no serial.
+    Room(Occupancy, Option<Serial>),
     /// A frame for a node that the sender does not reach directly. The receiver forwards it.
     Relay(Relay<'a>),
     /// Asks for [`Message::Leads`]: the sender's view of the receiver's leaderships is outdated.
@@ -523,6 +523,7 @@ const PAUSE_REPLIES: u8 = 36;
 const WITHDRAWN: u8 = 37;
 const DEPARTED: u8 = 38;
 const CROWDED: u8 = 39;
+const NUMBERED_ROOM: u8 = 40;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -3,7 +3,9 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u64};
-use crate::room::{Occupancy, Policy, Usage};
+use crate::ids::Life;
+use crate::message::Message;
+use crate::room::{Occupancy, Policy, Serial, Usage};
 
 /// No node uses this many bytes, and sums of a few such numbers cannot overflow.
 const MOST_USED: u64 = 1 << 50;
@@ -15,6 +17,15 @@ pub(super) fn put(buffer: &mut Vec<u8>, room: &Occupancy) {
     {
         put_u64(buffer, bytes);
     }
+}
+
+pub(super) fn take_message(
+    has_serial: bool,
+    reader: &mut Reader<'_>,
+) -> Result<Message<'static>, Malformed> {
+    let room = take(reader)?;
+    let serial = || Ok(Serial { life: Life(reader.u64()?), number: reader.u64()? });
+    Ok(Message::Room(room, has_serial.then(serial).transpose()?))
 }
 
 pub(super) fn take(reader: &mut Reader<'_>) -> Result<Occupancy, Malformed> {

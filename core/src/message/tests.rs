@@ -15,7 +15,7 @@ use super::{
 use crate::bytes::Malformed;
 use crate::ids::{ClientId, EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::resp::Proto;
-use crate::room::{Occupancy, Policy, Usage};
+use crate::room::{Occupancy, Policy, Serial, Usage};
 use crate::time::{Instant, Span, WallTime};
 
 const PARTITION: PartitionId = PartitionId(7);
@@ -405,6 +405,7 @@ fn a_report_of_room_comes_back_as_it_was() {
     let used =
         Usage { memory: 1, data: 2, largest: 3, evictable: 4, pending: 5, snapshots: 6, log: 7 };
     let room = Occupancy { memory: u64::MAX, policy: Policy::AllKeysLfu, disk: 8, used };
-    check(&Message::Room(room));
+    check(&Message::Room(room, None));
+    check(&Message::Room(room, Some(Serial { life: Life(9), number: 10 })));
     check(&Message::Memo(Memo::Room(NodeId(3), room)));
 }

@@ -14,6 +14,7 @@ use crate::bytes::put_u32;
 use crate::config::Timing;
 use crate::ids::{Epoch, Life, NodeId};
 use crate::ring::Level;
+use crate::room::Serial;
 use crate::time::{Instant, Now, Span, WallTime};
 
 use contact::Contact;
@@ -56,6 +57,10 @@ pub(crate) struct Peer {
     /// heartbeat.
     pub(crate) published: u64,
     pub(crate) published_told: u64,
+    /// Bytes of those that have met a swamped link, since one has met a free link.
+    pub(crate) published_late: usize,
+    /// Its newest report of room.
+    pub(crate) last_room: Serial,
     /// The number of the last message in a channel that came from its present life.
     pub(crate) received: u64,
     /// Bytes that wait to be sent to it, by the driver's last report.
@@ -157,6 +162,8 @@ impl Peers {
             lags_since: None,
             published: 0,
             published_told: 0,
+            published_late: 0,
+            last_room: Serial::default(),
             received: 0,
             unsent: 0,
             linked_at: now,

@@ -83,12 +83,15 @@ const MESSAGES: &[Variant] = &[
     ([30, 30], 0, &[Within(RING)]),
     ([31, 31], 0, &[Within(RING_CHANGES)]),
     ([32, 32], 1, &[VERSION, Fixed(4), OneOf("eventual message", EVENTUAL)]),
-    ([33, 33], 1, &[Bytes]), // StoredUsers
-    ([34, 34], 5, &[OneOf("policy", &[([0, 7], 5, &[])]), Fixed(72)]), // Room
-    ([36, 36], 12, &[Fixed(1)]), // PauseReplies
-    ([37, 37], 12, &[Fixed(4), Rest]), // Withdrawn
-    ([39, 39], 13, &[Fixed(8)]), // Crowded
+    ([33, 33], 1, &[Bytes]),              // StoredUsers
+    ([34, 34], 5, &[POLICY, Fixed(72)]),  // Room
+    ([36, 36], 12, &[Fixed(1)]),          // PauseReplies
+    ([37, 37], 12, &[Fixed(4), Rest]),    // Withdrawn
+    ([39, 39], 13, &[Fixed(8)]),          // Crowded
+    ([40, 40], 14, &[POLICY, Fixed(88)]), // Room with its serial
 ];
+
+const POLICY: Field = OneOf("policy", &[([0, 7], 5, &[])]);
 
 const VERSION: Field = OneOf("version", &[([1, 1], 0, &[])]);
 
