@@ -84,6 +84,10 @@ pub struct CatchUpFacts {
     pub knows_ring: bool,
     /// Whether its disk does not answer.
     pub disk_stalled: bool,
+    /// Whether a full copy does not fit on its disk.
+    pub copy_lacks_disk: bool,
+    /// Whether a full copy does not fit into its memory.
+    pub copy_lacks_memory: bool,
     /// Replicas that are empty or damaged, or get a full copy.
     pub refilling: u64,
     /// Replicas that lack writes which others have had for a while.

@@ -57,11 +57,23 @@ impl Position {
         u16::from(self.keyspace.0) << RANGE_BITS | (self.key >> WITHIN_BITS) as u16
     }
 
+    /// The number of ranges in the rest of its keyspace before `end`.
+    pub(crate) fn ranges_before(self, end: Self) -> usize {
+        let first = usize::from(self.range());
+        usize::from(end.range()).min((first / RANGES + 1) * RANGES) - first
+    }
+
+    /// The number of ranges of its keyspace that it has passed since `start`.
+    pub(crate) fn ranges_since(self, start: Self) -> usize {
+        usize::from(self.range().saturating_sub(start.range()))
+            .min(usize::from(self.range()) % RANGES)
+    }
+
     /// Splits the rest of its keyspace before `end` into at most `parts` spans of whole ranges.
     /// Returns where each span but the first begins.
     pub(crate) fn splits(self, end: Self, parts: usize) -> impl Iterator<Item = Self> {
         let first = usize::from(self.range());
-        let ranges = usize::from(end.range()).min((first / RANGES + 1) * RANGES) - first;
+        let ranges = self.ranges_before(end);
         let parts = parts.min(ranges);
         (1..parts).map(move |part| Self::of_range((first + ranges * part / parts) as u16))
     }

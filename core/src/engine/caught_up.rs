@@ -14,6 +14,7 @@ use crate::engine::{Engine, ReplicaView, Shared};
 use crate::eventual::is_founded;
 use crate::ids::{Life, NodeId, PartitionId};
 use crate::ring::Row;
+use crate::room::Resource;
 
 /// Why a replica does not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +36,8 @@ pub struct Verdict {
     pub knows_ring: bool,
     /// Whether its disk does not answer.
     pub is_stalled: bool,
+    /// What it has too little of for a copy that is on its way in.
+    pub copy_lacks: Option<Resource>,
     /// Its replicas that do not count.
     pub shortfalls: Vec<(PartitionId, Shortfall)>,
     /// Whether it has been caught up since its start, and since it was last refilled.
@@ -70,6 +73,7 @@ impl Judge {
         let mut verdict = Verdict {
             knows_ring: !case.is_starting || case.has_newest_ring(),
             is_stalled: peers.stalled,
+            copy_lacks: engine.partitions.replicas().find_map(|it| it.snapshot.lacks()),
             shortfalls: own.filter_map(|(id, row)| Some((id, case.shortfall(id, row)?))).collect(),
             has_caught_up: false,
         };

@@ -1,15 +1,17 @@
-//! A leader's view of the followers that are behind.
+//! The replicas that are behind. A leader knows its followers, and an eventual replica itself.
 
-use crate::engine::ReplicaView;
-use crate::ids::NodeId;
+use alloc::vec::Vec;
+
+use crate::engine::{Engine, ReplicaView};
+use crate::ids::{NodeId, PartitionId};
 use crate::raft::{Progress, State};
 use crate::replica::feed;
 
-/// A follower that is behind, as its leader sees it.
+/// A replica that is behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Feed {
-    /// The follower.
+    /// Its node.
     pub node: NodeId,
     /// Where it gets what it lacks.
     pub source: FeedSource,
@@ -32,6 +34,30 @@ pub enum FeedSource {
     LogFiles,
     /// A copy of all keys.
     Copy,
+    /// A comparison with another eventual replica.
+    AntiEntropy,
+}
+
+impl Engine {
+    /// The [feeds](ReplicaView::feeds) of its leaders, and its eventual replicas that catch up.
+    pub fn feeds(&self) -> Vec<(PartitionId, Feed)> {
+        let mut all = Vec::new();
+        for view in self.partitions().filter_map(|id| self.view(id)) {
+            all.extend(view.feeds().map(|feed| (view.partition, feed)));
+        }
+        all.extend(self.partitions.iter().filter_map(|partition| {
+            let progress = partition.eventual.as_ref()?.replica()?.progress()?;
+            let feed = Feed {
+                node: self.shared.config.node,
+                source: FeedSource::AntiEntropy,
+                sent_bytes: progress.bytes,
+                left_bytes: progress.left_bytes,
+                lacks_disk_bytes: 0,
+            };
+            Some((partition.id, feed))
+        }));
+        all
+    }
 }
 
 impl ReplicaView<'_> {

@@ -51,6 +51,16 @@ pub(super) struct Comparison {
     added: u64,
     removed: u64,
     bytes: u64,
+    /// The ranges of keys that these pieces have covered.
+    ranges: u64,
+}
+
+/// How far a comparison has come.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Progress {
+    pub(crate) bytes: u64,
+    /// An estimate for the keyspaces that it has begun.
+    pub(crate) left_bytes: u64,
 }
 
 /// Some cells that are compared in their order.
@@ -87,6 +97,7 @@ impl Comparison {
             added: 0,
             removed: 0,
             bytes: 0,
+            ranges: 0,
         }
     }
 
@@ -97,6 +108,13 @@ impl Comparison {
 
     pub(super) fn is_complete(&self) -> bool {
         self.sections.is_empty()
+    }
+
+    /// Keys are spread by their hashes, so the ranges so far predict the others.
+    pub(super) fn progress(&self) -> Option<Progress> {
+        let left = self.sections.iter().map(|it| it.rest.start.ranges_before(it.rest.end) as u64);
+        let left_bytes = self.bytes.checked_div(self.ranges)? * left.sum::<u64>();
+        Some(Progress { bytes: self.bytes, left_bytes })
     }
 
     pub(super) fn has_skipped(&self) -> bool {
@@ -212,6 +230,7 @@ impl Comparison {
     fn go_on(&mut self, place: usize, next: Position, bytes: usize, context: &mut Context<'_>) {
         let (now, config) = (context.now.mono, context.config);
         let Section { rest, asked, .. } = self.sections.remove(place);
+        self.ranges += next.min(rest.end).ranges_since(rest.start) as u64;
         asked.inspect(|departure| self.window.arrive(*departure, bytes, now));
         let usual = bytes.max(config.limits.chunk_bytes);
         self.width = self.window.pieces(usual, context).min(MOST_SECTIONS);

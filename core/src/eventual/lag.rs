@@ -9,6 +9,7 @@ use crate::config::{Flaw, Timing};
 use crate::context::{Context, Request, always_answers_ok, victims, writes};
 use crate::crdt::Receiving;
 use crate::eventual::EventualReplica;
+use crate::eventual::comparison::Progress;
 use crate::eventual::peers::{RowPeer, RowPeers};
 use crate::eventual::rounds::Rounds;
 use crate::ids::NodeId;
@@ -31,6 +32,14 @@ fn may_send(node: NodeId, peers: &Peers, now: Instant, timing: &Timing) -> bool 
 }
 
 impl EventualReplica {
+    /// How far the comparison has come that fills it, or ends its lag.
+    pub(crate) fn progress(&self) -> Option<Progress> {
+        let is_missed =
+            |peer: &RowPeer| !peer.is_current() && self.rounds.has_summary_of(peer.node());
+        let is_behind = !self.standing().is_filled() || self.peers.iter().any(is_missed);
+        self.rounds.progress().filter(|_| is_behind)
+    }
+
     /// Whether it has yet to merge a summary that may name writes which it has missed. After a
     /// start, it needs one of every peer that runs, however long that takes.
     pub(crate) fn awaits_merge(

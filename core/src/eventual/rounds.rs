@@ -11,7 +11,7 @@ use crate::config::planted;
 use crate::context::Context;
 use crate::crdt::{Crdt, Receiving};
 use crate::dots::Seen;
-use crate::eventual::comparison::Comparison;
+use crate::eventual::comparison::{Comparison, Progress};
 use crate::eventual::log::Log;
 use crate::ids::{NodeId, PartitionId};
 use crate::message::SummaryHead;
@@ -54,6 +54,10 @@ pub(super) struct Outcome {
 }
 
 impl Rounds {
+    pub(super) fn progress(&self) -> Option<Progress> {
+        self.comparison.as_ref()?.progress()
+    }
+
     /// Takes a summary. It replaces an earlier one of its sender that still waits.
     pub(super) fn offer(
         &mut self,

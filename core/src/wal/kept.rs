@@ -186,11 +186,16 @@ impl Wal {
 
     /// Bytes of all files: the log, the snapshots, those under way, and the kept ones.
     fn file_bytes(&self) -> u64 {
+        self.bytes + self.snapshot_bytes + self.bytes_under_way() + self.kept.bytes
+    }
+
+    /// Bytes of the snapshots that the log does not name yet.
+    pub(crate) fn bytes_under_way(&self) -> u64 {
         let open = self.open.values().map(|open| match open {
             OpenSnapshot::Writing(writer) => writer.written(),
             OpenSnapshot::OnDisk(_) => 0,
         });
         let finished = self.finished.iter().map(|finished| finished.snapshot.bytes);
-        self.bytes + self.snapshot_bytes + open.chain(finished).sum::<u64>() + self.kept.bytes
+        open.chain(finished).sum()
     }
 }

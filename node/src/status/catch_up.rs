@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use driftless_core::engine::{Judge, Shortfall, Verdict};
+use driftless_core::room::Resource;
 use driftless_core::{Engine, EngineId, NodeId, PartitionId};
 
 use super::feeds::Feeds;
@@ -48,11 +49,14 @@ impl CatchUp {
             // Users do not count the partition of the ring, unless it is the only one to blame.
             (ids.len() - usize::from(ids.len() > 1 && ids.contains(&PartitionId::RING))) as u64
         };
+        let lacks = |resource| verdicts.iter().any(|it| it.copy_lacks == Some(resource));
         CatchUpFacts {
             caught_up: verdicts.iter().all(Verdict::is_caught_up),
             has_caught_up: verdicts.iter().all(|it| it.has_caught_up),
             knows_ring: verdicts.iter().all(|it| it.knows_ring),
             disk_stalled: verdicts.iter().any(|it| it.is_stalled),
+            copy_lacks_disk: lacks(Resource::Disk),
+            copy_lacks_memory: lacks(Resource::Memory),
             refilling: count(Shortfall::Refilling),
             lagging: count(Shortfall::Lagging),
             leaderless: count(Shortfall::Leaderless),
@@ -93,6 +97,8 @@ impl CatchUpFacts {
         Some(match *self {
             Self { caught_up: true, .. } => return None,
             Self { disk_stalled: true, .. } => "has a disk that does not answer".to_owned(),
+            Self { copy_lacks_disk: true, .. } => "needs more disk for its copy".to_owned(),
+            Self { copy_lacks_memory: true, .. } => "needs more memory for its copy".to_owned(),
             Self { refilling: count @ 1.., .. } => {
                 format!("is being refilled in {}", partitions(count))
             }

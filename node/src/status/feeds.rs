@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use driftless_core::engine::{Feed, FeedSource};
-use driftless_core::{Engine, NodeId};
+use driftless_core::{Engine, NodeId, PartitionId};
 
 use crate::overview::FeedFacts;
 
@@ -17,24 +17,32 @@ const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(super) struct Feeds(BTreeMap<NodeId, (FeedFacts, Forecast)>);
 
-/// Earlier backlogs of a follower, oldest first.
+/// The past of one follower.
 #[derive(Debug, Default)]
-struct Forecast(VecDeque<Sample>);
+struct Forecast {
+    /// Oldest first.
+    samples: VecDeque<Sample>,
+    /// The bytes that it has taken in each present feed, and in all feeds so far.
+    sent: BTreeMap<PartitionId, u64>,
+    taken_bytes: u64,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Sample {
     at: Instant,
     left_bytes: u64,
+    taken_bytes: u64,
 }
 
 impl Feeds {
     pub(super) fn update(&mut self, engine: &Engine) {
-        let views = engine.partitions().filter_map(|id| engine.view(id));
-        let feeds = views.flat_map(|view| view.feeds().map(|it| facts_of(&it)).collect::<Vec<_>>());
+        let feeds = engine.feeds();
         let (mut before, at) = (std::mem::take(&mut self.0), Instant::now());
-        for (node, mut facts) in FeedFacts::by_node(feeds) {
+        for (node, mut facts) in FeedFacts::by_node(feeds.iter().map(|(_, it)| facts_of(it))) {
             let (_, mut forecast) = before.remove(&node).unwrap_or_default();
-            facts.seconds_left = forecast.seconds_left(Sample { at, left_bytes: facts.left_bytes });
+            let own = feeds.iter().filter(|(_, feed)| feed.node == node);
+            forecast.note_sent(own.map(|(id, feed)| (*id, feed.sent_bytes)).collect());
+            facts.seconds_left = forecast.seconds_left(at, &facts);
             self.0.insert(node, (facts, forecast));
         }
     }
@@ -57,9 +65,17 @@ fn facts_of(feed: &Feed) -> (NodeId, FeedFacts) {
 }
 
 impl Forecast {
+    fn note_sent(&mut self, sent: BTreeMap<PartitionId, u64>) {
+        for (id, bytes) in &sent {
+            self.taken_bytes += bytes.saturating_sub(self.sent.get(id).copied().unwrap_or(0));
+        }
+        self.sent = sent;
+    }
+
     /// When the backlog is gone if it goes on falling as it has. New writes count against that.
-    fn seconds_left(&mut self, now: Sample) -> Option<u64> {
-        let samples = &mut self.0;
+    fn seconds_left(&mut self, at: Instant, facts: &FeedFacts) -> Option<u64> {
+        let now = Sample { at, left_bytes: facts.left_bytes, taken_bytes: self.taken_bytes };
+        let samples = &mut self.samples;
         while samples.get(1).is_some_and(|next| now.at - next.at >= WINDOW) {
             samples.pop_front();
         }
@@ -68,9 +84,13 @@ impl Forecast {
         }
         // The backlog jumps when a copy begins, or a leadership moves here.
         let peak = samples.iter().rev().max_by_key(|it| it.left_bytes)?;
-        let gained = peak.left_bytes.checked_sub(now.left_bytes).filter(|bytes| *bytes > 0)?;
+        let mut gained = peak.left_bytes.checked_sub(now.left_bytes)?;
+        if facts.copies > 0 || facts.sent_bytes > 0 {
+            // It also falls when a newer snapshot replaces a copy and its log, or an estimate improves.
+            gained = gained.min(now.taken_bytes - peak.taken_bytes);
+        }
         let took = Some(now.at - peak.at).filter(|took| *took >= SAMPLE_EVERY)?;
-        let millis = took.as_millis() * u128::from(now.left_bytes) / u128::from(gained);
+        let millis = (took.as_millis() * u128::from(now.left_bytes)).checked_div(gained.into())?;
         u64::try_from(millis.div_ceil(1_000)).ok()
     }
 }
@@ -105,9 +125,26 @@ mod tests {
 
     /// The forecast after one backlog a second.
     fn forecast(backlogs: impl IntoIterator<Item = u64>) -> Option<u64> {
+        forecast_of_feed(backlogs.into_iter().map(|left| (0, left)))
+    }
+
+    /// The same with the bytes that were sent, and those that are left.
+    fn forecast_of_feed(backlogs: impl IntoIterator<Item = (u64, u64)>) -> Option<u64> {
         let (mut forecast, begun) = (Forecast::default(), Instant::now());
         let samples = (0..).map(|second| begun + Duration::from_secs(second)).zip(backlogs);
-        samples.map(|(at, left_bytes)| forecast.seconds_left(Sample { at, left_bytes })).last()?
+        let forecasts = samples.map(|(at, (sent_bytes, left_bytes))| {
+            forecast.note_sent([(PartitionId(1), sent_bytes)].into());
+            forecast.seconds_left(at, &FeedFacts { sent_bytes, left_bytes, ..FeedFacts::default() })
+        });
+        forecasts.last()?
+    }
+
+    #[test]
+    fn a_copy_that_begins_again_with_less_log_gains_no_speed() {
+        assert_eq!(
+            forecast_of_feed([(100, 3_000), (200, 2_900), (0, 1_100), (100, 1_000)]),
+            Some(15)
+        );
     }
 
     #[test]

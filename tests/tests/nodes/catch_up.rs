@@ -4,6 +4,7 @@ use std::fs;
 use std::ops::Range;
 
 use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::http::get;
 use driftless_tests::info::connect;
 use redis::{Commands as _, cmd};
 
@@ -78,4 +79,27 @@ fn a_follower_gets_a_copy_if_the_log_is_larger_than_the_keys() {
     await_follower(&cluster, (leader, follower), 10);
     assert!(logged(&cluster, "sends a snapshot") > 0);
     assert_eq!(logged(&cluster, "cannot read"), 0);
+}
+
+#[test]
+fn a_copy_stops_at_the_disk_limit_of_its_receiver_and_the_majority_goes_on() {
+    let mut cluster = Cluster::start_steady(3, &[]);
+    let (leader, follower) = roles(&cluster);
+    cluster.kill(follower);
+    let mut client = connect(&cluster.url(leader)).unwrap();
+    for (_, key) in (0..3).flat_map(|round| (100..340).map(move |key| (round, key))) {
+        until("a key is written", || client.set::<_, _, ()>(key, vec![1_u8; VALUE_BYTES]).ok());
+    }
+    cluster.set_arguments(follower, &["--max-disk", "16mb"]);
+    cluster.restart(follower);
+    until("the status names the disk", || {
+        let problems = get(cluster.http_address(leader), "/status").json()["problems"].to_string();
+        problems.contains("needs more disk for its copy").then_some(())
+    });
+    let files = fs::read_dir(cluster.data_dir(follower).join("engine-0")).unwrap();
+    let largest = files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).max();
+    assert!(largest < Some(16 << 20), "{largest:?}");
+    client.del::<_, ()>((100..340).collect::<Vec<_>>()).unwrap();
+    write(&cluster, leader, 0..1);
+    await_follower(&cluster, (leader, follower), 0);
 }

@@ -9,6 +9,7 @@ use alloc::boxed::Box;
 
 use crate::context::Context;
 use crate::ids::Index;
+use crate::room::Resource;
 use crate::store::Store;
 use crate::time::Instant;
 
@@ -63,6 +64,11 @@ impl Snapshots {
     /// Bytes of the keys of the snapshot on its way in, if there is one.
     pub(crate) fn received(&self) -> Option<usize> {
         Some(self.taking.as_ref()?.snapshot.store.live_memory())
+    }
+
+    /// What the snapshot on its way in has run out of.
+    pub(crate) fn lacks(&self) -> Option<Resource> {
+        self.taking.as_ref()?.lacks
     }
 
     /// Whether a complete snapshot is on its way to the disk. Meanwhile the old log takes no

@@ -15,6 +15,7 @@ use crate::raft::Raft;
 use crate::replica::Replica;
 use crate::replica::freshness::Freshness;
 use crate::replica::state::Snapshot;
+use crate::room::{Occupancy, Resource};
 use crate::store::Store;
 use crate::time::{Instant, Span};
 
@@ -42,6 +43,9 @@ pub(super) struct Taking {
     /// All chunks are here, and on their way to the disk.
     pub(super) complete: bool,
     pub(super) silence: Silence,
+    /// Bytes of the chunks so far, and what the next one has found no room in.
+    bytes: u64,
+    pub(super) lacks: Option<Resource>,
     /// Chunks after a gap, by number, and whether each is the last. Without them, every chunk that
     /// overtakes another would be lost and sent again.
     ahead: BTreeMap<u32, (Vec<u8>, bool)>,
@@ -74,7 +78,10 @@ impl Replica {
         // A deposed leader first applies what is committed, because its clients need the replies.
         let owes_replies =
             !self.waiters.is_empty() && self.applied < self.raft.commit() && !self.is_corrupt();
-        if self.memory.portion.lacks_snapshot_room || chunk.done && owes_replies {
+        let taking = self.snapshot.taking.as_mut().expect("it has admitted the chunk");
+        let lacks_memory = self.memory.portion.lacks_snapshot_room.then_some(Resource::Memory);
+        taking.lacks = lacks_memory.or(taking.fills_disk(context).then_some(Resource::Disk));
+        if taking.lacks.is_some() || chunk.done && owes_replies {
             // The leader sends the chunk again, and later a new snapshot, which may be smaller.
             return Ok(());
         }
@@ -259,8 +266,22 @@ impl Taking {
             snapshot: Snapshot::empty(context.config, raft.config().clone()),
             complete: false,
             silence: Silence::begin(context.now.mono),
+            bytes: 0,
+            lacks: None,
             ahead: BTreeMap::new(),
         }
+    }
+
+    /// Whether snapshots reach into the reserve of the disk. The log does not count, because it may
+    /// have to wait for this one. A small one goes on anyway, and so does one that will free room.
+    fn fills_disk(&self, context: &Context<'_>) -> bool {
+        let (wal, config) = (&*context.wal, context.config);
+        let harmless = wal.snapshot_bytes_of(self.partition).max(config.limits.segment_bytes);
+        let is_full =
+            |room: &Occupancy| room.used.snapshots + wal.bytes_under_way() > room.usable_disk();
+        !self.complete
+            && self.bytes > harmless
+            && context.peers.rooms.of(config.node).is_some_and(is_full)
     }
 
     /// Adds the next chunk.
@@ -275,6 +296,7 @@ impl Taking {
             return Err(Malformed);
         }
         self.next += 1;
+        self.bytes += bytes.len() as u64;
         self.complete = done;
         context.wal.snapshot_chunk(self.partition, bytes, &mut context.out.disk);
         Ok(())
