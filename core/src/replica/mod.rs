@@ -318,11 +318,14 @@ impl Replica {
         }
         if self.raft.is_led_by(from) {
             let age = if Flaw::IdleTimeLost.active(context.flaw) { Span(0) } else { append.age };
-            if append.commit <= self.raft.log.last() {
-                self.log_clock.follow(self.last_stamp(), age, context.now.mono);
+            let (stamp, end) = (self.last_stamp(), self.raft.log.last());
+            let is_overtaken =
+                stamp == self.log_clock.last() && end > append.previous.max(append.commit);
+            if append.commit <= end && !is_overtaken {
+                self.log_clock.follow(stamp, age, context.now.mono);
             } else {
-                // The age is that of a later entry.
-                self.log_clock.replace(self.last_stamp(), context.now.mono);
+                // The age may be that of another entry than the last one here.
+                self.log_clock.replace(stamp, context.now.mono);
             }
             self.catch_up.hear(append.commit, last, context);
         }
