@@ -61,12 +61,16 @@ impl Answer {
             Self::Null => Json::Null,
             Self::Array(items) | Self::Set(items) => items.iter().map(Self::to_json).collect(),
             Self::Map(pairs) => {
-                let text = |key: &Self| match key.to_json() {
-                    Json::String(text) => text,
-                    other => other.to_string(),
-                };
-                pairs.iter().map(|(key, value)| (text(key), value.to_json())).collect()
+                pairs.iter().map(|(key, value)| (key.to_json_name(), value.to_json())).collect()
             }
+        }
+    }
+
+    /// The answer as the name of a field in JSON.
+    pub(crate) fn to_json_name(&self) -> String {
+        match self.to_json() {
+            Json::String(text) => text,
+            other => other.to_string(),
         }
     }
 
@@ -75,6 +79,9 @@ impl Answer {
         match self {
             Self::Bulk(bytes) => Box::new(std::iter::once(bytes.as_slice())),
             Self::Array(items) | Self::Set(items) => Box::new(items.iter().flat_map(Self::texts)),
+            Self::Map(pairs) => {
+                Box::new(pairs.iter().flat_map(|(name, value)| name.texts().chain(value.texts())))
+            }
             _ => Box::new(std::iter::empty()),
         }
     }

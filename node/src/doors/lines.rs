@@ -1,9 +1,9 @@
 //! The door for lines: one command and one JSON answer on each line. A line is a JSON object or
 //! plain words, for programs that were written for smaller stores. The first character tells which
-//! it is.
+//! it is. An object needs no line break.
 
+mod framing;
 mod json;
-mod nesting;
 mod words;
 
 use std::net::SocketAddr;
@@ -11,9 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driftless_core::{NodeId, resp};
-use tokio::io::{
-    AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
-};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::time::timeout;
 
 use super::context::{Connection, Context};
@@ -24,9 +22,9 @@ use crate::settings::Followers;
 use crate::{net, unicode};
 
 /// Longest line.
-const MOST_BYTES: u64 = 8 << 20;
+const MOST_BYTES: usize = 8 << 20;
 /// Longest line before the login: as long as an argument at the Redis port.
-const STRANGER_BYTES: u64 = resp::STRANGER_BULK as u64;
+const STRANGER_BYTES: usize = resp::STRANGER_BULK;
 /// How long a line may take from its first byte to its last.
 const LINE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -35,6 +33,15 @@ struct Client {
     context: Arc<Context>,
     session: Session,
     peer: SocketAddr,
+    /// Whether it has sent READONLY, and so accepts reads from a replica.
+    reads_replicas: bool,
+}
+
+/// What a command does to its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Access {
+    Read,
+    Write,
 }
 
 /// The answer to a line.
@@ -57,7 +64,7 @@ pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
     let session = context.local_clients.open(peer.to_string(), local.to_string());
     let mut stream = Draining::new(stream);
     let meter = Meter::new(&context.runtime_settings.memory, peer);
-    let client = Client { context, session, peer };
+    let client = Client { context, session, peer, reads_replicas: false };
     if meter.unless_evicted(answer_lines(client, &mut stream, &meter)).await.is_some() {
         drop((meter, place));
         net::linger(stream).await;
@@ -124,17 +131,20 @@ impl Client {
         line: &mut Vec<u8>,
     ) -> Result<bool, String> {
         // An error may quote the line, with six bytes for a control character.
-        let most = MOST_BYTES.min(self.session.bounds().result as u64 / 4);
-        let mut nesting = nesting::Nesting::default();
+        let most = MOST_BYTES.min(self.session.bounds().result / 4);
+        let mut framing = framing::Framing::default();
         for length in [STRANGER_BYTES, most] {
             if !line.is_empty() {
                 self.session.admit().await.map_err(|failure| explain(&failure))?;
             }
-            while let room @ 1.. = length.saturating_sub(line.len() as u64) {
-                let Ok(count) = stream.take(room).read_until(b'\n', line).await else {
-                    return Ok(false);
-                };
-                if count == 0 || (line.ends_with(b"\n") && !nesting.goes_on(line)) {
+            while let room @ 1.. = length.saturating_sub(line.len()) {
+                let Ok(arrived) = stream.fill_buf().await else { return Ok(false) };
+                let arrived = &arrived[..arrived.len().min(room)];
+                let end = framing.end_in(arrived);
+                let count = end.unwrap_or(arrived.len());
+                line.extend_from_slice(&arrived[..count]);
+                stream.consume(count);
+                if count == 0 || end.is_some() {
                     return Ok(!line.is_empty());
                 }
             }
@@ -159,25 +169,34 @@ impl Client {
         }
     }
 
-    /// The node that serves a key. Fails with that node if this one neither leads the key nor
-    /// forwards commands. Every node takes eventual keys.
-    fn server_of(&self, key: &str) -> Result<NodeId, NodeId> {
-        let server = self.context.status.server_of(key.as_bytes());
+    /// Fails with the name of the leader if this node neither leads a key nor forwards commands.
+    /// Every node takes eventual keys, and reads after READONLY.
+    fn check_serves(&self, key: &[u8], access: Access) -> Result<(), String> {
+        let server = self.context.status.server_of(key);
         let own = &self.context.settings.own;
         // A primary that has just started is about to lead, so it sends no client away.
         let ours =
             server == self.context.node || own.followers == Followers::Forward || own.primary;
-        if ours || self.context.status.has_eventual_doors() { Ok(server) } else { Err(server) }
+        let is_replica_read = self.reads_replicas && access == Access::Read;
+        if ours || is_replica_read || self.context.status.has_eventual_doors() {
+            return Ok(());
+        }
+        Err(format!("Not primary: this key is served by {}", self.name(server)))
+    }
+
+    /// Runs READONLY or READWRITE. Returns how many milliseconds old the data of reads may now be;
+    /// eventual keys have no such bound. The engine keeps it, as it does for Redis clients.
+    async fn choose_reads(&mut self, command: &str) -> Result<Option<u64>, CommandError> {
+        self.session.run(&[command]).await?;
+        self.reads_replicas = command == "READONLY";
+        let bound =
+            if self.reads_replicas { self.context.settings.own.max_staleness_ms } else { 0 };
+        Ok((!self.context.status.has_eventual_doors()).then_some(bound))
     }
 
     /// The name of a node in this protocol.
     fn name(&self, node: NodeId) -> String {
         self.context.status.names().remove(&node).unwrap_or_else(|| format!("node{}", node.0))
-    }
-
-    /// The error for a key that another node serves.
-    fn not_primary(&self, server: NodeId) -> String {
-        format!("Not primary: this key is served by {}", self.name(server))
     }
 
     /// Checks that the client is authenticated. Commands that need no engine require this.

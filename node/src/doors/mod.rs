@@ -4,6 +4,7 @@
 //! [`LocalClients`](crate::local_client::LocalClients), and encodes the answers. Redis clients have
 //! a door here only where they use TLS or cluster mode; otherwise the engines accept them.
 
+mod command;
 mod context;
 mod grpc;
 mod hang_up;

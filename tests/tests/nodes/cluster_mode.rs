@@ -30,7 +30,7 @@ fn slots(at: SocketAddr) -> Vec<(u16, u16, u16)> {
 }
 
 /// The value of a counter in a node's metrics.
-fn counted(cluster: &Cluster, at: usize, name: &str) -> u64 {
+pub(crate) fn counted(cluster: &Cluster, at: usize, name: &str) -> u64 {
     let page = get(cluster.http_address(at), "/metrics").body;
     let page = String::from_utf8(page).expect("a page of text");
     let line = page.lines().find_map(|line| line.strip_prefix(name)).expect("it is counted");

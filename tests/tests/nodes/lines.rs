@@ -2,11 +2,14 @@
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, until};
 use driftless_tests::examples::{examples, matches};
+use driftless_tests::info::leader;
 use serde_json::{Value, json};
+
+use crate::cluster_mode::counted;
 
 /// A client of the door.
 struct Client {
@@ -168,10 +171,59 @@ fn a_follower_can_reject_commands() {
 }
 
 #[test]
+fn a_secondary_serves_reads_after_readonly_while_its_data_is_fresh() {
+    let mut cluster = Cluster::start_steady(3, &["--followers=reject", "--max-staleness-ms=1500"]);
+    let primary = leader(&cluster);
+    let [secondary, third] = [1, 2].map(|step| (primary + step) % 3);
+    assert_eq!(Client::new(cluster.lines_address(primary)).ask("SET k [1]")["status"], "OK");
+    let mut client = Client::new(cluster.lines_address(secondary));
+    let refusal = format!("Not primary: this key is served by node{}", primary + 1);
+    assert_eq!(client.ask("GET k")["message"], refusal);
+
+    assert_eq!(client.ask("readonly"), json!({"status": "OK", "max_staleness_ms": 1500}));
+    until("the secondary has read its own copy", || {
+        let has_value = client.ask("GET k")["value"] == json!([1]);
+        (has_value && counted(&cluster, secondary, "driftless_stale_reads_total ") > 0)
+            .then_some(())
+    });
+    assert_eq!(client.ask(r#"{"command": "STRLEN", "key": "k"}"#)["status"], "success");
+    for write in ["SET k 2", "DELETE k", r#"{"command": "FLUSHDB"}"#] {
+        assert_eq!(client.ask(write)["message"], refusal, "{write}");
+    }
+    assert_eq!(client.ask("READWRITE"), json!({"status": "OK", "max_staleness_ms": 0}));
+    assert_eq!(client.ask("GET k")["message"], refusal);
+
+    assert_eq!(client.ask(r#"{"command": "READONLY"}"#)["max_staleness_ms"], 1500);
+    cluster.kill(third);
+    cluster.kill(primary);
+    let (alone_since, bound) = (Instant::now(), Duration::from_millis(1_500));
+    until("the copy is too old", || (alone_since.elapsed() > bound).then_some(()));
+    let stream = client.reader.get_mut();
+    stream.set_read_timeout(Some(bound)).unwrap();
+    stream.write_all(b"GET k\n").unwrap();
+    assert!(client.reader.fill_buf().is_err(), "the read waits for a primary");
+}
+
+#[test]
+fn a_json_request_needs_no_line_break() {
+    let cluster = Cluster::start_steady(1, &[]);
+    let mut client = Client::new(cluster.lines_address(0));
+    let set = json!({"command": "SET", "key": "k", "value": "}".repeat(100_000)});
+    let length = json!({"command": "STRLEN", "key": "k"});
+    client.reader.get_mut().write_all(format!("{set}{length:#}").as_bytes()).unwrap();
+    assert!(client.answer().contains("Key set successfully"));
+    assert!(client.answer().contains(r#""result":100000"#));
+    assert_eq!(client.ask("\r\nPING")["message"], "PONG", "a late line break gets no reply");
+}
+
+#[test]
 fn a_shutdown_by_a_line_needs_the_password() {
     let cluster = Cluster::start(1, &["--password", "secret"]);
     let mut client = Client::new(cluster.lines_address(0));
     assert_eq!(client.ask("GET a")["message"], "Authentication required");
+    for line in ["READONLY", r#"{"command": "LLEN", "key": "a"}"#] {
+        assert_eq!(client.ask(line)["message"], "Authentication required");
+    }
     assert_eq!(client.ask("SHUTDOWN")["message"], "Authentication required");
     assert_eq!(client.ask("AUTH wrong")["message"], "Wrong password");
     assert_eq!(client.ask(r#"{"command": "AUTH", "password": "secret"}"#)["status"], "success");

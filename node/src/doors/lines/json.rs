@@ -1,4 +1,7 @@
 //! Commands as JSON objects: `{"command":"SET","key":"user:123","value":"John Doe"}`.
+//! A few have replies of their own. All others, and those with `args`, come from the [`table`].
+
+mod table;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,12 +10,13 @@ use driftless_core::command::CommandId;
 use driftless_core::ring::Ring;
 use driftless_core::{Liveness, NodeId};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
 use super::super::text;
 use super::super::value::{self, Found};
-use super::{Client, Reply, explain};
+use super::{Access, Client, Reply, explain};
 use crate::answer::bytes_to_json;
 use crate::local_client::{CommandError, Expiry, Login, Session};
 use crate::status;
@@ -32,6 +36,7 @@ struct Request {
     /// In seconds.
     #[serde(alias = "seconds")]
     ttl: Option<f64>,
+    args: Option<IgnoredAny>,
     user: Option<String>,
     password: Option<String>,
 }
@@ -40,7 +45,7 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
     let node = client.context.node;
     let request: Request = match serde_json::from_str(line) {
         Ok(request) => request,
-        Err(problem) => return error(node, None, &format!("Invalid request: {problem}")).into(),
+        Err(problem) => return error(node, None, &invalid(&problem)).into(),
     };
     let command = request.command.to_ascii_uppercase();
     let line = match command.as_str() {
@@ -50,21 +55,29 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
             Ok(()) => servers(client),
         },
         "LOCATE" => locate(client, request.key.as_deref()).await,
-        "KEYS" => keys(client).await,
+        "KEYS" if request.args.is_none() => keys(client).await,
         "PING" => success(node, json!({"message": "PONG"})),
         "AUTH" => authenticate(client, &request).await,
-        "GET" | "SET" | "DELETE" | "EXPIRE" => match &request.key {
+        "READONLY" | "READWRITE" => match client.choose_reads(&command).await {
+            Ok(bound) => success(node, json!({"max_staleness_ms": bound})),
+            Err(failure) => error(node, None, &explain(&failure)),
+        },
+        "GET" | "SET" | "DELETE" | "EXPIRE" if request.args.is_none() => match &request.key {
             Some(key) => on_key(client, &command, key, &request).await,
             None => error(node, None, "Key is required"),
         },
-        _ => error(node, None, &format!("Unknown command: {}", request.command)),
+        _ => {
+            let reply = table::run(client, line).await;
+            reply.unwrap_or_else(|what| error(node, request.key.as_deref(), &what))
+        }
     };
     line.into()
 }
 
 async fn on_key(client: &mut Client, command: &str, key: &str, request: &Request) -> String {
-    if let Err(server) = client.server_of(key) {
-        return error(client.context.node, Some(key), &client.not_primary(server));
+    let access = if command == "GET" { Access::Read } else { Access::Write };
+    if let Err(refusal) = client.check_serves(key.as_bytes(), access) {
+        return error(client.context.node, Some(key), &refusal);
     }
     let done = run(&mut client.session, command, key, request).await;
     // The leader may have changed during the command.
@@ -132,7 +145,7 @@ fn stored(json: &str) -> Result<String, String> {
     if json.len() > MOST_PARSED && json.starts_with(['[', '{']) {
         return Ok(json.to_owned());
     }
-    let invalid = |problem| format!("Invalid request: {problem}");
+    let invalid = |problem| invalid(&problem);
     if json.starts_with('"') {
         return serde_json::from_str(json).map_err(invalid);
     }
@@ -146,6 +159,10 @@ fn stored(json: &str) -> Result<String, String> {
         stored += &string.map_err(invalid)?.to_string();
         rest = &quoted[strings.byte_offset()..];
     }
+}
+
+fn invalid(problem: &serde_json::Error) -> String {
+    format!("Invalid request: {problem}")
 }
 
 const INVALID_TTL: &str = "ttl must be a number of seconds above 0";

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::super::text;
 use super::super::value::{self, Found};
-use super::{Client, Reply, explain};
+use super::{Access, Client, Reply, explain};
 use crate::local_client::{CommandError, Expiry, Login};
 
 pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
@@ -20,6 +20,10 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
             Err(failure) => error(&explain(&failure)),
         },
         ("SHUTDOWN", "", _) => return shutdown(client).await,
+        (command @ ("READONLY" | "READWRITE"), "", _) => match client.choose_reads(command).await {
+            Ok(bound) => json!({"status": "OK", "max_staleness_ms": bound}).to_string(),
+            Err(failure) => error(&explain(&failure)),
+        },
         ("AUTH", password, "") if !password.is_empty() => authenticate(client, "", password).await,
         ("AUTH", user, password) if !user.is_empty() => authenticate(client, user, password).await,
         ("SET", key, value) if !key.is_empty() && !value.is_empty() => {
@@ -31,7 +35,7 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
         ("GET", ..) => error("usage: GET <key>"),
         ("DELETE", ..) => error("usage: DELETE <key>"),
         ("AUTH", ..) => error("usage: AUTH [<user>] <password>"),
-        (command @ ("PING" | "STATUS" | "SHUTDOWN"), ..) => {
+        (command @ ("PING" | "STATUS" | "SHUTDOWN" | "READONLY" | "READWRITE"), ..) => {
             error(&format!("{command} takes no arguments"))
         }
         _ => error(&format!("Unknown command: {command}")),
@@ -60,8 +64,9 @@ enum KeyCommand<'a> {
 }
 
 async fn on_key(client: &mut Client, key: &str, asked: KeyCommand<'_>) -> String {
-    if let Err(server) = client.server_of(key) {
-        return error(&client.not_primary(server));
+    let access = if matches!(asked, KeyCommand::Get) { Access::Read } else { Access::Write };
+    if let Err(refusal) = client.check_serves(key.as_bytes(), access) {
+        return error(&refusal);
     }
     let session = &mut client.session;
     let name = key.as_bytes();

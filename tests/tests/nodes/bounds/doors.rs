@@ -105,9 +105,10 @@ fn no_line_ends_a_node() {
     for line in ["GET large", r#"{"command":"GET","key":"large"}"#, r#"{"command":"KEYS"}"#] {
         assert!(ask(line).contains("more than 1 MB of JSON"), "{line}");
     }
+    assert!(ask(r#"{"command":"MGET","keys":["large"]}"#).contains("more than 1 MB of JSON"));
     let (dense, controls) = (dense_json(BOUND / 5), "\x01".repeat(BOUND / 5));
     let words = ["PING", "STATUS", "SHUTDOWN", "AUTH", "SET", "GET", "DELETE"];
-    for name in words.into_iter().chain(["STATS", "SERVERS", "KEYS", "EXPIRE", "UNKNOWN"]) {
+    for name in words.into_iter().chain(["STATS", "SERVERS", "KEYS", "EXPIRE", "SADD", "UNKNOWN"]) {
         let json = format!(r#"{{"command":"{name}","key":"k","value":{dense}}}"#);
         for line in [json, format!("{name} k {dense}"), format!("{name} {controls}")] {
             assert!(ask(&line).starts_with(r#"{"status":"#), "{name}");

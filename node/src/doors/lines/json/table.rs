@@ -1,0 +1,82 @@
+//! Any data command of the command table: `{"command":"RPUSH","key":"jobs","args":["a","b"]}`.
+
+use driftless_core::command::spec::flag::READONLY;
+use driftless_core::command::{Unresolved, resolve};
+use driftless_core::resp::{ArgsBuffer, MOST_ARGUMENTS};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use super::{invalid, stored};
+use crate::doors::command::{JsonAnswer, Words};
+use crate::doors::lines::{Access, Client, explain};
+use crate::local_client::check_fits;
+
+/// The fields are the words of the command, in this order. Any other field, such as `ttl`, would
+/// have no effect, so it is an error.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Request<'a> {
+    command: String,
+    key: Option<String>,
+    field: Option<String>,
+    #[serde(borrow)]
+    value: Option<&'a RawValue>,
+    #[serde(default, alias = "keys")]
+    args: Words,
+}
+
+#[derive(Serialize)]
+struct Success<'a> {
+    status: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<&'a str>,
+    result: JsonAnswer<'a>,
+    server_id: u32,
+}
+
+/// Runs a request. Returns the reply, or the text of an error.
+pub(super) async fn run(client: &mut Client, line: &str) -> Result<String, String> {
+    let request: Request<'_> = serde_json::from_str(line).map_err(|problem| invalid(&problem))?;
+    let Request { command, key, field, value, args } = request;
+    if args.has_more() {
+        return Err(format!("A command has at most {MOST_ARGUMENTS} arguments"));
+    }
+    let name = if command.eq_ignore_ascii_case("DELETE") { "DEL" } else { &command };
+    let value = value.map(|value| stored(value.get())).transpose()?;
+    let named = [Some(name), key.as_deref(), field.as_deref(), value.as_deref()];
+    let words: Vec<_> = named.into_iter().flatten().map(str::as_bytes).chain(args.each()).collect();
+
+    let Target { first_key, access } = Target::of(&words)?;
+    check_fits(&words).map_err(|why| explain(&why))?;
+    client.check_serves(first_key.unwrap_or_default(), access)?;
+    let answer = client.session.run_typed(&words).await.map_err(|why| explain(&why))?;
+    let result = JsonAnswer::within(client.session.bounds(), &words, &answer);
+    let result = result.map_err(|why| explain(&why))?;
+    let server = first_key.map_or(client.context.node, |key| client.context.status.server_of(key));
+    let success = Success { status: "success", key: key.as_deref(), result, server_id: server.0 };
+    Ok(serde_json::to_string(&success).expect("all names of fields are strings"))
+}
+
+/// What decides the server of a command.
+struct Target<'a> {
+    first_key: Option<&'a [u8]>,
+    access: Access,
+}
+
+impl<'a> Target<'a> {
+    fn of(words: &[&'a [u8]]) -> Result<Self, String> {
+        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let args = buffer.compose(&mut bytes, words);
+        let name = String::from_utf8_lossy(words[0]);
+        let spec = resolve(&args).map_err(|unresolved| match unresolved {
+            Unresolved::Unknown => format!("Unknown command: {name}"),
+            Unresolved::Subcommand(_) => format!("Unknown subcommand of {name}"),
+            Unresolved::Arity(_) => format!("Wrong number of arguments for {name}"),
+        })?;
+        let first_key = spec.keys_in(&args).next().map(|(at, _)| words[at]);
+        Ok(Self {
+            first_key,
+            access: if spec.has(READONLY) { Access::Read } else { Access::Write },
+        })
+    }
+}
