@@ -7,6 +7,7 @@ mod failures;
 mod gossip_store;
 mod operators;
 mod spanning;
+mod tolerance;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
