@@ -1,7 +1,8 @@
 //! The lines of the log on their way out. A thread of its own writes them, so a slow or broken
 //! reader never stops the threads that log.
 //!
-//! **Invariant: each line is written whole, or counted as lost.**
+//! **Invariant: each line is written whole, or counted as lost.** Only the standard output may
+//! be closed without a loss: a launcher does that once it has read that the node is ready.
 
 use std::collections::VecDeque;
 use std::io;
@@ -66,7 +67,10 @@ impl Queue {
         let state = self.filled.wait_while(self.lock(), |state| state.lines.is_empty());
         let next = state.unwrap_or_else(PoisonError::into_inner).lines.pop_front();
         let (sink, line) = next.expect("only one thread takes lines out");
-        let is_written = write(sink, &line).is_ok();
+        let is_written = match write(sink, &line) {
+            Ok(()) => true,
+            Err(error) => sink == Sink::Output && error.kind() == io::ErrorKind::BrokenPipe,
+        };
         let mut state = self.lock();
         state.lost += u64::from(!is_written);
         if is_written && sink == Sink::Error && state.lines.is_empty() {
