@@ -68,7 +68,12 @@ fn a_local_cluster_takes_new_flags_or_refuses_them() {
     let (folder, port) = (cluster.directory().to_owned(), ports_in_a_row(2));
     let start = |flags: &str| run(&format!("cluster start --detach {flags} --data-dir"), &folder);
     let moved = format!("--fsync never --first-port {port}");
-    assert!(start(&moved).unwrap_err().contains("setting fsync: stop the cluster"));
+    let said = start(&moved).unwrap();
+    assert!(said.contains("ignores fsync") && said.contains("ignores first-port"), "{said}");
+    assert!(start("--engines 2").unwrap_err().contains("setting engines: stop the cluster"));
+    cluster.stop();
+    cluster.start_missing();
+    assert_eq!(setting(&cluster.url(0), "fsync"), "always", "an ignored flag is not stored");
     cluster.stop();
 
     let stored = fs::read(folder.join("cluster.toml")).unwrap();

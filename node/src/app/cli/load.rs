@@ -171,7 +171,7 @@ fn load(
     if !contents.users.is_empty() || !contents.settings.is_empty() {
         check_users(cli, &contents, is_for_node, tally)
             .map_err(|error| io::Error::other(format!("{error}; no user was changed")))?;
-        users::restore(&mut connect(cli)?, cli.login.user.as_deref(), &mut contents, tally)?;
+        users::restore(&mut connect(cli)?, cli.login.user.as_deref(), &contents, tally)?;
     }
     fits.map(|()| contents)
 }

@@ -122,7 +122,8 @@ fn agree(mut before: LocalCluster, wanted: &Start, dir: &Path) -> Result<LocalCl
     Ok(before)
 }
 
-/// Takes over the settings that nodes read at their start. Fails if one differs while nodes run.
+/// Takes over the settings that nodes read at their start. While nodes run, another `fsync` or
+/// `first-port` is ignored with a warning, and other engines or TLS files are an error.
 fn change(cluster: &mut LocalCluster, wanted: &Start, dir: &Path) -> Result<(), Failure> {
     let runs = cluster.nodes.iter().any(LocalNode::is_running);
     let allow = |name: &str| {
@@ -132,12 +133,19 @@ fn change(cluster: &mut LocalCluster, wanted: &Start, dir: &Path) -> Result<(), 
             Ok(())
         }
     };
+    let allow_or_warn = |name: &str| {
+        if runs {
+            eprintln!("ignores {name}, because nodes run: stop the cluster to change it");
+        }
+        !runs
+    };
     if let Some(engines) = wanted.engines.filter(|engines| *engines != cluster.engines) {
         allow("engines")?;
         cluster.engines = engines;
     }
-    if let Some(fsync) = wanted.fsync.map(|it| it.show()).filter(|it| *it != cluster.fsync) {
-        allow("fsync")?;
+    if let Some(fsync) = wanted.fsync.map(|it| it.show()).filter(|it| *it != cluster.fsync)
+        && allow_or_warn("fsync")
+    {
         cluster.fsync = fsync;
     }
     let mut tls = wanted.tls.absolute()?;
@@ -148,8 +156,9 @@ fn change(cluster: &mut LocalCluster, wanted: &Start, dir: &Path) -> Result<(), 
         cluster.tls = tls;
     }
     let first_port = cluster.nodes.first().map(|node| node.port);
-    if let Some(port) = wanted.first_port.filter(|port| Some(*port) != first_port) {
-        allow("first-port")?;
+    if let Some(port) = wanted.first_port.filter(|port| Some(*port) != first_port)
+        && allow_or_warn("first-port")
+    {
         let moved = plan_nodes(cluster.nodes.len() as u32, port, dir)?;
         for (node, moved) in cluster.nodes.iter_mut().zip(moved) {
             *node = LocalNode { data_dir: node.data_dir.clone(), removed: node.removed, ..moved };

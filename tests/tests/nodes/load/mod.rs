@@ -189,6 +189,15 @@ fn a_load_takes_no_password_from_the_default_user() {
 }
 
 #[test]
+fn the_last_line_of_a_repeated_user_counts() {
+    let node = Node::start();
+    let file = node.write("users.acl", b"user ann on ~old:* +get\nuser ann on ~new:* +get\n");
+    node.load(&file, true, "Warning: line 2 replaces the user \"ann\" of line 1");
+    let users = node.ask("acl list");
+    assert!(users.contains("~new:*") && !users.contains("~old:*"), "{users}");
+}
+
+#[test]
 fn an_acl_file_with_a_bad_line_changes_no_user() {
     let node = Node::start();
     let good = "user ann on >a >b ~* (+get ~x) +@read\n";
@@ -197,7 +206,6 @@ fn an_acl_file_with_a_bad_line_changes_no_user() {
         ("user bob on (+get", "line 2"),
         ("user bob on >secret <secret", "a password"),
         ("user bob #abc", "a password"),
-        ("user ann off", "line 1 has this user too"),
         ("usr bob on", "no user was changed"),
         ("user", "no user was changed"),
     ] {

@@ -1,6 +1,6 @@
 //! Checks the users of a file as a node would, so that a load changes all of them or none.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::io;
 
 use driftless::backup::{Contents, User};
@@ -13,14 +13,13 @@ const MOST_PASSWORDS: usize = 16;
 
 /// The error names the first wrong user and its place.
 pub(super) fn check(contents: &Contents) -> io::Result<()> {
-    let mut places = BTreeMap::new();
+    let mut names = BTreeSet::new();
     for user in &contents.users {
-        let outcome = match places.insert(&user.name, user.place) {
-            Some(earlier) => Err(format!("{earlier} has this user too")),
-            None if places.len() as u64 > MOST_USERS => {
-                Err(format!("more than {MOST_USERS} users"))
-            }
-            None => check_user(user),
+        names.insert(&user.name);
+        let outcome = if names.len() as u64 > MOST_USERS {
+            Err(format!("more than {MOST_USERS} users"))
+        } else {
+            check_user(user)
         };
         outcome.map_err(|why| {
             let hint = contents.keys.map(|_| " (--keys-only leaves the users out)");

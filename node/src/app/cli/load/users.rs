@@ -4,6 +4,7 @@
 //! comes last, because its new rules may end its rights. A load never takes the password from
 //! `default`, so that the file of an open server does not open this one.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use driftless::backup::{Contents, User};
@@ -26,7 +27,7 @@ const WITHOUT_EFFECT: [&[u8]; 2] = [b"sanitize-payload", b"alldbs"];
 pub(super) fn restore(
     connection: &mut Connection,
     own: Option<&str>,
-    contents: &mut Contents,
+    contents: &Contents,
     tally: &mut Tally,
 ) -> io::Result<()> {
     let _progress = Progress::new("restoring users", Unit::Keys, "the server");
@@ -35,13 +36,26 @@ pub(super) fn restore(
         tally.take_one(*place, name, answer)?;
     }
     let own = own.map_or(DEFAULT, str::as_bytes);
-    contents.users.sort_by_key(|user| (user.name == own, user.name == DEFAULT));
-    for user in &contents.users {
+    let mut users = last_of_each(&contents.users);
+    users.sort_by_key(|user| (user.name == own, user.name == DEFAULT));
+    for user in users {
         if let Some(command) = command(user) {
             tally.take_one(user.place, &user.name, connection.call(&command)?)?;
         }
     }
     Ok(())
+}
+
+/// The last definition of each user. An earlier one gets a warning, and never takes effect.
+fn last_of_each(users: &[User]) -> Vec<&User> {
+    let mut by_name = BTreeMap::new();
+    for user in users {
+        if let Some(earlier) = by_name.insert(&user.name, user) {
+            let name = user.name.escape_ascii();
+            eprintln!("Warning: {} replaces the user \"{name}\" of {}", user.place, earlier.place);
+        }
+    }
+    by_name.into_values().collect()
 }
 
 /// The command that restores a user; `None` for a `default` that nobody has changed.
