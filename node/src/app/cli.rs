@@ -19,14 +19,14 @@ use std::time::Duration;
 use driftless::backup::split;
 use driftless::local_client;
 use driftless::settings::find;
-use driftless_core::command::spec::Argument;
-use driftless_core::command::{self, Spec};
+use driftless_core::command;
 
 use super::login::Login;
 use super::prompt::{Names, Prompt, Word};
 use super::resp::{Answer, Connection};
 use super::secure::Secure;
 use super::servers::{self, Retries};
+use super::{help, hint};
 use progress::{Progress, Unit};
 use talk::Talk;
 
@@ -188,6 +188,10 @@ fn run_settled(cli: Cli) -> ExitCode {
     if !cli.servers.is_empty() {
         return by_lines(&cli);
     }
+    let words: Vec<_> = cli.command.iter().map(|word| word.as_encoded_bytes()).collect();
+    if let Some(is_known) = answer_help(&words) {
+        return if is_known { ExitCode::SUCCESS } else { ExitCode::FAILURE };
+    }
     if let Some(pattern) = &cli.watch {
         return match watch::run(|| connect(&cli), pattern, cli.json) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
@@ -248,13 +252,18 @@ fn by_lines(cli: &Cli) -> ExitCode {
     if well { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// All commands with their arguments, for completion and hints.
-fn words() -> Vec<Word> {
-    let word = |spec: &Spec| {
-        let usage: Vec<_> = spec.docs.arguments.iter().map(Argument::usage).collect();
-        Word { name: spec.name.to_owned(), usage: usage.join(" ") }
-    };
-    command::all().map(word).collect()
+/// Answers `help`, which needs no server. Returns whether its topic exists, or `None` for another
+/// command.
+fn answer_help<A: AsRef<[u8]>>(command: &[A]) -> Option<bool> {
+    let (name, topic) = command.split_first()?;
+    if !matches!(name.as_ref().to_ascii_lowercase().as_slice(), b"help" | b"?") {
+        return None;
+    }
+    let topic: Vec<_> = topic.iter().map(|it| str::from_utf8(it.as_ref()).unwrap_or("?")).collect();
+    let help = help::of_commands(&topic);
+    let (Ok(text) | Err(text)) = &help;
+    say!("{}", text.trim_end());
+    Some(help.is_ok())
 }
 
 /// Finds keys that begin with the typed letters; only some of them, if there are many.
@@ -294,7 +303,8 @@ pub(super) fn scanned(answer: Answer) -> Option<(String, Vec<Vec<u8>>)> {
 }
 
 fn connect(cli: &Cli) -> io::Result<Connection> {
-    let mut connection = Connection::open_secure(&cli.secure, &cli.host, cli.port, PATIENCE)?;
+    let mut connection = Connection::open_secure(&cli.secure, &cli.host, cli.port, PATIENCE)
+        .map_err(|error| hint::with_other_nodes(error, &cli.host, cli.port))?;
     cli.login.greet(&mut connection)?;
     let mut greet = |command: &[&str]| match connection.call(command)? {
         Answer::Error(text) => Err(io::Error::other(text)),
@@ -311,7 +321,7 @@ fn connect(cli: &Cli) -> io::Result<Connection> {
 
 fn prompt(talk: &mut Talk) -> ExitCode {
     let text = format!("{}:{}> ", talk.cli.host, talk.cli.port);
-    let mut prompt = Prompt::new(&text, words(), names(&talk.cli));
+    let mut prompt = Prompt::new(&text, command::all().map(Word::of).collect(), names(&talk.cli));
     let mut failed = false;
     while let Some(line) = prompt.line() {
         let command = match split(&line) {
@@ -326,7 +336,7 @@ fn prompt(talk: &mut Talk) -> ExitCode {
         if is_leave(&command) {
             break;
         }
-        match talk.say_again(&command) {
+        match answer_help(&command).map_or_else(|| talk.say_again(&command), Ok) {
             Ok(well) => failed |= !well,
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => break,
             Err(error) => {

@@ -17,6 +17,8 @@ mod config;
 mod demo;
 mod export;
 mod health;
+mod help;
+mod hint;
 mod http;
 mod interactive;
 mod local;
@@ -44,7 +46,7 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand};
 use driftless::disk::{self, Claim, Keeping};
 use driftless::link::Newcomer;
 use driftless::node::{Recovered, Stage};
@@ -64,6 +66,8 @@ struct App {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run one node; with --peers, a new node joins their cluster
+    #[command(after_help = "These are the most common settings; --help lists all of them.")]
+    #[command(after_long_help = "`driftless help SETTING` shows one setting.")]
     Serve {
         #[command(flatten)]
         flags: Box<Flags>,
@@ -120,6 +124,11 @@ enum Command {
     Compare(Box<migrate::compare::Compare>),
     /// Show a cluster at work: operations, a node that is killed, one that joins, one that leaves
     Demo,
+    /// Explain a subcommand, a Redis command or a setting
+    Help {
+        /// Such as `cluster start`, `set`, `@list` or `fsync`
+        topic: Vec<String>,
+    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -213,6 +222,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Export(export) => return export::run(&export),
         Command::Restore(restore) => return restore::run(&restore),
         Command::Demo => demo::run(),
+        Command::Help { topic } => help::print(App::command(), &topic),
     };
     let last_words = outcome.err().map(|error| format!("driftless: {error}"));
     log::finish(last_words.as_deref());

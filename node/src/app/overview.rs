@@ -9,6 +9,7 @@ use driftless::overview::{
 use driftless_core::WallTime;
 
 use super::Failure;
+use super::hint::with_other_nodes;
 use super::http::Access;
 use super::login::Login;
 use super::output::Output;
@@ -44,7 +45,8 @@ pub(crate) fn print(
     Status { host, port, json, login, secure, .. }: &Status,
 ) -> Result<(), Failure> {
     let access = Access { secure, login, patience: PATIENCE };
-    let body = access.status(host, *port).map_err(|error| format!("{host}:{port}: {error}"))?;
+    let body = access.status(host, *port).map_err(|error| with_other_nodes(error, host, *port));
+    let body = body.map_err(|error| format!("{host}:{port}: {error}"))?;
     let report: Report = serde_json::from_str(&body)?;
     if *json {
         say!("{body}");

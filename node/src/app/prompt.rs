@@ -5,6 +5,7 @@ use std::io::{self, BufRead as _, BufReader, IsTerminal as _, StdinLock};
 use std::path::PathBuf;
 
 use driftless::unicode;
+use driftless_core::command::Spec;
 use rustyline::completion::{Completer, Pair};
 use rustyline::error::ReadlineError;
 use rustyline::highlight::Highlighter;
@@ -23,6 +24,13 @@ pub(crate) struct Word {
     pub(crate) name: String,
     /// Its arguments, for a hint.
     pub(crate) usage: String,
+}
+
+impl Word {
+    /// A row of the command table.
+    pub(crate) fn of(spec: &Spec) -> Self {
+        Self { name: spec.name.to_owned(), usage: super::help::usage(spec) }
+    }
 }
 
 /// Finds keys that begin with the typed letters.

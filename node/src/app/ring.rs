@@ -7,6 +7,7 @@ use driftless::settings::find;
 use serde_json::Value;
 
 use super::Failure;
+use super::hint::with_other_nodes;
 use super::login::Login;
 use super::resp::{Answer, Connection};
 use super::secure::Secure;
@@ -68,7 +69,8 @@ enum Action {
 pub(crate) fn run(wanted: &Ring) -> Result<(), Failure> {
     let Ring { host, port, secure, login, action, .. } = wanted;
     let open = || {
-        let mut connection = Connection::open_secure(secure, host, *port, PATIENCE)?;
+        let mut connection = Connection::open_secure(secure, host, *port, PATIENCE)
+            .map_err(|error| with_other_nodes(error, host, *port))?;
         login.greet(&mut connection).map(|()| connection)
     };
     let to = &mut open().map_err(|error: io::Error| format!("{host}:{port}: {error}"))?;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::NodeRole;
 
-use super::{EventualKeyspaces, Flags};
+use super::{EventualKeyspaces, Flags, MOST_NODES, other_nodes};
 use crate::error::NodeError;
 
 /// The nodes of a recipe that names no peers.
@@ -20,7 +20,7 @@ pub enum Recipe {
     None,
     /// One of three nodes, of which only the leader answers lines.
     Primary,
-    /// One of three nodes, which spread the keys among them.
+    /// One of three nodes, which spread the keys among them, or a further one that joins them.
     Sharded,
     /// A founder that keeps the ring, and leaves the keys to stores.
     Gateway,
@@ -48,7 +48,11 @@ impl Flags {
             },
             Recipe::Sharded => {
                 let founders = self.total_nodes.or(total_nodes).or(self.founders());
-                Self { total_nodes, node_num, ..spread(founders) }
+                let rest = match self.node_num.or(node_num).zip(founders) {
+                    Some((node, founders)) if node > founders => self.joining(node, founders),
+                    _ => spread(founders),
+                };
+                Self { total_nodes, node_num, ..rest }
             }
             Recipe::Gateway if self.node_num.or(node_num).is_none() => {
                 let problem = "a gateway needs a number: end its name with one, or set node-num";
@@ -66,7 +70,7 @@ impl Flags {
             }
         };
         let gossip_port = self.raft_port.filter(|_| self.peer_at_raft_port().is_none());
-        let peers = self.gateway.clone();
+        let peers = self.gateway.clone().or_else(|| defaults.peers.clone());
         let implied = Self { node_id, recipe: Some(recipe), gossip_port, peers, ..defaults };
         let mut flags = self.or(implied);
         // The number of such a node is unknown until its directory is read.
@@ -84,6 +88,14 @@ impl Flags {
         let address = std::net::SocketAddr::new(own, port);
         let mut peers = self.peers.iter().flatten().map(String::as_str);
         peers.find(|peer| super::address_of(peer) == Some(address))
+    }
+
+    /// The defaults of a node beyond the founders. It looks for them on this machine, and takes its
+    /// other settings from their ring.
+    fn joining(&self, node: u32, founders: u32) -> Self {
+        let bind = self.bind.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
+        let peers = bind.is_loopback().then(|| other_nodes(node, founders.min(MOST_NODES), bind));
+        Self { peers, ..Self::default() }
     }
 
     fn implied_recipe(&self) -> Recipe {

@@ -72,11 +72,12 @@ impl Row {
     }
 
     /// The setting as a flag of the command line.
-    pub(super) fn argument<T: Value>(&'static self) -> Arg {
+    pub(super) fn argument<T: Value>(&'static self, is_common: bool) -> Arg {
         let argument = Arg::new(self.name)
             .long(self.name)
             .env(self.variable)
             .hide_env_values(self.secret)
+            .hide_short_help(!is_common)
             .value_name(self.value)
             .allow_negative_numbers(true)
             .value_parser(T::parser_of(self))
@@ -148,23 +149,28 @@ pub(super) use with_default;
 /// Makes all types and functions that name each setting. A row looks like this:
 ///
 /// ```text
+/// [HEADING]
 /// /// Help text
 /// name: type = default => "default as text, if it follows from other settings",
-///     env "VARIABLE", value "UNIT", in least..=most, redis "name for CONFIG GET", secret true;
+///     env "VARIABLE", value "UNIT", in least..=most, redis "name for CONFIG GET", secret true,
+///     common true;
 /// ```
 ///
 /// The default is optional, and so is everything behind the unit. A default may use the values of
 /// the rows above. It may also use the given settings, by the name in front of the table. An
-/// attribute of `serde` may follow the help text.
+/// attribute of `serde` may follow the help text. `--help` lists a row under the last heading
+/// above it, and `-h` lists only the common rows.
 macro_rules! settings {
     ($(#[$given:meta])* $flags:ident: $Flags:ident in $ROWS:ident => $(
         $(#[$about:meta])*
         $Section:ident {$(
+            $([$heading:ident])?
             $(#[doc = $help:literal])+
             $(#[serde $serde:tt])?
             $field:ident: $type:ty $(= $default:expr $(=> $formula:literal)?)?,
             env $variable:literal, value $value:literal
-            $(, in $range:expr)? $(, redis $redis:literal)? $(, secret $secret:literal)?;
+            $(, in $range:expr)? $(, redis $redis:literal)? $(, secret $secret:literal)?
+            $(, common $common:literal)?;
         )*}
     )*) => {
         #[doc = concat!("The settings of [`", stringify!($Flags), "`].")]
@@ -262,7 +268,11 @@ macro_rules! settings {
 
         impl Args for $Flags {
             fn augment_args(command: Command) -> Command {
-                command$($(.arg(find(name_of!($field)).argument::<$type>()))*)*
+                command$($(
+                    $(.next_help_heading($heading))?
+                    .arg(find(name_of!($field)).argument::<$type>(false$( | $common)?))
+                )*)*
+                .next_help_heading(None)
             }
 
             fn augment_args_for_update(command: Command) -> Command {

@@ -40,6 +40,17 @@ const MS: RangeInclusive<u64> = 1..=86_400_000;
 /// Whole numbers as Redis has them.
 const MOST_NUMBER: u64 = i32::MAX as u64;
 
+// The headings of `--help`.
+const CLUSTER: &str = "Founding a cluster";
+const NODE: &str = "This node";
+const STORAGE: &str = "Disk and memory";
+const BACKUPS: &str = "Backups";
+const DIAGNOSIS: &str = "Logs and diagnosis";
+const NETWORK: &str = "Network";
+const SECURITY: &str = "Security";
+const CLIENTS: &str = "Clients";
+const TIMING: &str = "Timing";
+
 /// The settings of both tables.
 pub fn all_rows() -> impl Iterator<Item = &'static Row> + Clone {
     ROWS.iter().chain(EXTRA_ROWS.iter())
@@ -57,15 +68,16 @@ settings! { flags: Flags in ROWS =>
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 Shared {
+    [CLUSTER]
     /// Name of the cluster; nodes of other clusters are refused
     cluster: String = "driftless".to_owned(),
         env "DRIFTLESS_CLUSTER", value "NAME";
     /// Number of nodes that found the cluster; more can join later
     total_nodes: u32 = count_nodes(flags)? => "1 and the peers",
-        env "TOTAL_NODES", value "T", in NODES;
+        env "TOTAL_NODES", value "T", in NODES, common true;
     /// Number of nodes that hold each key; `driftless ring set factor` changes it later
     replication_factor: u32 = total_nodes.min(3) => "3, or the number of nodes if that is less",
-        env "REPLICATION_FACTOR", value "R", in 1..=MOST_COPIES as u64;
+        env "REPLICATION_FACTOR", value "R", in 1..=MOST_COPIES as u64, common true;
     // Nodes that hold all keys gain little from several leaders, and commands on several keys need
     // one partition. The number of eventual partitions cannot grow later.
     /// Number of partitions, each with a leader of its own; later, use `ring set partitions`
@@ -89,24 +101,25 @@ Shared {
     /// later, use `driftless ring set kind.N eventual`
     #[serde(default, skip_serializing_if = "EventualKeyspaces::is_empty")]
     eventual: EventualKeyspaces = EventualKeyspaces::default(),
-        env "DRIFTLESS_EVENTUAL", value "0-15";
+        env "DRIFTLESS_EVENTUAL", value "0-15", common true;
 }
 
 /// Settings of one node.
 #[derive(Clone, Debug)]
 Own {
+    [NODE]
     /// TOML file of settings; its keys are the names of the flags
     config: PathBuf,
-        env "DRIFTLESS_CONFIG", value "FILE";
+        env "DRIFTLESS_CONFIG", value "FILE", common true;
     /// Number of this node; the founders have 1 to total-nodes
     node_num: u32 = 1 => "1, or the next free number in the cluster of the peers",
-        env "NODE_NUM", value "N", in NODES;
+        env "NODE_NUM", value "N", in NODES, common true;
     /// Name of this node in answers and in `driftless status`
     node_id: String,
         env "DRIFTLESS_NODE_ID", value "NAME";
     /// Defaults for a kind of cluster: primary, sharded, gateway, store or none
     recipe: Recipe = Recipe::None => "none, or the one that node-id, gateway-id or gateway implies",
-        env "DRIFTLESS_RECIPE", value "RECIPE";
+        env "DRIFTLESS_RECIPE", value "RECIPE", common true;
     /// Name of this node as a gateway, which founds a cluster with its peers; it ends with node-num
     gateway_id: String,
         env "DRIFTLESS_GATEWAY_ID", value "NAME";
@@ -126,16 +139,17 @@ Own {
     /// What this node holds: store (keys), gateway (the ring) or both. All roles serve clients
     role: NodeRole = NodeRole::Both,
         env "DRIFTLESS_ROLE", value "ROLE";
+    [STORAGE]
     /// Directory for the files of this node
     data_dir: PathBuf = node_dir(node_num) => "./data/nodeN",
-        env "DATA_DIR", value "DIR";
+        env "DATA_DIR", value "DIR", common true;
     /// When writes are forced to disk: always (before they are acknowledged), interval (twice a
     /// second) or never
     fsync: Fsync = Fsync::Always,
         env "DRIFTLESS_FSYNC", value "WHEN";
     /// Bytes of memory for keys, such as 4gb; 0: about half of the memory of the process
     maxmemory: Bytes = Bytes(0),
-        env "DRIFTLESS_MAXMEMORY", value "BYTES";
+        env "DRIFTLESS_MAXMEMORY", value "BYTES", common true;
     /// Which keys are evicted when that memory is full: noeviction, allkeys-lru, allkeys-lfu,
     /// allkeys-random, volatile-lru, volatile-lfu, volatile-random or volatile-ttl
     maxmemory_policy: Policy = Policy::NoEviction,
@@ -144,6 +158,7 @@ Own {
     /// volume has room for
     max_disk: Bytes = Bytes(0),
         env "DRIFTLESS_MAX_DISK", value "BYTES";
+    [BACKUPS]
     /// Directory or `s3://BUCKET/FOLDER` into which this node writes backups of the whole cluster
     backup_dir: PathBuf,
         env "DRIFTLESS_BACKUP_DIR", value "DIR";
@@ -153,6 +168,7 @@ Own {
     /// Number of its backups that this node keeps in backup-dir
     backup_keep: u32 = 24,
         env "DRIFTLESS_BACKUP_KEEP", value "COUNT", in 1..=MOST_NUMBER;
+    [DIAGNOSIS]
     /// Directory into which this node records all its inputs, for `driftless-sim replay`.
     /// Recordings hold values and passwords
     record: PathBuf,
@@ -161,9 +177,10 @@ Own {
     record_bytes: Bytes = Bytes(1 << 30),
         env "DRIFTLESS_RECORD_BYTES", value "BYTES";
 
+    [NETWORK]
     /// Address to listen on
     bind: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST),
-        env "DRIFTLESS_BIND", value "IP";
+        env "DRIFTLESS_BIND", value "IP", common true;
     /// Address at which other nodes reach this one; a host name counts as advertise-name
     advertise: IpAddr = bind => "the value of bind",
         env "DRIFTLESS_ADVERTISE", value "HOST";
@@ -171,10 +188,10 @@ Own {
     /// HTTP or lines. A new node joins their cluster
     peers: Vec<String> = other_nodes(node_num, total_nodes, bind)
         => "all other nodes, if bind is a loopback address",
-        env "PEERS", value "HOST:PORT,..";
+        env "PEERS", value "HOST:PORT,..", common true;
     /// Port for Redis clients
     port: u16 = (REDIS_PORT + node_num) as u16 => "6378 + node-num",
-        env "DRIFTLESS_PORT", value "PORT", in PORT;
+        env "DRIFTLESS_PORT", value "PORT", in PORT, common true;
     /// Let port serve HTTP and lines too; an inline command of Redis then counts as a line
     mixed_port: bool = false,
         env "DRIFTLESS_MIXED_PORT", value "BOOL";
@@ -200,9 +217,10 @@ Own {
     followers: Followers = Followers::Forward,
         env "DRIFTLESS_FOLLOWERS", value "WHAT";
 
+    [SECURITY]
     /// Password of the user `default`
     password: String,
-        env "DRIFTLESS_PASSWORD", value "PASSWORD", secret true;
+        env "DRIFTLESS_PASSWORD", value "PASSWORD", secret true, common true;
     /// Token that lets a program read GET /metrics without a password (`Authorization: Bearer
     /// TOKEN`)
     metrics_token: String,
@@ -240,6 +258,7 @@ Own {
     tls_nodes: bool = false,
         env "DRIFTLESS_TLS_NODES", value "BOOL";
 
+    [CLIENTS]
     /// Largest number of connected clients
     max_clients: u32 = 10_000,
         env "DRIFTLESS_MAX_CLIENTS", value "COUNT", in 1..=MOST_NUMBER, redis "maxclients";
@@ -258,6 +277,7 @@ Own {
     /// Name under which Sentinel clients ask for the cluster; the same on every node
     sentinel_master_name: String = "mymaster".to_owned(),
         env "DRIFTLESS_SENTINEL_MASTER_NAME", value "NAME";
+    [DIAGNOSIS]
     /// Microseconds until its answer from which a command enters the slow log; -1: none does
     slowlog_log_slower_than: Threshold = Threshold(10_000),
         env "DRIFTLESS_SLOWLOG_LOG_SLOWER_THAN", value "MICROSECONDS";
@@ -275,6 +295,7 @@ Own {
     log_level: String = "info".to_owned(),
         env "DRIFTLESS_LOG_LEVEL", value "LEVEL", redis "loglevel";
 
+    [TIMING]
     /// Milliseconds between two heartbeats of a leader
     heartbeat_ms: u64 = Timing::default().heartbeat_every.as_millis(),
         env "DRIFTLESS_HEARTBEAT_MS", value "MS", in MS;
@@ -332,19 +353,23 @@ settings! { #[non_exhaustive] _flags: ExtraFlags in EXTRA_ROWS =>
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 Extras {
+    [NETWORK]
     /// Port at which this node presents itself as a Sentinel; 0: none
     sentinel_port: u16 = 0,
         env "DRIFTLESS_SENTINEL_PORT", value "PORT", in PORT_OR_NONE;
+    [SECURITY]
     /// DNS names or IP addresses, comma separated; a certificate counts as a node's only if it is
     /// valid for one of them
     tls_node_names: Vec<String> = Vec::new() => "any name",
         env "DRIFTLESS_TLS_NODE_NAMES", value "NAME,..";
+    [NETWORK]
     /// Host name that clients are sent to, instead of the address of this node
     advertise_name: String,
         env "DRIFTLESS_ADVERTISE_NAME", value "NAME";
     /// Compress what this node sends to other nodes
     compress_links: bool = false,
         env "DRIFTLESS_COMPRESS_LINKS", value "BOOL";
+    [BACKUPS]
     /// Seconds of history to keep for `restore` and `export --until`, such as 24h, as far as the
     /// disk has room; 0: none
     retention_s: u32 = 0,
@@ -352,22 +377,27 @@ Extras {
     /// Number of days whose first backup stays in backup-dir, in addition to backup-keep
     backup_keep_daily: u32 = 0,
         env "DRIFTLESS_BACKUP_KEEP_DAILY", value "COUNT", in 0..=MOST_NUMBER;
+    [NODE]
     /// Join again with this data directory after `driftless ring remove`
     rejoin: bool = false,
         env "DRIFTLESS_REJOIN", value "BOOL";
+    [CLIENTS]
     /// Keep the order of a connection's commands across partitions; this slows down pipelines
     ordered_pipelines: bool = false,
         env "DRIFTLESS_ORDERED_PIPELINES", value "BOOL";
     /// Bytes of memory for the commands and replies of all clients; 0: by memory
     maxmemory_clients: Bytes = Bytes(0),
         env "DRIFTLESS_MAXMEMORY_CLIENTS", value "BYTES";
+    [TIMING]
     /// Milliseconds to which a leader shortens its lease while commits are quick. After a crash,
     /// writes wait for the end of the lease
     shortest_lease_ms: u64 = 100,
         env "DRIFTLESS_SHORTEST_LEASE_MS", value "MS", in MS;
+    [BACKUPS]
     /// Server for s3:// addresses; without it, that in `AWS_ENDPOINT_URL`, or else Amazon S3
     s3_endpoint: String,
         env "DRIFTLESS_S3_ENDPOINT", value "URL";
+    [NETWORK]
     /// Port for Redis clients; all other ports move along with it, and data-dir is ./data/portPORT
     first_port: u16,
         env "DRIFTLESS_FIRST_PORT", value "PORT", in 1..=u64::from(PortLayout::HIGHEST_FIRST);

@@ -90,6 +90,9 @@ fn one_node_stops_and_starts_while_the_others_stay_as_they_are() {
     terminals.run("cluster stop 2").unwrap();
     until("node 2 logs its orderly stop", || has_handed_over(2).then_some(()));
     assert!(!has_handed_over(1), "a killed node has no time for that");
+    for said in [1, 2, 3].map(|node| fs::read_to_string(log(node)).unwrap()) {
+        assert!(!said.contains("lost lines"), "{said}");
+    }
 
     assert!(terminals.run("cluster start 1").unwrap().starts_with("node 1 is ready"));
     assert_eq!(terminals.run("cluster start 1").unwrap(), "node 1 runs already\n");
@@ -99,6 +102,23 @@ fn one_node_stops_and_starts_while_the_others_stay_as_they_are() {
 
     terminals.interrupt();
     assert_eq!(terminals.states(), ["down"; 3], "Ctrl-C stops the restarted node too");
+}
+
+#[test]
+fn a_command_for_a_stopped_node_names_the_others() {
+    let (terminals, port) = (Terminals::new("hints"), ports_in_a_row(3));
+    terminals.run(&format!("cluster start --detach --first-port {port}")).unwrap();
+    terminals.run("cluster stop 1 --kill").unwrap();
+    let hint =
+        format!("try -p {} or -p {}, or run `driftless cluster start 1`", port + 1, port + 2);
+    for command in ["status", "cli", "ring status"] {
+        // The port of a killed node may stay open for a moment.
+        let complaint = || terminals.run(&format!("{command} -p {port}")).err();
+        until(&hint, || complaint().filter(|said| said.contains(&hint)));
+    }
+    terminals.run("cluster stop --kill").unwrap();
+    let complaint = || terminals.run(&format!("status -p {port}")).err();
+    until("all are down", || complaint().filter(|said| said.contains("data/cluster is stopped")));
 }
 
 #[test]

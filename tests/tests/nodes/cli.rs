@@ -16,7 +16,7 @@ use driftless_tests::launched::{Launched, Row, ports_in_a_row};
 use serde_json::Value;
 
 /// Sends lines to the client. Returns its output, and whether it succeeded.
-fn session(arguments: &[&str], lines: &str) -> (String, bool) {
+pub(crate) fn session(arguments: &[&str], lines: &str) -> (String, bool) {
     let mut client = Command::new(binary())
         .arg("cli")
         .args(arguments)

@@ -205,17 +205,13 @@ fn the_manual_has_the_help_of_each_subcommand() {
 
 /// The help of a subcommand, and of all below it.
 fn help_sections(path: &[&str]) -> String {
-    let output = Command::new(binary()).args(path).arg("--help").env_clear().output();
+    // The settings have a page of their own.
+    let flag = if path == ["serve"] { "-h" } else { "--help" };
+    let output = Command::new(binary()).args(path).arg(flag).env_clear().output();
     let help = String::from_utf8(output.expect("it starts").stdout).expect("help is text");
     assert!(help.contains("Usage: "), "{path:?} has no help");
-    let is_setting = |option: &str| {
-        let flag = option.split_whitespace().next();
-        path == ["serve"] && driftless::settings::all_rows().any(|row| Some(row.name) == flag)
-    };
-    // The settings have a page of their own.
-    let kept: Vec<&str> = help.split("\n      --").filter(|option| !is_setting(option)).collect();
-    let (name, text) = ([&["driftless"], path].concat().join(" "), kept.join("\n      --"));
-    let text: Vec<&str> = text.lines().map(str::trim_end).collect();
+    let name = [&["driftless"], path].concat().join(" ");
+    let text: Vec<&str> = help.lines().map(str::trim_end).collect();
     let own = format!("\n## {name}\n\n```text\n{}\n```\n", text.join("\n"));
     let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
     let names = listed.map_while(|line| line.split_whitespace().next());

@@ -79,6 +79,28 @@ impl Nodes {
         self.processes[at].wait().unwrap();
     }
 
+    /// Starts the nodes below another heading.
+    fn add(&mut self, heading: &str) {
+        for line in lines_of(heading) {
+            self.lines.push(line);
+            let process = self.spawn(self.processes.len());
+            self.processes.push(process);
+        }
+    }
+
+    /// Waits until the cluster has this many nodes, and no problem.
+    fn await_healthy(&mut self, count: usize) {
+        self.until(8_001, "GET /status", |all| {
+            all["problems"] == json!([]) && all["nodes"][count - 1].is_object()
+        });
+    }
+
+    /// Types lines at a prompt that is given the first three servers.
+    fn prompt(&mut self, lines: &str) -> String {
+        let servers = [7_001, 7_002, 7_003].map(|port| self.at(port).to_string()).join(",");
+        run(&mut self.folder.command(&format!("cli --servers {servers}")), lines.as_bytes())
+    }
+
     fn restart(&mut self, at: usize) {
         self.processes[at] = self.spawn(at);
     }
@@ -162,9 +184,7 @@ fn the_always_writable_store_takes_writes_at_its_last_node() {
     let mut nodes = Nodes::start("An always-writable store");
     let members = nodes.until(8_001, "GET /membership", |all| all["node-3"].is_object());
     assert!(members["node-3"]["addr"].is_string() && members["node-3"]["timestamp"].is_u64());
-    nodes.until(8_001, "GET /status", |all| {
-        all["problems"] == json!([]) && all["nodes"][2].is_object()
-    });
+    nodes.await_healthy(3);
     nodes.kill(1);
     nodes.kill(2);
     nodes.put_keys(8_001);
@@ -211,14 +231,10 @@ fn one_command_starts_a_primary_with_two_secondaries() {
 #[test]
 fn the_sharded_cache_spreads_its_keys_and_replaces_a_dead_node() {
     let mut nodes = Nodes::start("A sharded cache");
-    let servers = [7_001, 7_002, 7_003].map(|port| nodes.at(port).to_string()).join(",");
-    nodes.until(8_001, "GET /status", |all| {
-        all["problems"] == json!([]) && all["nodes"][2].is_object()
-    });
+    nodes.await_healthy(3);
     nodes.put_keys(8_001);
-    let mut cli = nodes.folder.command(&format!("cli --servers {servers}"));
-    let input = b"servers\nset a Ann Lee\nexpire a 300\nget a  # soon gone\nkeys\nstats\nexit\n";
-    let said = run(&mut cli, input);
+    let said = nodes
+        .prompt("servers\nset a Ann Lee\nexpire a 300\nget a  # soon gone\nkeys\nstats\nexit\n");
     for part in ["Sharding: Enabled", "Value: Ann Lee\n", "TTL: 300 seconds", "Goodbye!"] {
         assert_has(&said, part);
     }
@@ -230,6 +246,35 @@ fn the_sharded_cache_spreads_its_keys_and_replaces_a_dead_node() {
     nodes.restart(1);
     nodes.await_holders(8_001, &["node-1", "node-2", "node-3"]);
     nodes.await_keys(8_002);
+}
+
+#[test]
+fn the_prompt_finds_a_fourth_server_of_the_sharded_cache() {
+    let mut nodes = Nodes::start_lines(lines_of("A sharded cache"), &[]);
+    nodes.await_healthy(3);
+    nodes.put_keys(8_001);
+    assert_has(&nodes.prompt("hset cart:7 apples 3\nhgetall cart:7\n"), "  apples: 3\n");
+    assert_has(&nodes.prompt("rpush jobs a\n"), "not available in an eventual keyspace");
+
+    nodes.add("A fourth server");
+    nodes.await_holders(8_001, &["node-1", "node-2", "node-3", "node-4"]);
+    until("the fourth server has keys", || nodes.prompt("keys 4\n").find("user:"));
+    until("each key is listed once", || {
+        (nodes.prompt("keys\n").matches("user:").count() == KEYS as usize).then_some(())
+    });
+    assert_has(&nodes.prompt("servers\n"), &format!("Server 4: {}", nodes.at(7_004)));
+}
+
+#[test]
+fn the_sharded_cache_with_consensus_has_lists_and_survives_a_failure() {
+    let mut nodes = Nodes::start_lines(lines_of("With lists"), &[]);
+    nodes.await_healthy(3);
+    assert_has(&nodes.prompt("rpush jobs resize \"send mail\"\n"), "  Result: 2\n");
+    nodes.add("A fourth server");
+    nodes.await_healthy(4);
+    nodes.kill(0);
+    let list = "  1) resize\n  2) send mail\n";
+    until("the list is read", || nodes.prompt("lrange jobs 0 -1\n").find(list));
 }
 
 #[test]
