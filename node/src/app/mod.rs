@@ -239,7 +239,9 @@ fn serve(
     let (flags, extra) = flags.with_file_and(extra)?;
     let mut extras = Extras::check(&extra)?;
     let flags = flags.with_address_of_name(&extras)?.with_recipe()?;
+    let given_node = flags.node_num;
     let flags = if interactive { ask(flags).map_err(NodeError::system("asking"))? } else { flags };
+    let answered_node = flags.node_num.filter(|node| Some(*node) != given_node);
     let mut flags = flags.with_first_port(&extras)?;
     refuse_beside_cluster(&flags)?;
     let unnamed = flags.asks_for_number() && flags.data_dir.is_none();
@@ -291,9 +293,10 @@ fn serve(
     // The lookup of a peer's name may hang.
     runtime.shutdown_background();
     match ended {
-        Err(NodeError::FoundedApart { peer, .. }) if !interactive => {
+        // A number that was given would override the answer in the new process.
+        Err(NodeError::FoundedApart { peer, .. }) if given_node.and(answered_node).is_none() => {
             tracing::info!(%peer, "starts again, to follow a founder that began apart");
-            Err(start_again())
+            Err(start_again(answered_node))
         }
         ended => ended,
     }
@@ -308,11 +311,13 @@ fn ask(flags: Flags) -> io::Result<Flags> {
 }
 
 /// Replaces this process by a new one with the same arguments. Returns only if that fails.
-fn start_again() -> NodeError {
+/// It asks nothing: the node number leads to the data directory, which has the other answers.
+fn start_again(answered_node: Option<u32>) -> NodeError {
     log::finish(None);
-    let failure = std::env::current_exe().map(|program| {
-        std::process::Command::new(program).args(std::env::args_os().skip(1)).exec()
-    });
+    let arguments = std::env::args_os().skip(1).filter(|word| word != "--interactive");
+    let answer = answered_node.map(|node| format!("--node-num={node}"));
+    let failure = std::env::current_exe()
+        .map(|program| std::process::Command::new(program).args(arguments).args(answer).exec());
     NodeError::system("starting again")(failure.unwrap_or_else(|error| error))
 }
 

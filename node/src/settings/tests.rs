@@ -26,6 +26,7 @@ fn defaults_follow_the_number_of_the_node() {
             .unwrap();
     assert_eq!(settings.clients_at.to_string(), "127.0.0.1:6380");
     assert_eq!(settings.nodes_at.to_string(), "127.0.0.1:16380");
+    assert_eq!((settings.own.grpc_port, settings.own.http_port), (50_052, 8_002));
     assert_eq!(settings.own.data_dir, PathBuf::from("data/node2"));
     assert_eq!(settings.shared.replication_factor, 3);
     assert_eq!(settings.own.peers.len(), 4);

@@ -27,6 +27,21 @@ fn a_store_that_is_started_interactively_survives_any_one_node() {
     survive_any_one_node(Store::start(Setup::Interactive), 100);
 }
 
+#[test]
+fn interactive_founders_that_began_apart_form_one_cluster() {
+    let mut store = Store::new(Setup::Interactive);
+    for at in 0..3 {
+        store.spawn(at);
+        until("the node runs alone", || store.get(at, "/health/live"));
+        store.end(at);
+    }
+    (0..3).for_each(|at| store.spawn(at));
+    store.await_healthy();
+    assert!((0..3).any(|at| store.log(at).contains("starts again")));
+    store.write(1, 0..20);
+    store.await_equal_digests();
+}
+
 fn survive_any_one_node(mut store: Store, keys: u32) {
     store.write(0, 0..keys);
     store.await_equal_digests();
@@ -69,23 +84,28 @@ struct Node {
 }
 
 impl Store {
-    fn start(setup: Setup) -> Self {
-        let name = format!("driftless-store-{setup:?}-{}", std::process::id());
+    fn new(setup: Setup) -> Self {
+        let name = format!("driftless-store-{}-{}", std::process::id(), free_port());
         let directory = std::env::temp_dir().join(name);
         fs::create_dir_all(&directory).expect("the system has a directory for temporary files");
         let nodes = std::array::from_fn(|_| {
             let [redis, gossip, grpc, http] = std::array::from_fn(|_| free_port());
             Node { process: None, redis, gossip, grpc, http }
         });
-        let mut store = Self { setup, directory, nodes };
-        // An interactive founder ends if it has begun apart from the others.
-        store.spawn(0);
-        until("the first node runs", || store.get(0, "/health/live"));
-        (1..3).for_each(|at| store.spawn(at));
-        for at in 0..3 {
-            until("the node is healthy", || store.get(at, "/health").filter(|it| it.status == 200));
-        }
+        Self { setup, directory, nodes }
+    }
+
+    fn start(setup: Setup) -> Self {
+        let mut store = Self::new(setup);
+        (0..3).for_each(|at| store.spawn(at));
+        store.await_healthy();
         store
+    }
+
+    fn await_healthy(&self) {
+        for at in 0..3 {
+            until("the node is healthy", || self.get(at, "/health").filter(|it| it.status == 200));
+        }
     }
 
     fn spawn(&mut self, at: usize) {
@@ -122,11 +142,15 @@ impl Store {
         input.write_all(answers.as_bytes()).expect("the node listens");
     }
 
-    /// Kills a node, and waits until both others report it dead.
-    fn kill(&mut self, at: usize) {
+    fn end(&mut self, at: usize) {
         let mut process = self.nodes[at].process.take().expect("only a running node is killed");
         process.kill().expect("a child can be killed");
         process.wait().expect("a killed child ends");
+    }
+
+    /// Kills a node, and waits until both others report it dead.
+    fn kill(&mut self, at: usize) {
+        self.end(at);
         for other in (0..3).filter(|other| *other != at) {
             until("the node is reported dead", || {
                 let members = self.get(other, "/membership")?.json();
