@@ -274,11 +274,7 @@ fn serve(
     let claim = Claim::new(&settings).holding(lock).with_any_engines(offline::set_engines);
     let report = |stage, settings: &Settings, recovered: &Recovered| match stage {
         Stage::Open => {
-            if recovered.ring.epoch > 0 {
-                for (setting, given, now) in recovered.ring.differences(&flags) {
-                    tracing::warn!(setting, given, now, "ignores an outdated setting");
-                }
-            }
+            warn_of_outdated(&recovered.ring, &flags);
             advise(&joined.unwrap_or(recovered.ring), &flags, interactive);
         }
         // Scripts start the next node after these first words.
@@ -319,6 +315,15 @@ fn start_again(answered_node: Option<u32>) -> NodeError {
     let failure = std::env::current_exe()
         .map(|program| std::process::Command::new(program).args(arguments).args(answer).exec());
     NodeError::system("starting again")(failure.unwrap_or_else(|error| error))
+}
+
+/// Logs the flags that the ring of a founded cluster overrides.
+fn warn_of_outdated(ring: &RingSummary, flags: &Flags) {
+    if ring.epoch > 0 {
+        for (setting, given, now) in ring.differences(flags) {
+            tracing::warn!(setting, given, now, "ignores an outdated setting");
+        }
+    }
 }
 
 /// Logs where the kinds of keyspaces may differ from what the operator expects.
