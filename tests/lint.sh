@@ -41,7 +41,7 @@ PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null sim/muta
 lint ruff check --no-cache tests/deployments
 PYTHONPATH=$tools/typing python3 -m mypy --config-file tests/deployments/mypy.ini tests/deployments
 lint shellcheck sim/coverage.sh tests/deployments.sh tests/kubernetes.sh tests/lint.sh tests/ordinary_clients.sh
-lint shellcheck node/packaging/dist/*.sh
+lint shellcheck tests/python_client.sh node/packaging/dist/*.sh
 cd tests/ordinary_clients
 lint ruff check --no-cache {applications,busy,cached_models,celery_jobs,dramatiq_jobs}.py \
     {failovers,nodes,pipelines,queues,spread}.py

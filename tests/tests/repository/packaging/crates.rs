@@ -40,6 +40,7 @@ fn each_package_holds_all_that_it_includes() {
             assert!(read("Cargo.toml").contains(&format!("\n{key} = \"")), "{name} has no {key}");
         }
         assert!(!read("build.rs").contains("../"), "the build of {name} reads from outside");
+        assert!(!folder.join("python").exists(), "{name} holds the Python client");
         for file in included(&folder) {
             let is_inside = file.canonicalize().is_ok_and(|file| file.starts_with(&folder));
             assert!(is_inside, "{name} lacks {}", file.display());
@@ -56,6 +57,12 @@ fn the_manual_installs_with_the_flags_of_a_checkout() {
     let flags = config.lines().find_map(|line| line.strip_prefix("CFLAGS = ")).unwrap();
     assert!(read("docs/operations.md").contains(&format!("export CFLAGS={flags}")));
     assert!(read("node/src/app/memory.rs").contains(flags), "the program names missing flags");
+}
+
+#[test]
+fn the_python_client_has_the_version_of_the_crates() {
+    let project = fs::read_to_string(root().join("node/python/pyproject.toml")).unwrap();
+    assert!(project.contains(&format!("\nversion = \"{VERSION}\"\n")));
 }
 
 /// The files that the code in a folder includes. Of a composed path, it is the first part.

@@ -1,0 +1,42 @@
+"""Values as `POST /put` stores them, and strings as `POST /command` carries them."""
+
+import json
+from typing import Any, NoReturn
+from urllib.parse import quote, unquote
+
+
+def encode_value(value: object) -> str:
+    """Returns JSON, but a string without quotes unless it would then be read as JSON."""
+    if isinstance(value, str) and decode_value(value) == value:
+        return value
+    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+
+
+def decode_value(text: str) -> Any:
+    try:
+        return json.loads(text, parse_constant=_reject)
+    except (ValueError, RecursionError):
+        return text
+
+
+def to_bytes(text: str) -> bytes:
+    """Surrogates stand for bytes that are not UTF-8, as in Python's file names."""
+    if not isinstance(text, str):
+        raise TypeError(f"expected str, not {type(text).__name__}")
+    return text.encode(errors="surrogateescape")
+
+
+def encode_word(text: str) -> str | dict[str, str]:
+    raw = to_bytes(text)
+    try:
+        return raw.decode()
+    except UnicodeDecodeError:
+        return {"percent": quote(raw)}
+
+
+def decode_word(word: str | dict[str, str]) -> str:
+    return word if isinstance(word, str) else unquote(word["percent"], errors="surrogateescape")
+
+
+def _reject(constant: str) -> NoReturn:
+    raise ValueError(f"{constant} is not JSON")
