@@ -40,7 +40,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use driftless_tests::cluster::binary;
 
-use harness::{catch_up, presets, routine, versus};
+use harness::{catch_up, presets, regions, routine, versus};
 
 /// Measures real nodes of Driftless on this machine. A command fails on a wrong answer or count.
 /// It prints times beside their goals.
@@ -59,6 +59,8 @@ enum Command {
     /// Restarts and wipes nodes with gigabytes, on slow disks and links. Each must catch up while
     /// the writes go on, with no error and no needless copy.
     CatchUp(catch_up::CatchUp),
+    /// Measures the latency of reads and writes between zones and regions, at each ack level.
+    Regions(regions::Regions),
     /// Kills and cuts off the primary of Driftless, and that of Redis with Sentinel, under the same
     /// writers. Compares lost writes and outages. It needs redis-server 7 or later.
     VersusSentinel(versus::VersusSentinel),
@@ -162,6 +164,7 @@ impl Command {
             | Self::Queue(presets::Queue { program, .. })
             | Self::Channels(presets::Channels { program, .. })
             | Self::CatchUp(catch_up::CatchUp { program, .. })
+            | Self::Regions(regions::Regions { program, .. })
             | Self::VersusSentinel(versus::VersusSentinel { program, .. })
             | Self::BesideRedis(beside_redis::BesideRedis { program, .. })
             | Self::Elastic(elastic::Elastic { program, .. })
@@ -208,6 +211,7 @@ fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Routine(arguments) => routine::run(&arguments),
         Command::CatchUp(rows) => rows.run(),
+        Command::Regions(distances) => distances.run(),
         Command::VersusSentinel(comparison) => comparison.run(),
         Command::JobQueues(arguments) => job_queues::run(&arguments),
         Command::Crashes(preset) => preset.run(),

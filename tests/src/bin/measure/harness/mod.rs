@@ -21,6 +21,7 @@ mod moves;
 mod network;
 mod nodes;
 pub(crate) mod presets;
+pub(crate) mod regions;
 mod round;
 pub(crate) mod routine;
 mod run;
