@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds the shipped binary with profile-guided optimization: an instrumented build runs the load
-# of train.sh, and its counts guide a second build. See docs/platforms.md.
+# of train.sh, and its counts guide a second build. See README.md.
 #
 #   node/packaging/dist/build.sh OUTPUT
 set -eu

@@ -43,21 +43,41 @@ const FLAGS: [(&str, &str); 3] =
 
 #[test]
 fn the_manual_lists_all_commands() {
-    let mut families: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for spec in command::every().filter(|spec| spec.subcommands().is_empty()) {
-        families.entry(spec.docs.group).or_default().push(command_row(spec));
+    let all = command::every().filter(|spec| spec.subcommands().is_empty());
+    let (known, further): (Vec<&Spec>, Vec<_>) =
+        all.partition(|spec| redis_commands().any(|name| name == spec.name));
+    let mut families: BTreeMap<&str, BTreeMap<String, Vec<String>>> = BTreeMap::new();
+    for spec in known.into_iter().filter(|spec| is_supported(spec.name)) {
+        let family = families.entry(spec.docs.group).or_default();
+        family.entry(eventual_cell(spec)).or_default().push(name_cell(spec));
     }
     let tables = FAMILIES.map(|(family, heading)| {
         let rows = families.remove(family).unwrap_or_else(|| panic!("{family} has no commands"));
-        format!("## {heading}\n\n| command | effect | eventual |\n|---|---|---|\n{}", rows.concat())
+        let rows =
+            rows.iter().rev().map(|(cell, names)| format!("| {} | {cell} |\n", names.join(", ")));
+        format!(
+            "## {heading}\n\n| commands | eventual |\n|---|---|\n{}\n",
+            rows.collect::<Vec<_>>().concat()
+        )
     });
     assert!(families.is_empty(), "FAMILIES lacks {:?}", families.keys());
-    compare("commands.md", &tables.join("\n"));
+    let head = "## Beyond Redis 7.4\n\n| command | effect | eventual |\n|---|---|---|\n";
+    let rows: String = further.into_iter().map(command_row).collect();
+    compare("commands.md", &format!("{}{head}{rows}", tables.concat()));
+}
+
+/// The commands and subcommands of Redis 7.4.
+fn redis_commands() -> impl Iterator<Item = &'static str> {
+    let lines = include_str!("redis_commands.txt").lines().filter(|line| !line.starts_with('#'));
+    lines.flat_map(str::split_whitespace)
 }
 
 fn command_row(spec: &'static Spec) -> String {
-    let name = spec.name.replace('|', " ").to_uppercase();
-    format!("| `{name}` | {} | {} |\n", spec.docs.summary, eventual_cell(spec))
+    format!("| {} | {} | {} |\n", name_cell(spec), spec.docs.summary, eventual_cell(spec))
+}
+
+fn name_cell(spec: &Spec) -> String {
+    format!("`{}`", spec.name.replace('|', " ").to_uppercase())
 }
 
 /// How a command merges in an eventual keyspace, and which of its options change that.
@@ -113,8 +133,7 @@ fn options(arguments: &[Argument]) -> Vec<&'static str> {
 
 #[test]
 fn the_manual_names_each_command_of_redis_that_is_missing() {
-    let lines = include_str!("redis_commands.txt").lines().filter(|line| !line.starts_with('#'));
-    let missing = lines.flat_map(str::split_whitespace).filter(|name| !is_supported(name));
+    let missing = redis_commands().filter(|name| !is_supported(name));
     let missing: BTreeSet<_> = missing.map(|name| name.replace('|', " ").to_uppercase()).collect();
 
     let page = fs::read_to_string(root().join("docs/commands.md")).expect("the page exists");
@@ -200,26 +219,66 @@ fn the_manual_lists_all_metrics() {
 
 #[test]
 fn the_manual_has_the_help_of_each_subcommand() {
-    compare("command-line.md", help_sections(&[]).trim_start());
+    let mut page = HelpPage::default();
+    page.add(&[]);
+    compare("command-line.md", page.text.trim_start());
 }
 
-/// The help of a subcommand, and of all below it.
-fn help_sections(path: &[&str]) -> String {
-    let output = Command::new(binary()).args(path).arg("--help").env_clear().output();
-    let help = String::from_utf8(output.expect("it starts").stdout).expect("help is text");
-    assert!(help.contains("Usage: "), "{path:?} has no help");
-    let is_setting = |option: &str| {
-        let flag = option.split_whitespace().next();
-        path == ["serve"] && driftless::settings::all_rows().any(|row| Some(row.name) == flag)
-    };
-    // The settings have a page of their own.
-    let kept: Vec<&str> = help.split("\n      --").filter(|option| !is_setting(option)).collect();
-    let (name, text) = ([&["driftless"], path].concat().join(" "), kept.join("\n      --"));
-    let text: Vec<&str> = text.lines().map(str::trim_end).collect();
-    let own = format!("\n## {name}\n\n```text\n{}\n```\n", text.join("\n"));
-    let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let names = listed.map_while(|line| line.split_whitespace().next());
-    names.fold(own, |all, name| all + &help_sections(&[path, &[name]].concat()))
+/// The page with the help of all subcommands. It explains each option once.
+#[derive(Default)]
+struct HelpPage {
+    text: String,
+    /// The options so far, each with the words of its help.
+    explained: BTreeSet<String>,
+}
+
+impl HelpPage {
+    /// Adds a subcommand, and all below it.
+    fn add(&mut self, path: &[&str]) {
+        // The settings have a page of their own.
+        let flag = if path == ["serve"] { "-h" } else { "--help" };
+        let output = Command::new(binary()).args(path).arg(flag).env_clear().output();
+        let help = String::from_utf8(output.expect("it starts").stdout).expect("help is text");
+        assert!(help.contains("Usage: "), "{path:?} has no help");
+        let name = [&["driftless"], path].concat().join(" ");
+        let mut repeated = Vec::new();
+        let mut entries = help_entries(&help);
+        entries.retain(|entry| {
+            let words: Vec<_> = entry.split_whitespace().collect();
+            let flag = words.iter().take(2).find(|word| word.starts_with("--"));
+            let Some(flag) = flag.filter(|_| entry.starts_with(' ')) else { return true };
+            if *flag == "--help" {
+                return false;
+            }
+            let is_new = self.explained.insert(words.join(" "));
+            if !is_new {
+                repeated.push(format!("`{flag}`"));
+            }
+            is_new
+        });
+        let paragraphs = entries.split(String::is_empty).map(|lines| lines.join("\n"));
+        let kept: Vec<_> = paragraphs.filter(|it| !it.is_empty() && !it.ends_with(':')).collect();
+        self.text.extend(["\n## ", &name, "\n\n```text\n", &kept.join("\n\n"), "\n```\n"]);
+        if !repeated.is_empty() {
+            self.text.extend(["\nAlso, as above: ", &repeated.join(", "), ".\n"]);
+        }
+        let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+        for below in listed.map_while(|line| line.split_whitespace().next()) {
+            self.add(&[path, &[below]].concat());
+        }
+    }
+}
+
+/// The lines of a help, with each option joined to the indented lines that explain it.
+fn help_entries(help: &str) -> Vec<String> {
+    let mut entries: Vec<String> = Vec::new();
+    for line in help.lines() {
+        match entries.last_mut().filter(|_| line.starts_with("          ")) {
+            Some(option) => option.extend(["\n", line.trim_end()]),
+            None => entries.push(line.trim_end().to_owned()),
+        }
+    }
+    entries
 }
 
 /// Compares the end of a page with the tables of the code, or replaces it.

@@ -1,4 +1,5 @@
-//! The harm that the design cannot avoid, as `docs/routine.md` lists it. Nothing else is excused.
+//! The harm that the design cannot avoid, as `docs/routine.md` and `docs/upgrade.md` list it.
+//! Nothing else is excused.
 
 /// A kind of such harm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,5 +1,5 @@
 //! `measure versus-sentinel`: the same writers meet the same failures on Driftless, and on Redis
-//! with Sentinel. `docs/versus-sentinel.md` gives the method.
+//! with Sentinel. `tests/README.md` gives the method.
 //!
 //! Invariant: only [`System`] tells the two apart. Writers, events and counts see just its ports.
 
