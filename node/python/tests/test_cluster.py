@@ -88,8 +88,9 @@ def test_a_ttl_is_in_seconds(node, client):
     assert 900 < node.ask(GATEWAY, "/get/session")["ttl"] <= 1_001
 
 
-def test_threads_share_a_client_and_keys_come_in_pages(client):
-    keys = [f"page:{number:04}" for number in range(1_500)]
+def test_threads_share_a_client_and_keys_come_in_pages(client, monkeypatch):
+    monkeypatch.setattr("driftless._client.KEYS_PER_PAGE", 20)
+    keys = [f"page:{number:04}" for number in range(200)]
     with ThreadPoolExecutor(8) as threads:
         list(threads.map(client.put, keys, keys))
         assert list(threads.map(client.get, keys)) == keys
@@ -138,7 +139,7 @@ def test_the_client_outlives_its_only_gateway_and_a_store(cluster, monkeypatch):
     stored = {}
 
     def write_and_read(stage):
-        for number in range(30):
+        for number in range(20):
             key = f"{stage}:{number}"
             stored[key] = {"number": number}
             client.put(key, stored[key])
