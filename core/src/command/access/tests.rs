@@ -244,6 +244,9 @@ fn the_last_rule_for_a_command_wins() {
                 for one in core::iter::once(spec).chain(spec.subcommands()) {
                     allowed[one.id.at()] = plus;
                 }
+                if spec.name == "scan" {
+                    allowed[CommandId::named("keyrange").at()] = plus;
+                }
                 &[spec.name]
             };
             rules = alloc::format!("{rules} {}{}", if plus { '+' } else { '-' }, names[0]);
