@@ -1,12 +1,15 @@
 //! Commands that wait for the founded ring, because only that says whether their keys are
-//! colocated, whether they may lie in several partitions, and whether WATCH can trace them.
+//! colocated, whether they may lie in several partitions, whether WATCH can trace them, and whether
+//! the cluster needs an upgrade for them.
 
+use crate::command::access::level_of_rules;
 use crate::command::{Scope, Spec};
 use crate::context::Context;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::engine::clients::router::homes_of;
 use crate::ids::{ClientId, Epoch};
 use crate::resp::Args;
+use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// How long commands are refused after a wait in vain. Later ones wait again.
@@ -26,6 +29,7 @@ impl Founding {
         if context.ring.epoch() > Epoch(0)
             || !(needs_list(spec, args, context)
                 || needs_level(client, spec, args, context)
+                || needs_upgrade(spec, args, context)
                 || context.is_early_watch(spec))
         {
             return Ok(());
@@ -45,6 +49,12 @@ fn needs_list(spec: &Spec, args: &Args<'_>, Context { ring, .. }: &Context<'_>) 
         && ring.awaits_colocation()
         && spec.scope != Scope::Connection
         && (spec.runs_script() || args.iter().any(|word| list.displaces(word)))
+}
+
+/// Whether a command needs a level that only the founding or an operator brings.
+fn needs_upgrade(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
+    let level = if spec.name == "acl|setuser" { level_of_rules(args) } else { spec.level };
+    level > context.ring.level().max(Level::LAST_ON_USE)
 }
 
 /// Whether a command makes a transaction across partitions, which the founding may allow.
