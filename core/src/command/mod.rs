@@ -17,6 +17,7 @@ mod comparisons;
 pub mod connection;
 pub mod contents;
 mod cost;
+mod counting;
 mod dump;
 mod edition;
 mod events;
@@ -86,6 +87,7 @@ pub use channels::{
 pub use closed::{CLOSED, meets_closed};
 pub(crate) use comparisons::exceeds_level;
 pub(crate) use cost::{Ceiling, Growth, largest_reply, needs_memory};
+pub use counting::Counting;
 pub use eventual::{Merging, Reason, Unmergeable, refusal_in_eventual};
 pub use evict::encode_evict;
 pub(crate) use flush::{has_flush, is_flush};

@@ -38,7 +38,7 @@ use crate::raft;
 use crate::resp::{Proto, Reply};
 use crate::ring::{Level, Ring};
 use crate::rng::Chance;
-use crate::session::{ENGINE, LAST_LOOK, Sessions};
+use crate::session::{ENGINE, Sessions, UNCOUNTED_READ};
 use crate::time::{Instant, Now, Span};
 use crate::wal::Wal;
 
@@ -103,7 +103,7 @@ pub(crate) struct Context<'a> {
 pub struct Counts {
     /// The most bytes that keys and their tables took at any measurement.
     pub memory_peak: u64,
-    /// Commands taken from clients.
+    /// Commands taken from users: see [`crate::command::Counting`].
     pub commands: u64,
     /// Reads that found their key.
     pub hits: u64,
@@ -133,14 +133,6 @@ pub struct Counts {
     pub void_changes: u64,
     /// The counters of eventual keyspaces.
     pub eventual: EventualCounts,
-}
-
-impl Counts {
-    /// Counts the hits and misses of a read.
-    pub(crate) fn add_lookups(&mut self, (hits, misses): (u64, u64)) {
-        self.hits += hits;
-        self.misses += misses;
-    }
 }
 
 impl Context<'_> {
@@ -442,11 +434,12 @@ impl Context<'_> {
         self.answer_bytes(partition, origin, bytes);
     }
 
-    /// Counts the hits and misses of a read, unless no client has asked for it.
+    /// Counts the hits and misses of a read, if a user of this node has asked for it.
     #[inline(always)]
-    pub(crate) fn count_lookups(&mut self, origin: Origin, lookups: (u64, u64)) {
-        if origin.ticket().is_none_or(|it| it.client != ENGINE || it.part != LAST_LOOK) {
-            self.counts.add_lookups(lookups);
+    pub(crate) fn count_lookups(&mut self, origin: Origin, (hits, misses): (u64, u64)) {
+        if origin.ticket().is_some_and(|ticket| ticket.part != UNCOUNTED_READ) {
+            self.counts.hits += hits;
+            self.counts.misses += misses;
         }
     }
 

@@ -3,9 +3,9 @@
 use alloc::vec::Vec;
 
 use crate::command::spec::flag::READONLY;
-use crate::command::{Queued, Scope, Spec};
+use crate::command::{Found, Queued, Scope, Spec};
 use crate::entry::Forwarded;
-use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{self, Answer, Fate, Ticket};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::time::Instant;
@@ -105,9 +105,10 @@ pub(crate) enum Origin {
 
 impl Origin {
     /// The reply to a command as [`super::Context::answer_long`] takes it.
-    pub(crate) fn prepare(self, partition: PartitionId, reply: Vec<u8>) -> Vec<u8> {
+    pub(crate) fn prepare(self, partition: PartitionId, reply: Vec<u8>, found: Found) -> Vec<u8> {
         let Self::Peer { life, attempt, id, .. } = self else { return reply };
-        let (fate, leader, term, bytes) = (Fate::Done, None, Term(0), &[]);
+        let (fate, leader, bytes) = (Fate::Done, None, &[]);
+        let term = Answer::term_of_lookups(found.hits, found.misses);
         let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
         message::frame_answer(&answer, reply)
     }

@@ -85,7 +85,7 @@ pub(super) fn refuse_apart(
     (partition, number): (PartitionId, u64),
     context: &mut Context<'_>,
 ) {
-    result.reply = result.reply.map(|reply| origin.prepare(partition, reply));
+    result.reply = result.reply.map(|reply| origin.prepare(partition, reply, result.found));
     let done = Done::Command { partition, number, result: Box::new(result) };
     context.out.work.push(Work::new(move || done));
 }
@@ -102,7 +102,7 @@ pub(super) fn start_apart(
             held.push(Box::new(command.shared_keys()));
         }
         let mut result = command.run();
-        result.reply = result.reply.map(|reply| origin.prepare(partition, reply));
+        result.reply = result.reply.map(|reply| origin.prepare(partition, reply, result.found));
         Done::Command { partition, number, result: Box::new(result) }
     }));
 }
@@ -118,7 +118,11 @@ pub(super) fn start_twin(
         if let Some(held) = held {
             held.push(Box::new(twin.shared_keys()));
         }
-        Done::Twin { name, origin, bytes: origin.prepare(name.0, twin.into_reply()) }
+        Done::Twin {
+            name,
+            origin,
+            bytes: origin.prepare(name.0, twin.into_reply(), <_>::default()),
+        }
     }));
 }
 

@@ -252,10 +252,11 @@ impl EventualPartition {
             (Fate::Done, _) => {
                 self.choice.note_service();
                 let length = long.as_ref().map_or(answer.bytes.len(), Vec::len);
-                match (self.outbox.complete(answer, length, context), long) {
-                    (Some(origin), Some(bytes)) => context.answer_long(origin, bytes),
-                    (Some(origin), None) => context.answer_bytes(self.id, origin, answer.bytes),
-                    (None, _) => {}
+                let Some(origin) = self.outbox.complete(answer, length, context) else { return };
+                context.count_lookups(origin, answer.lookups());
+                match long {
+                    Some(bytes) => context.answer_long(origin, bytes),
+                    None => context.answer_bytes(self.id, origin, answer.bytes),
                 }
             }
             (Fate::NotLeader, None) => {

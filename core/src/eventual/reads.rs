@@ -36,19 +36,13 @@ pub(super) fn read(
     let waits =
         outcome == Outcome::Long || (reply.is_spent() && awaits_room(request, reply, context));
     if !waits {
-        count(found.get(), context);
-        context.answer_bytes(id, origin, &bytes);
+        context.answer_read(id, origin, &bytes, found.get());
     }
     *context.scratch = bytes;
     let long = || {
         Box::new(LongCommand::read_within(&request.command(), (proto, most), (reading, 0), view))
     };
     waits.then(long)
-}
-
-fn count(found: Found, context: &mut Context<'_>) {
-    context.counts.hits += found.hits;
-    context.counts.misses += found.misses;
 }
 
 /// The reads of a partition that run outside of turns. They may outlast its replica.
@@ -78,7 +72,7 @@ impl LongReads {
     pub(super) fn end(&mut self, number: u64, result: LongResult, context: &mut Context<'_>) {
         let at = self.running.iter().position(|(running, _)| *running == number);
         let (_, origin) = self.running.remove(at.expect("each read ends once"));
-        count(result.found, context);
+        context.count_lookups(origin, (result.found.hits, result.found.misses));
         context.answer_long(origin, result.reply.expect("there is only one clock"));
     }
 

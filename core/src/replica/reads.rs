@@ -234,7 +234,7 @@ impl Reads {
         // The replica may have lost its leadership since, and returned its reads.
         let read = reads.find(|read| matches!(read.state, State::Runs(run) if run == number));
         let Some(read) = read else { return };
-        context.counts.add_lookups((result.found.hits, result.found.misses));
+        context.count_lookups(read.origin, (result.found.hits, result.found.misses));
         self.found_bytes += result.reply.as_ref().map_or(0, Vec::len);
         context.sessions.room.take(result.reply.as_ref().map_or(0, Vec::len));
         read.state = result.reply.map_or(State::Waits, State::Ran);

@@ -25,7 +25,7 @@ use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::connection::Connection;
-use crate::command::{CommandId, Merge, Retry};
+use crate::command::{CommandId, Counting, Merge, Retry};
 use crate::config::{Bug, Limits};
 use crate::ids::ClientId;
 use crate::message::Ticket;
@@ -39,10 +39,10 @@ pub(crate) use kept::{Form, Kept, Route, Undone, Words};
 pub(crate) use parking::Parked;
 pub(crate) use retries::LOST;
 pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES};
-pub(crate) use sender::{ENGINE, LAST_LOOK, Sender};
+pub(crate) use sender::{ENGINE, Sender};
 pub use standing::Standing;
 pub use tally::AcrossCounts;
-pub(crate) use tally::Slow;
+pub(crate) use tally::{Slow, UNCOUNTED_READ};
 
 use channels::Channels;
 use crossings::Crossings;
@@ -161,6 +161,7 @@ struct Slot {
     /// `None` if the command does not exist or may not run.
     command: Option<CommandId>,
     kind: Kind,
+    counting: Counting,
     /// The number of the request that has opened it: see [`Sent`].
     request: u64,
     /// When the command was taken.
@@ -307,10 +308,17 @@ impl Sessions {
             state.sent.next_number()
         });
         let sequence = state.first + state.slots.len() as u64;
-        let (continues, is_eventual, waiting) = (false, false, State::Waiting);
-        let slot =
-            Slot { mute, command, kind, request, begun, continues, is_eventual, state: waiting };
-        state.slots.push_back(slot);
+        state.slots.push_back(Slot {
+            mute,
+            command,
+            kind,
+            counting: Counting::Counted,
+            request,
+            begun,
+            continues: false,
+            is_eventual: false,
+            state: State::Waiting,
+        });
         state.reads += usize::from(kind == Kind::Read);
         Ticket { client, generation: state.generation, sequence, part: 0 }
     }
@@ -336,7 +344,10 @@ impl Sessions {
         let (mute, kind, command) = (slot.mute, slot.kind, slot.command.take());
         (slot.mute, slot.kind) = (true, Kind::Other);
         let request = Some(slot.request);
-        self.open_slot(ticket.client, request, mute, kind, command)
+        let counting = core::mem::replace(&mut slot.counting, Counting::Uncounted);
+        let ticket = self.open_slot(ticket.client, request, mute, kind, command);
+        self.set_counting(ticket, counting);
+        ticket
     }
 
     /// Whether the command behind an open one was carried out; `None` while it has no answer.
@@ -510,6 +521,14 @@ impl Sessions {
     pub(crate) fn begin_now(&mut self, ticket: Ticket, now: Instant) {
         if let Some(slot) = self.slot(ticket) {
             slot.begun = now;
+        }
+    }
+
+    /// Sets how the answer to a command that was just opened counts.
+    #[inline(always)]
+    pub(crate) fn set_counting(&mut self, ticket: Ticket, counting: Counting) {
+        if counting != Counting::Counted {
+            self.slot(ticket).expect("it was just opened").counting = counting;
         }
     }
 

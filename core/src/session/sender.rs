@@ -5,9 +5,6 @@ use crate::message::Ticket;
 
 /// The client in the tickets of all of them.
 pub(crate) const ENGINE: ClientId = ClientId(u32::MAX);
-/// The part in a ticket of [`Sender::Pop`] when it looks at the keys of a command that has timed
-/// out.
-pub(crate) const LAST_LOOK: u16 = u16::MAX;
 
 // Their numbers, which stand in a ticket for the generation of a client. That of a copier is its
 // partition, which is never partition 0.

@@ -8,6 +8,7 @@ use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use crate::command::Counting;
 use crate::command::connection::put_shortened;
 use crate::ids::ClientId;
 use crate::resp::{Args, ArgsBuffer, Parsed, Proto, Reply, parse};
@@ -155,7 +156,7 @@ impl Client {
     }
 }
 
-/// The first command in some bytes, and its end. Empty lines are no commands.
+/// The first command in some bytes without its prefix, and its end. Empty lines are no commands.
 fn next_command<'a>(bytes: &'a [u8], buffer: &'a mut ArgsBuffer) -> Option<(Args<'a>, usize)> {
     let mut start = 0;
     loop {
@@ -163,7 +164,8 @@ fn next_command<'a>(bytes: &'a [u8], buffer: &'a mut ArgsBuffer) -> Option<(Args
             return None;
         };
         if !buffer.args(&bytes[start..]).is_empty() {
-            return Some((buffer.args(&bytes[start..]), start + used));
+            let args = buffer.args(&bytes[start..]);
+            return Some((Counting::split(&args).map_or(args, |(_, bare)| bare), start + used));
         }
         start += used;
     }

@@ -5,10 +5,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::{Kind, Slot};
-use crate::command::CommandId;
+use crate::command::{CommandId, Counting};
 use crate::ids::ClientId;
 use crate::latency::{Histogram, Times};
 use crate::time::{Instant, Span};
+
+/// The part in the ticket of a read whose hits and misses do not count. The ticket reaches the
+/// engine that counts them. The node's own reads have one key, so they have no other parts.
+pub(crate) const UNCOUNTED_READ: u16 = u16::MAX;
 
 /// Time between two measurements of the command rate.
 const RATE_EVERY: Span = Span::millis(1_000);
@@ -22,7 +26,7 @@ const CODE_BYTES: usize = 32;
 pub(crate) struct Tally {
     pub(crate) across: AcrossCounts,
     now: Instant,
-    /// Durations of commands, from the turn that took them to the turn that answered them.
+    /// Durations of commands, from the turn that took them to the end of the one that answered.
     latency: [Histogram; Kind::COUNT],
     /// By the id of the command.
     times: Vec<Times>,
@@ -60,7 +64,9 @@ pub struct AcrossCounts {
 /// most statistics cost nothing for each command.
 #[derive(Clone, Copy, Debug)]
 struct Run {
-    command: CommandId,
+    /// `None` if they were refused.
+    command: Option<CommandId>,
+    kind: Kind,
     took: Span,
     count: u64,
 }
@@ -103,8 +109,10 @@ impl Tally {
         // Some drivers do not measure their turns.
         self.last_turn_took(Span(0));
         core::mem::swap(&mut self.before, &mut self.answered);
-        for Run { command, took, count } in &self.before {
-            self.times[command.at()].spent.0 += took.0 * count;
+        for Run { command, took, count, .. } in &self.before {
+            if let Some(command) = command {
+                self.times[command.at()].spent.0 += took.0 * count;
+            }
         }
         let (at, count, _) = self.rated;
         let since = now.since(at);
@@ -120,9 +128,13 @@ impl Tally {
 
     /// Takes the duration of the last turn, until its answers had left.
     pub(crate) fn last_turn_took(&mut self, span: Span) {
-        for Run { command, took, count } in &self.before {
-            self.times[command.at()].spent.0 += span.0 * count;
-            self.histograms[command.at()].note_many(Span(took.0 + span.0), *count);
+        for &Run { command, kind, took, count } in &self.before {
+            let whole = Span(took.0 + span.0);
+            self.latency[kind as usize].note_many(whole, count);
+            if let Some(command) = command {
+                self.times[command.at()].spent.0 += span.0 * count;
+                self.histograms[command.at()].note_many(whole, count);
+            }
         }
         self.before.clear();
     }
@@ -130,20 +142,24 @@ impl Tally {
     /// A command of a client is answered. Returns whether it was slow.
     #[inline(always)]
     pub(super) fn note(&mut self, client: u32, slot: &Slot, answer: &[u8]) -> bool {
-        let took = self.now.since(slot.begun);
-        self.latency[slot.kind as usize].note(took);
-        self.count += 1;
-        if answer.first() == Some(&b'-') {
-            self.note_error(slot.command, &answer[1..]);
-        }
-        let Some(command) = slot.command else { return false };
-        match self.answered.last_mut() {
-            Some(run) if run.command == command && run.took == took => run.count += 1,
-            _ => self.answered.push(Run { command, took, count: 1 }),
-        }
-        if took < self.slow_from {
+        let Slot { command, kind, counting, begun, .. } = *slot;
+        if counting == Counting::Uncounted {
             return false;
         }
+        let took = self.now.since(begun);
+        self.count += 1;
+        if let [b'-', error @ ..] = answer
+            && !(counting == Counting::Tentative && error.starts_with(b"WRONGTYPE"))
+        {
+            self.note_error(command, error);
+        }
+        match self.answered.last_mut() {
+            Some(run) if (run.command, run.kind, run.took) == (command, kind, took) => {
+                run.count += 1;
+            }
+            _ => self.answered.push(Run { command, kind, took, count: 1 }),
+        }
+        let Some(command) = command.filter(|_| took >= self.slow_from) else { return false };
         core::hint::cold_path();
         // The later parts of a transaction's answer have no request of their own.
         let request = if slot.continues { 0 } else { slot.request };
@@ -176,7 +192,7 @@ impl Tally {
 
     /// The commands answered in this turn, with their durations.
     pub(crate) fn answered(&self) -> impl Iterator<Item = (CommandId, Span)> {
-        self.answered.iter().map(|run| (run.command, run.took))
+        self.answered.iter().filter_map(|run| Some((run.command?, run.took)))
     }
 
     pub(crate) fn histograms(&self) -> &[Histogram] {
@@ -213,7 +229,9 @@ impl Tally {
     pub(crate) fn reset(&mut self) {
         self.times.fill(Times::default());
         self.histograms.fill(Histogram::default());
-        self.answered.clear();
+        for run in &mut self.answered {
+            run.command = None;
+        }
         self.errors.clear();
     }
 

@@ -60,7 +60,7 @@ pub(super) fn check(Health { caught_up, after_catch_up, node }: Health) -> Resul
 }
 
 fn ask(access: Access<'_>, host: &str, port: u16, probe: &str) -> io::Result<()> {
-    let mut connection = access.connect(host, port)?;
+    let mut connection = access.probe(host, port)?;
     if let Answer::Error(error) = connection.call(&["PING"])? {
         return Err(io::Error::other(error));
     }

@@ -30,9 +30,17 @@ impl Access<'_> {
         Ok(connection)
     }
 
+    /// The same for a look at the node, which stays out of its statistics.
+    pub(super) fn probe(self, host: &str, port: u16) -> io::Result<Connection> {
+        let mut connection =
+            Connection::open_secure(self.secure, host, port, self.patience)?.uncounted();
+        self.login.greet(&mut connection)?;
+        Ok(connection)
+    }
+
     /// The state of the cluster as JSON, from the node with this port for Redis clients.
     pub(super) fn status(self, host: &str, port: u16) -> io::Result<String> {
-        let http = http_port(&mut self.connect(host, port)?)?
+        let http = http_port(&mut self.probe(host, port)?)?
             .ok_or_else(|| io::Error::other(NO_HTTP_PORT))?;
         io::read_to_string(self.get(host, http, "/status")?)
     }

@@ -348,7 +348,7 @@ impl LocalNode {
         while self.is_running() {
             // Any answer is enough, because a node that requires a password runs too.
             let said = Connection::open_secure(secure, "127.0.0.1", self.port, ANSWER)
-                .and_then(|mut connection| connection.call(&["PING"]));
+                .and_then(|connection| connection.uncounted().call(&["PING"]));
             if said.is_ok() {
                 return Ok(true);
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 pub(crate) use driftless::answer::Answer;
 use driftless::answer::put_command;
+use driftless_core::command::Counting;
 
 use super::cli::scanned;
 use super::replay::Words;
@@ -24,6 +25,8 @@ const SENT_BYTES: usize = 4 << 20;
 pub(crate) struct Connection {
     buffer: Vec<u8>,
     answers: Answers,
+    /// How the commands of [`Connection::call`] count.
+    counting: Counting,
 }
 
 /// The receiving half of a connection.
@@ -51,7 +54,12 @@ impl Connection {
     ) -> io::Result<Self> {
         let stream = secure.connect(host, port, patience)?;
         let answers = Answers { stream, arrived: Vec::new(), taken: 0 };
-        Ok(Self { buffer: Vec::new(), answers })
+        Ok(Self { buffer: Vec::new(), answers, counting: Counting::Counted })
+    }
+
+    /// Keeps its calls out of the node's statistics. A node allows that for a few commands only.
+    pub(crate) fn uncounted(self) -> Self {
+        Self { counting: Counting::Uncounted, ..self }
     }
 
     /// Changes the time limit for each answer.
@@ -63,6 +71,20 @@ impl Connection {
 
     /// Sends a command and waits for its answer.
     pub(crate) fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> io::Result<Answer> {
+        if let Some(prefix) = self.counting.prefix() {
+            let words = std::iter::once(prefix).chain(command.iter().map(AsRef::as_ref));
+            match self.round_trip(&words.collect::<Vec<_>>())? {
+                // Releases up to 0.4 know no prefix.
+                Answer::Error(why) if why.starts_with("ERR unknown command") => {
+                    self.counting = Counting::Counted;
+                }
+                answer => return Ok(answer),
+            }
+        }
+        self.round_trip(command)
+    }
+
+    fn round_trip<A: AsRef<[u8]>>(&mut self, command: &[A]) -> io::Result<Answer> {
         self.buffer.clear();
         put_command(&mut self.buffer, command);
         self.answers.stream.write_all(&self.buffer)?;

@@ -76,6 +76,7 @@ fn ask(secure: &Secure, node: &LocalNode, login: &Login) -> Said {
         return Said::Down;
     }
     let Ok(mut connection) = Connection::open_secure(secure, "127.0.0.1", node.port, PATIENCE)
+        .map(Connection::uncounted)
     else {
         return Said::Nothing;
     };
@@ -91,7 +92,7 @@ fn ask(secure: &Secure, node: &LocalNode, login: &Login) -> Said {
 pub(crate) fn partitions(cluster: &LocalCluster, secure: &Secure, login: &Login) -> u32 {
     let ask = |node: &LocalNode| {
         let mut connection =
-            Connection::open_secure(secure, "127.0.0.1", node.port, PATIENCE).ok()?;
+            Connection::open_secure(secure, "127.0.0.1", node.port, PATIENCE).ok()?.uncounted();
         login.greet(&mut connection).ok()?;
         super::ring::ask(&mut connection, &["status"]).ok()?["partitions"].as_u64()
     };

@@ -98,7 +98,7 @@ impl Sessions {
         let (peer, local) = self.addresses.clone();
         let mut session = self.context.local_clients.open(peer, local);
         if let Some(login) = login {
-            session.authenticate(login).await?;
+            session.run_uncounted(&["AUTH", &login.user, &login.password]).await?;
         }
         Ok(session)
     }

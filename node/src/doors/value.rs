@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use driftless_core::command::Counting;
 use driftless_core::store::Kind;
 use serde_json::{Map, Value, json};
 
@@ -51,7 +52,7 @@ pub(super) async fn find(
     session: &mut Session,
     key: &[u8],
 ) -> Result<Option<(Found, Expiry)>, CommandError> {
-    match session.get_with_expiry(key).await {
+    match session.get_as(Counting::Tentative, key).await {
         Err(CommandError::Invalid(why)) if why.starts_with("WRONGTYPE") => {
             find_collection(session, key).await
         }
@@ -63,19 +64,21 @@ async fn find_collection(
     session: &mut Session,
     key: &[u8],
 ) -> Result<Option<(Found, Expiry)>, CommandError> {
-    let Answer::Simple(name) = session.run(&[b"TYPE", key]).await? else { return Ok(None) };
+    let Answer::Simple(name) = session.run_uncounted(&[b"TYPE", key]).await? else {
+        return Ok(None);
+    };
     let Some(kind) = kind_named(&name) else { return Ok(None) };
     if kind == Kind::String {
         // It has replaced the collection meanwhile.
-        let found = session.get_with_expiry(key).await?;
+        let found = session.get_as(Counting::Uncounted, key).await?;
         return Ok(found.map(|(value, expiry)| (Found::Text(value), expiry)));
     }
-    let memory = session.run(&["MEMORY".as_bytes(), b"USAGE", key]).await?;
+    let memory = session.run_uncounted(&["MEMORY".as_bytes(), b"USAGE", key]).await?;
     if matches!(memory, Answer::Integer(bytes) if bytes > MOST_MEMORY) {
         return Err(too_long());
     }
-    let answer = session.run(&read_command(kind, key)).await?;
-    let expiry = match session.run(&[b"PTTL", key]).await? {
+    let answer = session.run_uncounted(&read_command(kind, key)).await?;
+    let expiry = match session.run_uncounted(&[b"PTTL", key]).await? {
         Answer::Integer(left @ 0..) => Expiry::After(Duration::from_millis(left.cast_unsigned())),
         // The key was deleted meanwhile.
         Answer::Integer(-2) if kind == Kind::Stream => return Ok(None),

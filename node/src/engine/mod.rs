@@ -422,6 +422,8 @@ impl Driver {
             || self.peers.has_input()
             || self.disk_error.is_some()
             || self.inputs.are_due()
+            // Only a turn records the latencies of the last one.
+            || !self.refreshes.is_empty()
     }
 
     fn take_turn(&mut self, now: Now) {

@@ -5,7 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use driftless_core::command::spec::flag::{BLOCKING, READONLY, WRITE};
-use driftless_core::command::{Spec, lookup, may_join, resolve};
+use driftless_core::command::{Counting, Spec, lookup, may_join, resolve};
 use driftless_core::resp::{ArgsBuffer, MOST_ARGUMENTS};
 
 use super::Session;
@@ -151,7 +151,7 @@ impl Session {
     /// Checks that the client is authenticated, if the node requires that. Its permissions do not
     /// matter.
     pub async fn check_login(&mut self) -> Outcome<()> {
-        match self.run(&["ECHO", ""]).await {
+        match self.run_uncounted(&["ECHO", ""]).await {
             Ok(_) | Err(CommandError::Forbidden(_)) => Ok(()),
             Err(refusal) => Err(refusal),
         }
@@ -169,22 +169,37 @@ impl Session {
 
     /// Runs any command. An error answer becomes an `Err`.
     pub async fn run<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
-        self.check_size(command)?;
-        self.put(command);
+        self.run_as(Counting::Counted, command).await
+    }
+
+    /// Runs a command that no user has sent, with the rights of this session.
+    pub(crate) async fn run_uncounted<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
+        self.run_as(Counting::Uncounted, command).await
+    }
+
+    pub(crate) async fn run_as<A: AsRef<[u8]>>(
+        &mut self,
+        counting: Counting,
+        command: &[A],
+    ) -> Outcome<Answer> {
+        self.check_size(counting, command)?;
+        self.put_as(counting, command);
         self.send().await?;
         let answer = self.answer_within(self.bounds.values()).await?;
         self.outcome(command, answer)
     }
 
     /// Refuses a command at which the engine would close the session.
-    fn check_size<A: AsRef<[u8]>>(&self, command: &[A]) -> Outcome<()> {
+    fn check_size<A: AsRef<[u8]>>(&self, counting: Counting, command: &[A]) -> Outcome<()> {
         // Each word follows a line with its length, and so does the whole command.
         let line = |length: usize| 4 + length.max(1).ilog10() as usize;
-        let words = command.iter().map(|word| word.as_ref().len());
+        let prefix = counting.prefix().map(<[u8]>::len);
+        let count = command.len() + usize::from(prefix.is_some());
+        let words = command.iter().map(|word| word.as_ref().len()).chain(prefix);
         let bytes: usize = words.map(|length| line(length) + length + 2).sum();
-        let why = if command.len() > MOST_ARGUMENTS {
+        let why = if count > MOST_ARGUMENTS {
             format!("a command has at most {MOST_ARGUMENTS} arguments")
-        } else if line(command.len()) + bytes > self.bounds.request {
+        } else if line(count) + bytes > self.bounds.request {
             self.bounds.too_large()
         } else {
             return Ok(());
@@ -213,10 +228,10 @@ impl Session {
 
     /// Runs a command on keys. The answer has the types of RESP3.
     pub async fn run_typed<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
-        self.check_size(command)?;
-        self.put(&["HELLO", "3"]);
+        self.check_size(Counting::Counted, command)?;
+        self.put_as(Counting::Uncounted, &["HELLO", "3"]);
         self.put(command);
-        self.put(&["HELLO", "2"]);
+        self.put_as(Counting::Uncounted, &["HELLO", "2"]);
         self.send().await?;
         self.answer().await?;
         let answer = self.answer_within(self.bounds.values()).await?;
@@ -226,7 +241,15 @@ impl Session {
 
     /// Reads the value of a key and its expiry.
     pub async fn get_with_expiry(&mut self, key: &[u8]) -> Outcome<Option<(Vec<u8>, Expiry)>> {
-        let answer = self.run(&[b"GETTTL", key]).await?;
+        self.get_as(Counting::Counted, key).await
+    }
+
+    pub(crate) async fn get_as(
+        &mut self,
+        counting: Counting,
+        key: &[u8],
+    ) -> Outcome<Option<(Vec<u8>, Expiry)>> {
+        let answer = self.run_as(counting, &[b"GETTTL", key]).await?;
         let parts = match answer {
             Answer::Null => return Ok(None),
             Answer::Array(parts) => parts,
@@ -272,7 +295,7 @@ impl Session {
         if done {
             return Ok(true);
         }
-        self.run(&[b"EXISTS", key]).await.and_then(|answer| flag(&answer))
+        self.run_uncounted(&[b"EXISTS", key]).await.and_then(|answer| flag(&answer))
     }
 
     /// Reads about `count` keys from a cursor on, or the last page.
@@ -282,12 +305,23 @@ impl Session {
         pattern: &[u8],
         count: u64,
     ) -> Outcome<(u64, Vec<Vec<u8>>)> {
+        self.scan_page_as(Counting::Counted, cursor, pattern, count).await
+    }
+
+    /// Like [`Session::scan_page`]. Only the first step of a page can count.
+    pub(crate) async fn scan_page_as(
+        &mut self,
+        mut counting: Counting,
+        cursor: u64,
+        pattern: &[u8],
+        count: u64,
+    ) -> Outcome<(u64, Vec<Vec<u8>>)> {
         let (mut cursor, mut found, mut bytes) = (cursor, Vec::new(), 0);
         loop {
-            let (next, more) = self.scan(cursor, pattern, count).await?;
+            let (next, more) = self.scan_as(counting, cursor, pattern, count).await?;
             bytes += more.iter().map(Vec::len).sum::<usize>();
             found.extend(more);
-            cursor = next;
+            (cursor, counting) = (next, Counting::Uncounted);
             if cursor == 0 || found.len() as u64 >= count || bytes >= PAGE_BYTES {
                 return Ok((cursor, found));
             }
@@ -302,10 +336,20 @@ impl Session {
         pattern: &[u8],
         count: u64,
     ) -> Outcome<(u64, Vec<Vec<u8>>)> {
+        self.scan_as(Counting::Counted, cursor, pattern, count).await
+    }
+
+    pub(crate) async fn scan_as(
+        &mut self,
+        counting: Counting,
+        cursor: u64,
+        pattern: &[u8],
+        count: u64,
+    ) -> Outcome<(u64, Vec<Vec<u8>>)> {
         let (cursor, count) = (cursor.to_string(), count.to_string());
         let command: [&[u8]; 6] =
             [b"SCAN", cursor.as_bytes(), b"MATCH", pattern, b"COUNT", count.as_bytes()];
-        let answer = self.run(&command).await?;
+        let answer = self.run_as(counting, &command).await?;
         let Answer::Array(parts) = &answer else { return Err(unexpected(&answer)) };
         let [Answer::Bulk(next), Answer::Array(found)] = parts.as_slice() else {
             return Err(unexpected(&answer));
@@ -327,7 +371,7 @@ fn flag(answer: &Answer) -> Outcome<bool> {
     }
 }
 
-pub(super) fn unexpected(answer: &Answer) -> CommandError {
+pub(crate) fn unexpected(answer: &Answer) -> CommandError {
     CommandError::Uncertain(format!("UNKNOWN unexpected answer of the node: {answer:?}"))
 }
 
@@ -348,8 +392,9 @@ pub fn check_fits<A: AsRef<[u8]>>(command: &[A]) -> Outcome<()> {
         spec.wait_for_entries(&ArgsBuffer::default().compose(&mut Vec::new(), &words)).is_some()
     };
     let fits = |spec: &Spec| may_join(spec) && !waits(spec) && spec.name != "watch";
-    // The engine refuses unknown commands.
-    if args.is_empty() || resolve(&args).is_ok_and(|spec| !fits(spec)) {
+    // The engine refuses unknown commands, but would take a prefix for that of the door.
+    let has_name = args.get(0).is_some_and(|word| Counting::of_prefix(word).is_none());
+    if !has_name || resolve(&args).is_ok_and(|spec| !fits(spec)) {
         return Err(CommandError::Invalid(DOES_NOT_FIT.to_owned()));
     }
     Ok(())

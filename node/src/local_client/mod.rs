@@ -2,6 +2,9 @@
 //!
 //! Each client of a door becomes a client of an engine, but through a pipe instead of a socket. So
 //! all doors have the guarantees of the Redis port.
+//!
+//! A request of a user counts once in the statistics, as its first command. All other commands are
+//! sent as [`Counting::Uncounted`].
 
 mod commands;
 mod watch;
@@ -13,10 +16,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Waker};
 
+use driftless_core::command::Counting;
 use driftless_core::resp::Extent;
 use tokio::io::{AsyncRead as _, AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadBuf};
 use tokio::sync::oneshot;
 
+pub(crate) use commands::unexpected;
 pub use commands::{CommandError, Expiry, Login, check_fits, starts_with};
 pub use watch::{ChangeKind, KeyChange, Update, Watch, WatchedKeys};
 
@@ -74,7 +79,7 @@ impl LocalClients {
         self.connect(|pipe| Note::LocalClient { pipe, addresses: (peer, local) })
     }
 
-    /// Opens a session for the work of the node itself. It needs no login.
+    /// Opens a session for the work of the node itself. It needs no login, and is never counted.
     pub(crate) fn open_own(&self) -> Session {
         self.connect(Note::OwnClient)
     }
@@ -117,6 +122,13 @@ impl Session {
         self.response = Some((meter.begin(), 0));
     }
 
+    /// The replies so far are dropped, and will not be part of the response.
+    pub(crate) fn forget_replies(&mut self) {
+        if let Some((_, bytes)) = &mut self.response {
+            *bytes = 0;
+        }
+    }
+
     /// Leaves the claim of the response to its connection.
     pub(crate) fn end_response(&mut self, meter: &Meter) {
         if let Some((mut claim, bytes)) = self.response.take() {
@@ -135,7 +147,7 @@ impl Session {
     /// Sets the acknowledgement level of later writes; `None`: that of the keyspace.
     pub async fn set_ack(&mut self, level: Option<&[u8]>) -> Result<(), CommandError> {
         if self.ack.as_deref() != level {
-            self.run(&[b"CLIENT", &b"ACK"[..], level.unwrap_or(b"default")]).await?;
+            self.run_uncounted(&[b"CLIENT", &b"ACK"[..], level.unwrap_or(b"default")]).await?;
             self.ack = level.map(<[u8]>::to_vec);
         }
         Ok(())
@@ -145,6 +157,13 @@ impl Session {
     pub fn put<A: AsRef<[u8]>>(&mut self, command: &[A]) {
         put_command(&mut self.commands, command);
         self.pending += 1;
+    }
+
+    /// Like [`Session::put`], for a command that may not count in full.
+    pub(crate) fn put_as<A: AsRef<[u8]>>(&mut self, counting: Counting, command: &[A]) {
+        let Some(prefix) = counting.prefix() else { return self.put(command) };
+        let words = std::iter::once(prefix).chain(command.iter().map(AsRef::as_ref));
+        self.put(&words.collect::<Vec<_>>());
     }
 
     /// Sends the batch. The caller must read its answers before it sends many more commands.

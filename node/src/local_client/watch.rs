@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driftless_core::PartitionId;
+use driftless_core::command::Counting;
 use driftless_core::ids::Epoch;
 use driftless_core::placement::{Partitioning, slot_of};
 use tokio::sync::watch;
@@ -82,6 +83,8 @@ pub struct Watch {
     /// Changes that are held back until the start position of each partition is known.
     update: Update,
     started: bool,
+    /// How its next command counts. A watch is one request, however often it polls.
+    counting: Counting,
     /// The ring with which the partitions were last compared.
     epoch: Epoch,
 }
@@ -135,7 +138,16 @@ impl Watch {
         let partitions = partitions.into_iter().map(watch).collect();
         let (status, changes) = (status.clone(), status.changes());
         let update = Update::default();
-        Ok(Self { status, changes, pattern, partitions, update, started: false, epoch: Epoch(0) })
+        Ok(Self {
+            status,
+            changes,
+            pattern,
+            partitions,
+            update,
+            started: false,
+            counting: Counting::Counted,
+            epoch: Epoch(0),
+        })
     }
 
     /// Waits until a partition may have new changes.
@@ -173,7 +185,7 @@ impl Watch {
     /// Requests new changes. Returns `None` if there is neither a change of these keys nor
     /// progress.
     pub async fn fetch(&mut self, session: &mut Session) -> Outcome<Option<Update>> {
-        let Self { status, pattern, partitions, update, .. } = self;
+        let Self { status, pattern, partitions, update, counting, .. } = self;
         let mut ready: Vec<_> =
             partitions.iter_mut().filter(|one| one.may_have_changes(status)).collect();
         for some in ready.chunks_mut(BATCH) {
@@ -182,7 +194,7 @@ impl Watch {
                 let place = one.place.map_or("$".to_owned(), |place| place.to_string());
                 let command: [&[u8]; 5] =
                     [b"CHANGES", partition.as_bytes(), place.as_bytes(), b"MATCH", pattern];
-                session.put(&command);
+                session.put_as(std::mem::replace(counting, Counting::Uncounted), &command);
             }
             session.send().await?;
             let mut failed = None;

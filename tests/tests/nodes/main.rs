@@ -47,6 +47,7 @@ mod restore;
 mod room;
 mod routine;
 mod settings;
+mod statistics;
 mod status_page;
 mod tls;
 mod transfers;

@@ -42,7 +42,7 @@ use alloc::vec::Vec;
 
 use crate::command::connection::{Connection, Measured, Refusals, Settings};
 use crate::command::spec::flag;
-use crate::command::{Collected, CommandId, Scope, Spec};
+use crate::command::{Collected, CommandId, Counting, Scope, Spec};
 use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
@@ -66,7 +66,7 @@ use crate::ids::ClientId;
 use crate::message::Agreed;
 use crate::resp::Args;
 use crate::ring::Ack;
-use crate::session::Kind;
+use crate::session::{Kind, UNCOUNTED_READ};
 use crate::time::{Instant, Span};
 
 pub(super) use asked::Asked;
@@ -192,6 +192,14 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Admission {
+        let prefixed = Counting::split(args).filter(|(_, command)| {
+            let state = context.sessions.client(client);
+            state.is_some_and(|it| Counting::is_allowed(command, &it.connection))
+        });
+        let (counting, args) = match &prefixed {
+            Some((counting, command)) => (*counting, command),
+            None => (Counting::Counted, args),
+        };
         if self.lacks_memory(client, args, partitions, context) {
             return Admission::Busy;
         }
@@ -200,7 +208,7 @@ impl Clients {
         if state.is_held() || !state.has_room(&context.out.replies, &context.config.limits) {
             return Admission::Busy;
         }
-        let command = match Offered::resolve(client, args, state, context) {
+        let command = match Offered::resolve(client, args, counting, state, context) {
             Ok(command) => command,
             Err(unresolved) => {
                 admit::refuse_unresolved(client, args, &unresolved, context);
@@ -233,8 +241,8 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let Offered { client, spec, args, keyspace, home, eventual, queues, .. } = *command;
-        context.counts.commands += 1;
-        self.calls[spec.id.at()] += 1;
+        let is_counted = command.count(context);
+        self.calls[spec.id.at()] += u64::from(is_counted);
         let state = context.sessions.client_mut(client).expect("it has just asked");
         let answers = state.connection.begin(spec, args, context.now);
         let (proto, ack, kind) = (state.connection.proto, state.connection.ack, command.kind());
@@ -253,7 +261,11 @@ impl Clients {
             let id = id.filter(|_| !agreed.stale);
             agreed.moves = id.is_some_and(|id| self.router.notify_or_redirect(client, id, context));
         }
-        let ticket = context.sessions.begin(client, !answers, kind, Some(spec.id));
+        let mut ticket = context.sessions.begin(client, !answers, kind, Some(spec.id));
+        context.sessions.set_counting(ticket, command.counting);
+        if !is_counted && matches!(spec.scope, Scope::Read | Scope::SplitRead(_) | Scope::Scan) {
+            ticket.part = UNCOUNTED_READ;
+        }
         let asked = Asked { spec, args: *args, ticket, keyspace, proto, agreed, home };
         if queues {
             self.flushes.note_queued(client, spec);
@@ -284,7 +296,7 @@ impl Clients {
     ) {
         // Commands that wait or watch may have several keys, so they have no home yet.
         if let (Some(home), Scope::Read | Scope::Write) = (asked.home, asked.spec.scope) {
-            self.router.ask(home, asked, 0, &asked.args, partitions, context);
+            self.router.ask(home, asked, asked.ticket.part, &asked.args, partitions, context);
         } else {
             self.start_by_scope(asked, partitions, context);
         }

@@ -8,7 +8,8 @@ use crate::command::connection::{NodeAddress, is_of_sentinel};
 use crate::command::spec::flag;
 use crate::command::{self, Merge, Scope, Spec, Unresolved};
 use crate::context::{
-    Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor, writes,
+    Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor,
+    writes,
 };
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::clients::eventual::{FLUSHALL, level_of_flush};
@@ -133,7 +134,7 @@ impl Router {
         if let Some(partition) =
             partitioning.whole(asked.keyspace).filter(|_| spec.keys[0].step() == 1)
         {
-            return self.ask(partition, asked, 0, &args, partitions, context);
+            return self.ask(partition, asked, ticket.part, &args, partitions, context);
         }
         // By partition: its part, once it has one.
         let mut known = vec![None; partitioning.partitions() as usize];
@@ -160,7 +161,7 @@ impl Router {
             order.push(part);
         }
         if let [(partition, _)] = parts[..] {
-            return self.ask(partition, asked, 0, &args, partitions, context);
+            return self.ask(partition, asked, ticket.part, &args, partitions, context);
         }
         let asked = &Asked { agreed: Agreed { moves: false, ..asked.agreed }, ..*asked };
         if let Some(gather) = context.sessions.split(ticket, merge, proto, parts.len(), order) {

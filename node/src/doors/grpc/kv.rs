@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use driftless_core::command::Counting;
 use driftless_core::resp::Size;
 use futures_util::{Stream, stream};
 use tonic::{Request, Response, Status};
@@ -101,13 +102,17 @@ impl proto::kv_server::Kv for Kv {
         let page = if request.page == 0 { PAGE } else { request.page.min(MOST_PAGE) };
         // A client without permission gets its error at once.
         sessions.allow(&head).await.map_err(status)?;
+        let mut counting = Counting::Counted;
         let pages = stream::try_unfold(Some(request.cursor), move |cursor| {
             let (sessions, head, pattern) = (sessions.clone(), head.clone(), pattern.clone());
+            let counting = std::mem::replace(&mut counting, Counting::Uncounted);
             async move {
                 let Some(cursor) = cursor else { return Ok(None) };
                 let mut session = sessions.session(&head).await.map_err(status)?;
-                let (cursor, keys) =
-                    session.scan_page(cursor, &pattern, u64::from(page)).await.map_err(status)?;
+                let (cursor, keys) = session
+                    .scan_page_as(counting, cursor, &pattern, u64::from(page))
+                    .await
+                    .map_err(status)?;
                 let next = Some(cursor).filter(|cursor| *cursor != 0);
                 Ok(Some((ScanResponse { keys, cursor }, next)))
             }

@@ -47,11 +47,14 @@ impl<S: Sync> FromRequestParts<S> for Administrator {
 }
 
 async fn is_administrator(session: &mut Session) -> Result<bool, CommandError> {
-    let Answer::Bulk(user) = session.run(&["ACL", "WHOAMI"]).await? else { return Ok(false) };
+    let Answer::Bulk(user) = session.run_uncounted(&["ACL", "WHOAMI"]).await? else {
+        return Ok(false);
+    };
     let commands: [&[&[u8]]; 2] = [&[b"BACKUP", b"BEGIN"], &[b"ACL", b"SETUSER", &user]];
     for command in commands {
         let dry_run: &[&[u8]] = &[b"ACL", b"DRYRUN", &user];
-        if !matches!(session.run(&[dry_run, command].concat()).await?, Answer::Simple(_)) {
+        if !matches!(session.run_uncounted(&[dry_run, command].concat()).await?, Answer::Simple(_))
+        {
             return Ok(false);
         }
     }

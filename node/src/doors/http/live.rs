@@ -103,7 +103,7 @@ impl Subscriber {
     async fn slow_log(&mut self) -> Option<Value> {
         self.sees_slow_log.then_some(())?;
         let mut session = self.sessions.session(&self.headers).await.ok()?;
-        let entries = session.run(&["SLOWLOG", "GET", "10"]).await;
+        let entries = session.run_uncounted(&["SLOWLOG", "GET", "10"]).await;
         self.sees_slow_log = !matches!(entries, Err(CommandError::Forbidden(_)));
         Some(entries.ok()?.to_json())
     }

@@ -13,7 +13,7 @@ pub(super) mod removal;
 
 use crate::command::connection::Settings;
 use crate::command::spec::flag;
-use crate::command::{self, Scope, Spec, Unresolved};
+use crate::command::{self, Counting, Scope, Spec, Unresolved};
 use crate::context::Context;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::scripts::Scripts;
@@ -24,7 +24,7 @@ use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::resp::Args;
 use crate::ring::Ack;
-use crate::session::{Client, Kind};
+use crate::session::{COMMAND_BYTES, Client, Kind};
 
 use founding::Founding;
 use full::RoomCheck;
@@ -58,6 +58,7 @@ pub(super) struct Offered<'a> {
     pub(super) client: ClientId,
     pub(super) spec: &'static Spec,
     pub(super) args: &'a Args<'a>,
+    pub(super) counting: Counting,
     pub(super) keyspace: Keyspace,
     /// Its level, if its keyspace is eventual.
     pub(super) eventual: Option<Ack>,
@@ -88,6 +89,7 @@ impl<'a> Offered<'a> {
     pub(super) fn resolve(
         client: ClientId,
         args: &'a Args<'a>,
+        counting: Counting,
         Client { connection, keeping, .. }: &Client,
         context: &Context<'_>,
     ) -> Result<Self, Unresolved> {
@@ -101,6 +103,7 @@ impl<'a> Offered<'a> {
             client,
             spec,
             args,
+            counting: if connection.is_of_node { Counting::Uncounted } else { counting },
             keyspace,
             eventual,
             home: router::home_of_only_key(spec, args, keyspace, partitioning),
@@ -110,6 +113,18 @@ impl<'a> Offered<'a> {
             is_guarded: keeping.is_open(),
             disturbs_messages: connection.bars_subscriber(spec),
         })
+    }
+
+    /// Adds it to the total of commands, and returns true, unless it is uncounted.
+    #[inline(always)]
+    pub(super) fn count(&self, context: &mut Context<'_>) -> bool {
+        if self.counting == Counting::Uncounted {
+            // The memory of the other commands is booked by their total.
+            context.sessions.room.take(COMMAND_BYTES);
+            return false;
+        }
+        context.counts.commands += 1;
+        true
     }
 
     /// Its kind, for statistics and limits.

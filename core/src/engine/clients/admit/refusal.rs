@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::command::access::Denied;
 use crate::command::connection::{Refusals, put_denied};
-use crate::command::{Scope, Spec, Unmergeable, Unresolved};
+use crate::command::{Counting, Scope, Spec, Unmergeable, Unresolved};
 use crate::context::Context;
 use crate::engine::clients::admit::Offered;
 use crate::engine::clients::admit::full::FullNode;
@@ -74,13 +74,15 @@ pub(in crate::engine::clients) fn refuse(
     refusals: &mut Refusals,
     context: &mut Context<'_>,
 ) {
-    let (Offered { client, spec, args, .. }, kind) = (command, command.kind());
+    let (Offered { client, spec, args, counting, .. }, kind) = (command, command.kind());
     let connection =
         &mut context.sessions.client_mut(client).expect("it has just asked").connection;
     // Libraries send this command unasked, and expect an error from servers that lack it.
     let seems_unknown = matches!(bar, Bar::Denied(_)) && spec.name == "client|maint_notifications";
     let (answers, proto) = (connection.begin_refused(spec, context.now), connection.proto);
-    if let (Bar::Denied(denied), false) = (bar, seems_unknown) {
+    // Doors check a login in this way, for which a user needs no right.
+    let checks_login = counting == Counting::Uncounted && spec.name == "echo";
+    if let (Bar::Denied(denied), false) = (bar, seems_unknown || checks_login) {
         refusals.note_command(spec, args, denied, connection, context.now);
     }
     connection.fail_transaction();
@@ -88,8 +90,10 @@ pub(in crate::engine::clients) fn refuse(
     connection.end_caching();
     let user = connection.user().to_vec();
     let ticket = context.sessions.begin(client, !answers, kind, None);
-    context.counts.commands += 1;
-    context.sessions.tally.reject(spec.id);
+    context.sessions.set_counting(ticket, counting);
+    if command.count(context) {
+        context.sessions.tally.reject(spec.id);
+    }
     context.reply(ticket, proto, |reply| {
         if seems_unknown {
             reply.error_bytes(&[b"ERR unknown subcommand '", args.at(1), b"'. Try CLIENT HELP."]);

@@ -11,8 +11,6 @@ import { minus, percentile, plus, sum } from "./measures.js";
 
 /** Readings come every ten seconds, so this many span a minute. */
 const READINGS = 7;
-/** The page itself causes these commands, so the overview leaves them out. */
-const OWN = new Set(["echo", "info", "latency|histogram", "memory|usage", "scan", "slowlog|get", "type"]);
 /** @type {CommandStats} */
 const NONE = { calls: 0, total_us: 0, failed: 0, rejected: 0, latency: [] };
 
@@ -38,7 +36,7 @@ export class Commands {
     if (!last) return;
     const since = first === last ? null : first;
     const lately = new Period(last, since);
-    const slowest = lately.rows.filter((row) => row.calls && !OWN.has(row.name)).sort((a, b) => (b.p99 ?? 0) - (a.p99 ?? 0));
+    const slowest = lately.rows.filter((row) => row.calls).sort((a, b) => (b.p99 ?? 0) - (a.p99 ?? 0));
     fill("#slowest", ...lately.table(slowest.slice(0, 5), ["command", "calls", "calls/s", "mean", "p99"]));
     const chosen = this.#period.value === "all" ? new Period(last, null) : lately;
     fill("#by-command", ...chosen.table(chosen.rows.toSorted((a, b) => b.total_us - a.total_us)));

@@ -12,7 +12,7 @@ use crate::engine::partitions::Partitions;
 use crate::ids::{Key, PartitionId};
 use crate::message::Agreed;
 use crate::resp::ArgsBuffer;
-use crate::session::{LAST_LOOK, Sender};
+use crate::session::{Sender, UNCOUNTED_READ};
 use crate::store::Kind;
 use crate::time::Instant;
 
@@ -106,7 +106,7 @@ impl Wait {
             let args = places.compose(&mut bytes, &[length, name]);
             let asked = Asked { keyspace, proto, ..Asked::internal(ticket, args) };
             let home = context.partitioning.home_of(Key { keyspace, name });
-            router.ask(home, &asked, LAST_LOOK, &args, partitions, context);
+            router.ask(home, &asked, UNCOUNTED_READ, &args, partitions, context);
         }
         State::Looking { left: awaited_keys(spec, &args).count(), found: false }
     }
