@@ -3,11 +3,11 @@
 
 use alloc::vec::Vec;
 
-use crate::command::{self, Outcome, PLACE_BITS, Reading, ScanOptions, scan_cursor};
+use crate::command::{self, Outcome, PLACE_BITS, Reading, ScanOptions, parse_integer, scan_cursor};
 use crate::ids::{Keyspace, PartitionId};
 use crate::placement::Partitioning;
-use crate::resp::{Args, Bounded, put_decimal};
-use crate::store::Store;
+use crate::resp::{Args, Bounded, Reply, put_decimal};
+use crate::store::{Sampling, Store};
 
 /// The partition in a client's cursor; 0 stands for the first.
 pub(crate) fn partition_of_cursor(text: &[u8]) -> Option<PartitionId> {
@@ -27,6 +27,14 @@ pub(crate) fn cursor_of(partition: PartitionId) -> Vec<u8> {
     text
 }
 
+/// The count and prefix of `SCAN cursor SAMPLE count prefix`, which only doors may send. Logs never
+/// run this form, and earlier releases reply with a syntax error, so it needs no feature level.
+pub(crate) fn sample_options<'a>(args: &Args<'a>) -> Option<(u64, &'a [u8])> {
+    (args.len() == 5 && args.at(2) == b"SAMPLE").then_some(())?;
+    let count = parse_integer(args.at(3)).filter(|count| *count > 0)?;
+    Some((count.cast_unsigned(), args.at(4)))
+}
+
 /// Answers one step of a scan from this partition's keys.
 pub(crate) fn scan(
     id: PartitionId,
@@ -37,22 +45,43 @@ pub(crate) fn scan(
     partitioning: &Partitioning,
     reply: &mut Bounded<'_>,
 ) -> Outcome {
-    let understood = scan_cursor(args.at(1)).and_then(|cursor| {
-        let options = ScanOptions::parse(args)?;
-        Ok((cursor, options))
-    });
-    let (cursor, options) = match understood {
-        Ok(understood) => understood,
-        Err(text) => {
-            reply.error(text);
-            return Outcome::Done;
-        }
-    };
-    let place = cursor & ((1 << PLACE_BITS) - 1);
     let next = |place| match place {
         Some(place) => u64::from(id.0) << PLACE_BITS | place,
         None if id.0 + 1 < partitioning.end().0 => u64::from(id.0 + 1) << PLACE_BITS,
         None => 0,
     };
-    reply.bounded(|reply| command::put_step(store, keyspace, place, &options, reading, next, reply))
+    let place = scan_cursor(args.at(1)).map(|cursor| cursor & ((1 << PLACE_BITS) - 1));
+    match (place, sample_options(args), ScanOptions::parse(args)) {
+        (Ok(place), Some((count, prefix)), _) => {
+            let sampling = Sampling { keyspace, prefix, count, now: reading.clock };
+            reply.bounded(|reply| put_sample(store, sampling, place, next, reply))
+        }
+        (Ok(place), None, Ok(options)) => reply.bounded(|reply| {
+            command::put_step(store, keyspace, place, &options, reading, next, reply)
+        }),
+        (Err(text), ..) | (_, None, Err(text)) => {
+            reply.error(text);
+            Outcome::Done
+        }
+    }
+}
+
+/// Replies with the next cursor, whether the step has gaps, and each name followed by its weight.
+fn put_sample(
+    store: &Store,
+    sampling: Sampling<'_>,
+    place: u64,
+    cursor: impl FnOnce(Option<u64>) -> u64,
+    reply: &mut Reply<'_>,
+) -> Outcome {
+    let sample = store.sample(sampling, place);
+    reply.array(3);
+    reply.integer(cursor(sample.next).cast_signed());
+    reply.integer(sample.has_gaps.into());
+    reply.array(2 * sample.keys.len());
+    for key in sample.keys {
+        reply.bulk(key.name);
+        reply.integer((key.weight as u64).cast_signed());
+    }
+    Outcome::Done
 }

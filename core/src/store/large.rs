@@ -14,7 +14,7 @@ pub(super) struct LargeEntry {
 
 impl LargeEntry {
     #[inline(always)]
-    fn memory(&self) -> usize {
+    pub(super) fn memory(&self) -> usize {
         self.key.len() + self.value.memory()
     }
 }
@@ -55,6 +55,16 @@ impl Large {
     /// All entries; those that are gone are empty strings.
     pub(super) fn into_entries(self) -> impl Iterator<Item = LargeEntry> {
         self.entries.into_iter()
+    }
+
+    /// The entries that are in use.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &LargeEntry> {
+        self.entries.iter().filter(|entry| !entry.key.is_empty() || entry.memory() > 0)
+    }
+
+    /// The number of entries, with those that are gone.
+    pub(super) fn places(&self) -> usize {
+        self.entries.len()
     }
 
     /// Changes a value in place.

@@ -27,6 +27,7 @@ mod record;
 mod removals;
 mod retention;
 mod retime;
+mod sample;
 mod scan;
 mod segment;
 mod shadow;
@@ -63,6 +64,7 @@ pub(crate) use patch::{Baseline, Patch};
 pub(crate) use prefetch::{Prefetch, TOGETHER};
 use record::INLINE_MOST;
 pub(crate) use retime::retime;
+pub(crate) use sample::Sampling;
 pub(crate) use shadow::ChunkEnd;
 pub use stream::{
     Consumer, ConsumerGroup, Pending, Stream, StreamEdit, StreamEntry, StreamHead, StreamId, Word,

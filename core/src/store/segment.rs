@@ -63,7 +63,7 @@ pub(super) struct Segment {
     slots: Slots,
     arena: Vec<u8>,
     wasted: usize,
-    large: Large,
+    pub(super) large: Large,
 }
 
 impl Segment {

@@ -66,6 +66,9 @@ fn open(cluster: &Cluster, at: usize) -> Connection {
 }
 
 fn many_commands(cluster: &Cluster, at: usize) {
+    until("a sample is taken", || {
+        (get(cluster.http_address(at), "/keys/largest").status == 200).then_some(())
+    });
     let mut connection = open(cluster, at);
     for line in COMMANDS {
         // Leaders may change under the load.

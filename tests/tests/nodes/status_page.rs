@@ -25,6 +25,31 @@ fn the_routes_say_what_is_slow_and_what_is_large() {
     the_page_has_all_its_files(http);
 }
 
+#[test]
+fn the_smallest_sample_misses_no_large_key() {
+    let flags = ["--replication-factor=1", "--partitions=4", "--engines=2", "--eventual=8"];
+    let cluster = Cluster::start_steady(2, &flags);
+    for keyspace in [0, 1, 8] {
+        let client = &mut connect(&format!("{}{keyspace}", cluster.url(0))).unwrap();
+        let pairs: Vec<_> = (0..5_000).map(|number| (format!("session:{number}"), "v")).collect();
+        redis::cmd("MSET").arg(&pairs).exec(client).unwrap();
+        for number in 0..100 {
+            set(client, format!("blob:{number}").as_bytes(), 5_000);
+        }
+        for number in 1..=8 {
+            let members: Vec<_> = (0..number * 100).map(|it| format!("{it:200}")).collect();
+            redis::cmd("SADD").arg(format!("jobs:{number}")).arg(members).exec(client).unwrap();
+        }
+        let path = format!("/keys/largest?count=1&keyspace={keyspace}");
+        let found = get(cluster.http_address(1), &path).json();
+        for (place, number) in (1..=8).rev().enumerate() {
+            assert_eq!(found["largest"][place]["key"], format!("jobs:{number}"), "{found}");
+        }
+        let keys = [&found["keys"], &found["prefixes"][0]["keys"], &found["prefixes"][1]["keys"]];
+        assert_eq!(keys, [5_108, 8, 100], "{found}");
+    }
+}
+
 fn set(client: &mut Connection, key: &[u8], length: usize) {
     until("it is set", || redis::cmd("SET").arg(key).arg(vec![b'x'; length]).exec(client).ok());
 }
@@ -56,12 +81,11 @@ fn a_sample_of_all_keys_is_exact(http: SocketAddr, client: &mut Connection) {
     assert_eq!(within["prefixes"][1]["prefix"], "app:small:");
 }
 
-/// The error of the estimate has a standard deviation of 4 percent.
 fn a_smaller_sample_is_an_estimate(http: SocketAddr) {
     let some = get(http, "/keys/largest").json();
     let number = |name: &str| some[name].as_u64().unwrap();
     assert!(some["exact"] == false && number("sampled") < 600, "{some}");
-    assert!(number("keys").abs_diff(TAGGED) < TAGGED / 3, "{some}");
+    assert_eq!(number("keys"), TAGGED + 2, "{some}");
 }
 
 fn a_sample_obeys_the_acl(http: SocketAddr, client: &mut Connection) {

@@ -8,7 +8,7 @@ use crate::command::connection::{NodeAddress, is_of_sentinel};
 use crate::command::spec::flag;
 use crate::command::{self, Merge, Scope, Spec, Unresolved};
 use crate::context::{
-    Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor,
+    Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor, sample_options,
     writes,
 };
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
@@ -23,6 +23,7 @@ use crate::placement::Partitioning;
 use crate::replica::{forwarding, partition_of_changes};
 use crate::resp::{Args, ArgsBuffer, Size};
 use crate::ring::{Ack, Ring};
+use crate::session::UNCOUNTED_READ;
 use crate::time::Instant;
 
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: give them one {hash tag}, \
@@ -72,6 +73,12 @@ impl Router {
                 self.ask_every(asked, merge, partitions, context);
             }
             Scope::RandomKey => self.ask_every(asked, Merge::FirstFound, partitions, context),
+            // A sample tells which keys are large, so a door has to check the rights on them.
+            Scope::Scan
+                if asked.ticket.part != UNCOUNTED_READ && sample_options(&asked.args).is_some() =>
+            {
+                context.reply(asked.ticket, asked.proto, |reply| reply.error("ERR syntax error"));
+            }
             Scope::Scan => self.scan(asked, partitions, context),
             // Shard channels have names of their own.
             Scope::Publish if asked.spec.keys.is_empty() && is_of_sentinel(asked.args.at(1)) => {

@@ -1,8 +1,7 @@
-//! `GET /keys/largest`: the keys and prefixes that take the most memory, from a sample.
+//! `GET /keys/largest`: the keys and prefixes that take the most memory.
 //!
-//! SCAN walks a partition in the order of a seeded hash. So its first keys are a random sample, and
-//! its cursor says which part of the partition they are. MEMORY USAGE measures each key in constant
-//! time. All commands run as the client, so its ACL applies.
+//! Each partition names its largest keys, and a weighted sample of the others. MEMORY USAGE
+//! measures each in constant time. All commands run as the client, so its ACL applies.
 
 mod tally;
 
@@ -12,9 +11,8 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::{Extension, Json};
-use driftless_core::command::PLACE_BITS;
+use driftless_core::command::{Counting, PLACE_BITS};
 use driftless_core::ids::KEYSPACES;
-use driftless_core::ring::Ring;
 use driftless_core::{Keyspace, PartitionId};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -24,19 +22,15 @@ use super::problem::Problem;
 use crate::answer::Answer;
 use crate::doors::context::Context;
 use crate::doors::session::Sessions;
-use crate::local_client::{CommandError, Session, starts_with};
-use tally::{Coverage, Tally};
+use crate::local_client::{CommandError, Session, starts_with, unexpected};
+use tally::Tally;
 
 /// Default number of keys that a sample visits.
 const KEYS: u64 = 2_000;
 /// Largest number of keys that a sample visits.
 const MOST_KEYS: u64 = 50_000;
-/// A sample skips partitions rather than visit fewer keys in each.
-const LEAST_KEYS_OF_A_PARTITION: u64 = 32;
 /// Keys in one pipeline. The pipe of a session has room for all their answers.
 const STEP: usize = 128;
-/// A sample ends early once it has read this many bytes of names.
-const MOST_NAME_BYTES: usize = 8 << 20;
 /// The places of SCAN in a partition: see [`driftless_core::store::Store::scan`].
 const PLACES: u64 = 1 << 40;
 
@@ -65,17 +59,20 @@ pub(super) async fn largest(
         return Err(Problem::bad_request(format!("keyspace must be below {KEYSPACES}")));
     }
     let count = count.unwrap_or(KEYS).clamp(1, MOST_KEYS);
-    let plan = Plan::new(&context.status.ring(), Keyspace(keyspace), count);
+    let partitions = partitions_of(&context, Keyspace(keyspace));
     let prefix = key::from_query(&uri, "prefix=");
 
     let mut session = sessions.session(&headers).await?;
     if keyspace > 0 {
-        session.run(&["SELECT", &keyspace.to_string()]).await?;
+        session.run_uncounted(&["SELECT", &keyspace.to_string()]).await?;
     }
-    let report = Sampler::new(&mut session, &prefix).run(&plan).await;
+    let mut report = Sampler::new(&mut session, &prefix).run(&partitions, count).await;
+    if partitions != partitions_of(&context, Keyspace(keyspace)) {
+        report = Err(CommandError::Unavailable("TRYAGAIN a resharding has moved the keys".into()));
+    }
     // Later requests of the connection use this session too.
     if keyspace > 0 {
-        session.run(&["SELECT", "0"]).await?;
+        session.run_uncounted(&["SELECT", "0"]).await?;
     }
     report.map(Json).map_err(|error| match error {
         CommandError::Forbidden(_) => Problem::new(
@@ -86,30 +83,17 @@ pub(super) async fn largest(
     })
 }
 
-/// Where a sample looks.
-struct Plan {
-    /// The partitions that may have keys of the keyspace.
-    partitions: Vec<PartitionId>,
-    /// The number of keys to visit in all.
-    count: u64,
+/// The partitions that may have keys of a keyspace.
+fn partitions_of(context: &Context, keyspace: Keyspace) -> Vec<PartitionId> {
+    let partitioning = *context.status.ring().partitioning_for(keyspace);
+    let only = partitioning.whole(keyspace);
+    only.map_or_else(|| partitioning.each_partition().collect(), |only| vec![only])
 }
 
-impl Plan {
-    fn new(ring: &Ring, keyspace: Keyspace, count: u64) -> Self {
-        let partitioning = ring.partitioning_for(keyspace);
-        let partitions = match partitioning.whole(keyspace) {
-            Some(only) => vec![only],
-            None => partitioning.each_partition().collect(),
-        };
-        Self { partitions, count }
-    }
-
-    /// The partitions to visit, evenly spaced, each with its number of keys.
-    fn visits(&self) -> impl Iterator<Item = (PartitionId, u64)> {
-        let all = self.partitions.len();
-        let chosen = ((self.count / LEAST_KEYS_OF_A_PARTITION) as usize).clamp(1, all);
-        (0..chosen).map(move |at| (self.partitions[at * all / chosen], self.count / chosen as u64))
-    }
+/// A key of the sample, and the number of keys that it stands for.
+struct Drawn<'a> {
+    name: &'a [u8],
+    weight: u64,
 }
 
 /// Takes one sample.
@@ -117,28 +101,31 @@ struct Sampler<'a> {
     session: &'a mut Session,
     prefix: &'a [u8],
     tally: Tally,
-    name_bytes: usize,
+    has_gaps: bool,
 }
 
 impl<'a> Sampler<'a> {
     fn new(session: &'a mut Session, prefix: &'a [u8]) -> Self {
-        Self { session, prefix, tally: Tally::new(prefix.len()), name_bytes: 0 }
+        Self { session, prefix, tally: Tally::new(prefix.len()), has_gaps: false }
     }
 
-    async fn run(mut self, plan: &Plan) -> Result<Value, CommandError> {
+    async fn run(mut self, partitions: &[PartitionId], count: u64) -> Result<Value, CommandError> {
         // A user with other key patterns is refused here, and so adds only one entry to ACL LOG.
-        self.session.run(&[&b"MEMORY"[..], b"USAGE", self.prefix]).await?;
-        for (partition, count) in plan.visits() {
-            if self.name_bytes < MOST_NAME_BYTES {
-                let coverage = self.visit(partition, count).await?;
-                self.tally.end_partition(coverage);
+        self.session.run_uncounted(&[&b"MEMORY"[..], b"USAGE", self.prefix]).await?;
+        let count = count.div_ceil(partitions.len() as u64);
+        for id in partitions {
+            let mut cursor = self.step(u64::from(id.0) << PLACE_BITS, count).await?;
+            while !cursor.is_multiple_of(PLACES) {
+                cursor = self.step(cursor, count).await?;
             }
         }
-        let mut report = self.tally.estimates(plan.partitions.len());
+        let mut report = self.tally.estimates();
+        report["exact"] = (!self.has_gaps).into();
         let mut largest = Vec::new();
         for (name, bytes) in self.tally.largest() {
             // The type is an extra, which the user may lack the permission for.
-            let kind = self.session.run(&[&b"TYPE"[..], name]).await.ok().map(|it| it.to_json());
+            let kind =
+                self.session.run_uncounted(&[&b"TYPE"[..], name]).await.ok().map(|it| it.to_json());
             let (key, length) = (key::to_json(tally::shown(name)), name.len());
             largest.push(json!({"key": key, "key_length": length, "type": kind, "bytes": bytes}));
         }
@@ -146,37 +133,64 @@ impl<'a> Sampler<'a> {
         Ok(report)
     }
 
-    /// Measures the keys with the prefix among the first `count` of a partition.
-    async fn visit(&mut self, id: PartitionId, mut count: u64) -> Result<Coverage, CommandError> {
-        let (pattern, mut cursor) = (starts_with(self.prefix), u64::from(id.0) << PLACE_BITS);
-        loop {
-            let step = count.min(STEP as u64);
-            let (next, names) = self.session.scan(cursor, &pattern, step).await?;
-            for names in names.chunks(STEP) {
-                self.measure(names).await?;
+    /// Measures the next keys of a partition that gives about `count` in all. Returns its cursor.
+    async fn step(&mut self, cursor: u64, count: u64) -> Result<u64, CommandError> {
+        self.session.forget_replies();
+        let (from, most) = (cursor.to_string(), count.to_string());
+        let command = [b"SCAN", from.as_bytes(), b"SAMPLE", most.as_bytes(), self.prefix];
+        let parts = match self.session.run_uncounted(&command).await {
+            Ok(Answer::Array(parts)) => parts,
+            Ok(other) => return Err(unexpected(&other)),
+            Err(CommandError::Invalid(why)) if why == "ERR syntax error" => {
+                return self.step_at_old_node(cursor, count).await;
             }
-            (cursor, count) = (next, count - step);
-            let place = cursor % (1 << PLACE_BITS);
-            if place == 0 {
-                return Ok(Coverage::Whole);
-            }
-            if count == 0 || self.name_bytes >= MOST_NAME_BYTES {
-                return Ok(Coverage::Part { visited: place, of: PLACES });
-            }
+            Err(error) => return Err(error),
+        };
+        let [Answer::Integer(next), Answer::Integer(gaps), Answer::Array(keys)] = &parts[..] else {
+            return Err(unexpected(&Answer::Array(parts)));
+        };
+        self.has_gaps |= *gaps > 0;
+        for keys in keys.chunks(2 * STEP) {
+            let keys = keys.chunks(2).map(|pair| match pair {
+                [Answer::Bulk(name), Answer::Integer(weight)] => {
+                    Ok(Drawn { name, weight: weight.unsigned_abs() })
+                }
+                _ => Err(unexpected(&pair[0])),
+            });
+            let keys: Vec<_> = keys.collect::<Result<_, _>>()?;
+            self.measure(&keys).await?;
         }
+        Ok(next.cast_unsigned())
     }
 
-    async fn measure(&mut self, names: &[Vec<u8>]) -> Result<(), CommandError> {
-        for name in names {
-            self.session.put(&[&b"MEMORY"[..], b"USAGE", name]);
-            self.name_bytes += name.len();
+    /// A node of release 0.4 draws no sample. So its next keys stand for the rest of the partition.
+    async fn step_at_old_node(&mut self, cursor: u64, count: u64) -> Result<u64, CommandError> {
+        let (pattern, count) = (starts_with(self.prefix), count.min(KEYS));
+        let (next, names) =
+            self.session.scan_as(Counting::Uncounted, cursor, &pattern, count).await?;
+        let (rest, visited) =
+            (PLACES - cursor % PLACES, (next % PLACES).saturating_sub(cursor % PLACES));
+        let weight = (rest + visited / 2).checked_div(visited).unwrap_or(1);
+        self.has_gaps |= visited > 0;
+        for names in names.chunks(STEP) {
+            let keys: Vec<_> = names.iter().map(|name| Drawn { name, weight }).collect();
+            self.measure(&keys).await?;
+        }
+        Ok(0)
+    }
+
+    async fn measure(&mut self, keys: &[Drawn<'_>]) -> Result<(), CommandError> {
+        for key in keys {
+            self.session.put_as(Counting::Uncounted, &[&b"MEMORY"[..], b"USAGE", key.name]);
         }
         self.session.send().await?;
         // All answers are read even after an error, so that the session stays in step.
         let mut outcome = Ok(());
-        for name in names {
+        for key in keys {
             match self.session.answer().await? {
-                Answer::Integer(bytes) => self.tally.add(name, bytes.unsigned_abs()),
+                Answer::Integer(bytes) => {
+                    self.tally.add(key.name, bytes.unsigned_abs(), key.weight)
+                }
                 Answer::Error(error) if error.starts_with("NOPERM") => {
                     outcome = Err(CommandError::Forbidden(error));
                 }
@@ -186,23 +200,5 @@ impl<'a> Sampler<'a> {
             }
         }
         outcome
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn visits(partitions: u32, count: u64) -> Vec<(u32, u64)> {
-        let plan = Plan { partitions: (1..=partitions).map(PartitionId).collect(), count };
-        plan.visits().map(|(id, count)| (id.0, count)).collect()
-    }
-
-    #[test]
-    fn a_plan_visits_at_most_its_count() {
-        assert_eq!(visits(1, 2_000), [(1, 2_000)]);
-        assert_eq!(visits(3, 100), [(1, 33), (2, 33), (3, 33)]);
-        assert_eq!(visits(1_000, 128), [(1, 32), (251, 32), (501, 32), (751, 32)]);
-        assert_eq!(visits(16, 1), [(1, 1)]);
     }
 }

@@ -50,7 +50,7 @@ export class LargestKeys {
     const method = found.exact ? `all ${several(found.sampled, "key")}` : `a sample of ${several(found.sampled, "key")}`;
     const totals = `${number(found.keys)} ${found.keys === 1 ? "key" : "keys"} with ${size(found.bytes)} in each copy`;
     const none = `${origin}: no such keys${found.exact ? "" : " in the sample"}.`;
-    fill("#sampled", found.sampled ? `${origin}: ${totals}${found.exact ? "" : `, from ${method}, which may miss a rare large key`}.` : none);
+    fill("#sampled", found.sampled ? `${origin}: ${totals}${found.exact ? "" : `, from ${method}`}.` : none);
 
     /** The node does not extrapolate from a few keys. @param {Estimate} row */
     const isBound = (row) => !found.exact && row.keys === row.sampled;
