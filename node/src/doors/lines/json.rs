@@ -6,7 +6,7 @@ mod table;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use driftless_core::command::CommandId;
+use driftless_core::command::{CommandId, Counting};
 use driftless_core::ring::Ring;
 use driftless_core::{Liveness, NodeId};
 use serde::Deserialize;
@@ -265,7 +265,8 @@ async fn led_keys(client: &mut Client) -> Result<(Vec<Vec<u8>>, bool), CommandEr
     let node = client.context.node;
     let (mut keys, mut cursor, mut escaped) = (Vec::new(), 0, 0);
     loop {
-        let (next, found) = client.session.scan(cursor, b"*", SCAN_COUNT).await?;
+        let counting = if cursor == 0 { Counting::Counted } else { Counting::Uncounted };
+        let (next, found) = client.session.scan_as(counting, cursor, b"*", SCAN_COUNT).await?;
         let led = found.iter().filter(|key| status.server_of(key) == node);
         escaped += led.clone().map(|key| text::escaped_len(key)).sum::<usize>();
         let fits = text::check_len(escaped, client.session.bounds());

@@ -48,7 +48,7 @@ async fn shutdown(client: &mut Client) -> Reply {
         return error("SHUTDOWN is only allowed from this machine").into();
     }
     // This command changes nothing, and it fails for a client that may not stop the node.
-    match client.session.run(&["SHUTDOWN", "ABORT"]).await {
+    match client.session.run_uncounted(&["SHUTDOWN", "ABORT"]).await {
         Err(CommandError::Invalid(_)) => {}
         Err(failure) => return error(&explain(&failure)).into(),
         Ok(_) => return error("the node did not answer").into(),
