@@ -7,13 +7,14 @@ use std::process::Command;
 
 use driftless::proto::kv_client::KvClient;
 use driftless::proto::{CallRequest, ExpireRequest, ScanRequest, WatchRequest};
-use driftless_tests::cluster::{Cluster, binary};
+use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::http::{get, request};
 use driftless_tests::info::connect;
 use redis::{Commands as _, Connection, RedisResult, Value, cmd};
 
 /// Most keys are at another engine or node than their client.
-const SPREAD: &[&str] = &["--replication-factor=1", "--partitions=4", "--engines=2"];
+const SPREAD: &[&str] =
+    &["--replication-factor=1", "--partitions=4", "--engines=2", "--patience-ms=30s"];
 const SETS: u64 = 8;
 
 /// Counters of INFO, each as the sum of all nodes.
@@ -37,8 +38,11 @@ struct Observed {
 
 impl Observed {
     fn start(flags: &[&str]) -> Self {
-        let cluster = Cluster::start_steady(2, &[SPREAD, flags].concat());
+        let cluster = Cluster::start(2, &[SPREAD, flags].concat());
         let mut clients: Vec<_> = (0..2).map(|at| connect(&cluster.url(at)).unwrap()).collect();
+        until("the node is ready", || {
+            (get(cluster.http_address(0), "/health/ready").status == 200).then_some(())
+        });
         send(&mut clients[0], "ACL SETUSER ann on >secret ~* +@all -echo").unwrap();
         for number in 0..SETS {
             send(&mut clients[0], &format!("SADD set:{number} member")).unwrap();
@@ -146,7 +150,9 @@ fn a_request_counts_once_at_every_door() {
 
 #[test]
 fn watches_and_backups_count_without_their_steps() {
-    let mut observed = Observed::start(&[]);
+    let folder = concat!(env!("CARGO_TARGET_TMPDIR"), "/uncounted-backups");
+    let _ = std::fs::remove_dir_all(folder);
+    let mut observed = Observed::start(&["--backup-dir", folder]);
     observed.check(&[("changes", 1)], 0, |cluster| {
         with_grpc(cluster, async |mut client| {
             let mut changes = client.watch(WatchRequest::default()).await.unwrap().into_inner();

@@ -28,7 +28,7 @@ fn the_routes_say_what_is_slow_and_what_is_large() {
 #[test]
 fn the_smallest_sample_misses_no_large_key() {
     let flags = ["--replication-factor=1", "--partitions=4", "--engines=2", "--eventual=8"];
-    let cluster = Cluster::start_steady(2, &flags);
+    let cluster = Cluster::start(2, &[&flags[..], &["--patience-ms=30s"]].concat());
     for keyspace in [0, 1, 8] {
         let client = &mut connect(&format!("{}{keyspace}", cluster.url(0))).unwrap();
         let pairs: Vec<_> = (0..5_000).map(|number| (format!("session:{number}"), "v")).collect();
