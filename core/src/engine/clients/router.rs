@@ -8,7 +8,8 @@ use crate::command::connection::{NodeAddress, is_of_sentinel};
 use crate::command::spec::flag;
 use crate::command::{self, Merge, Scope, Spec, Unresolved};
 use crate::context::{
-    Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor, writes,
+    Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor, sample_options,
+    writes,
 };
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::clients::eventual::{FLUSHALL, level_of_flush};
@@ -22,6 +23,7 @@ use crate::placement::Partitioning;
 use crate::replica::{forwarding, partition_of_changes};
 use crate::resp::{Args, ArgsBuffer, Size};
 use crate::ring::{Ack, Ring};
+use crate::session::UNCOUNTED_READ;
 use crate::time::Instant;
 
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: give them one {hash tag}, \
@@ -71,6 +73,12 @@ impl Router {
                 self.ask_every(asked, merge, partitions, context);
             }
             Scope::RandomKey => self.ask_every(asked, Merge::FirstFound, partitions, context),
+            // A sample tells which keys are large, so a door has to check the rights on them.
+            Scope::Scan
+                if asked.ticket.part != UNCOUNTED_READ && sample_options(&asked.args).is_some() =>
+            {
+                context.reply(asked.ticket, asked.proto, |reply| reply.error("ERR syntax error"));
+            }
             Scope::Scan => self.scan(asked, partitions, context),
             // Shard channels have names of their own.
             Scope::Publish if asked.spec.keys.is_empty() && is_of_sentinel(asked.args.at(1)) => {
@@ -133,7 +141,7 @@ impl Router {
         if let Some(partition) =
             partitioning.whole(asked.keyspace).filter(|_| spec.keys[0].step() == 1)
         {
-            return self.ask(partition, asked, 0, &args, partitions, context);
+            return self.ask(partition, asked, ticket.part, &args, partitions, context);
         }
         // By partition: its part, once it has one.
         let mut known = vec![None; partitioning.partitions() as usize];
@@ -160,7 +168,7 @@ impl Router {
             order.push(part);
         }
         if let [(partition, _)] = parts[..] {
-            return self.ask(partition, asked, 0, &args, partitions, context);
+            return self.ask(partition, asked, ticket.part, &args, partitions, context);
         }
         let asked = &Asked { agreed: Agreed { moves: false, ..asked.agreed }, ..*asked };
         if let Some(gather) = context.sessions.split(ticket, merge, proto, parts.len(), order) {
