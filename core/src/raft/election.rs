@@ -22,6 +22,8 @@ pub(crate) struct Electing {
     pub(crate) votes: Vec<NodeId>,
     /// Damaged voters that granted it.
     damaged_votes: Vec<NodeId>,
+    /// The term and the votes of a candidacy that has timed out. A late vote resumes it.
+    suspended: Option<(Term, Vec<NodeId>)>,
     /// The candidate whose vote is not on disk yet.
     vote_due: Option<NodeId>,
     /// The old leader has sent `TimeoutNow` for this campaign: its lease is over.
@@ -35,7 +37,7 @@ pub(crate) struct Electing {
 impl Electing {
     /// A leader is elected.
     pub(super) fn end(&mut self) {
-        (self.lost, self.voted_at) = (0, None);
+        (self.lost, self.voted_at, self.suspended) = (0, None, None);
     }
 }
 
@@ -119,6 +121,9 @@ impl Raft {
             voting_for_itself || self.is_saving_vote(context) || self.awaits_votes(context);
         if goes_on || self.is_outpaced(context) || self.installing {
             return;
+        }
+        if self.role == Role::Candidate {
+            self.electing.suspended = Some((self.term, self.electing.votes.clone()));
         }
         self.role = Role::PreCandidate;
         self.leader = None;
@@ -298,6 +303,16 @@ impl Raft {
         message::send(context.sends, to.0, &Message::RequestVoteReply(vote));
     }
 
+    /// Pre-votes change no term, so the election of this term is still open. A new one would need
+    /// the slow disk of the same voter again.
+    fn resume_candidacy(&mut self) {
+        if let Some((_, votes)) = self.electing.suspended.take_if(|(term, _)| *term == self.term) {
+            assert_eq!(self.vote, Some(self.me), "it has stood in this term");
+            (self.role, self.electing.votes) = (Role::Candidate, votes);
+            self.electing.damaged_votes.clear();
+        }
+    }
+
     /// A voter has answered.
     pub(crate) fn on_request_vote_reply<J: Journal>(
         &mut self,
@@ -313,6 +328,9 @@ impl Raft {
         }
         if vote.term.is_unclean() {
             return self.on_unclean_vote(from, vote, context);
+        }
+        if !vote.pre && vote.term == self.term && self.role == Role::PreCandidate {
+            self.resume_candidacy();
         }
         let counts = if self.installing {
             false
