@@ -7,6 +7,7 @@ use crate::ids::{ClientId, EngineId};
 use crate::resp::Args;
 
 const SCRIPT_LOAD: CommandId = CommandId::named("script|load");
+const SET_SHARED: CommandId = CommandId::named("config|setshared");
 
 type Client = (Option<EngineId>, ClientId, u32);
 
@@ -17,8 +18,8 @@ pub(crate) struct Written(BTreeSet<(Client, Option<u64>)>);
 impl Written {
     /// Adds the keys that a command of a client writes.
     pub(crate) fn add(&mut self, client: Client, spec: &Spec, args: &Args<'_>) {
-        // Users and the cache of scripts are no keys, and no read of keys shows them.
-        if spec.scope == Scope::WriteUsers || spec.id == SCRIPT_LOAD {
+        // Users, settings and the cache of scripts are no keys, and no read of keys shows them.
+        if spec.scope == Scope::WriteUsers || matches!(spec.id, SCRIPT_LOAD | SET_SHARED) {
             return;
         }
         written(spec, args, |name| {
