@@ -15,8 +15,8 @@ use crate::message::{self, EventPlace, Message, Published, SubscriberList};
 const FRAME_BYTES: usize = 64;
 
 impl Context<'_> {
-    /// Sends a message in a channel to a node with subscribers. One large reply can swamp a link, so
-    /// messages have some room of their own behind it. Beyond that, the subscribers are closed.
+    /// Sends a message in a channel to a node with subscribers. One large reply can swamp a link,
+    /// so messages have some room of their own behind it. Beyond that, the subscribers are closed.
     pub(crate) fn publish(&mut self, node: NodeId, published: &Published<'_>) {
         let (is_late, most_late) = (is_swamped(node, self), self.peer_bytes() / 2);
         let Some(peer) = self.peers.peer_mut(node) else { return };
@@ -53,8 +53,8 @@ impl Context<'_> {
         });
         // A dropped partition has no `latest`. If a later message overtook this one, it has already
         // shown the gap.
-        let is_outdated =
-            published.number <= peer.received && self.ring.has_dropped(published.partition);
+        let is_outdated = published.number <= peer.before_start
+            || published.number <= peer.received && self.ring.has_dropped(published.partition);
         if published.term < listeners.heard || is_repeated || is_outdated {
             return false;
         }

@@ -63,6 +63,8 @@ pub(crate) struct Peer {
     pub(crate) last_room: Serial,
     /// The number of the last message in a channel that came from its present life.
     pub(crate) received: u64,
+    /// The last of them that was meant for an earlier process of this node.
+    pub(crate) before_start: u64,
     /// Bytes that wait to be sent to it, by the driver's last report.
     pub(crate) unsent: usize,
     /// When a message from it last arrived without a relay.
@@ -165,6 +167,7 @@ impl Peers {
             published_late: 0,
             last_room: Serial::default(),
             received: 0,
+            before_start: 0,
             unsent: 0,
             linked_at: now,
             near: true,

@@ -249,6 +249,9 @@ impl Heartbeats {
         let lost = heartbeat.published > received
             || restarted && Flaw::RestartClosesSubscribers.active(context.flaw);
         peer.received = received.max(heartbeat.published);
+        if restarted {
+            peer.before_start = if known == Life(0) { heartbeat.published } else { 0 };
+        }
         let newly_stalled = heartbeat.stalled && !peer.stalled;
         peer.stalled = heartbeat.stalled;
         peer.disk.note(heartbeat.disk, heartbeat.stalled, now, &context.config.timing);
