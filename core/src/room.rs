@@ -203,8 +203,8 @@ pub struct Occupancy {
     pub used: Usage,
 }
 
-/// The place of a report of room among those of its engine. A relay may deliver one late, and no key
-/// must be evicted for a shortage that is known to be over.
+/// The place of a report of room among those of its engine. A relay may deliver one late, and no
+/// key must be evicted for a shortage that is known to be over.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Serial {
     pub(crate) life: Life,

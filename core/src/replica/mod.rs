@@ -316,7 +316,7 @@ impl Replica {
         if append.term == self.raft.term() {
             self.lag.hear(append.term, append.commit, context.now.mono, &context.config.timing);
         }
-        if self.raft.is_led_by(from) {
+        if append.term == self.raft.term() && self.raft.is_led_by(from) {
             let age = if Flaw::IdleTimeLost.active(context.flaw) { Span(0) } else { append.age };
             let (stamp, end) = (self.last_stamp(), self.raft.log.last());
             let is_overtaken =

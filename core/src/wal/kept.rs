@@ -24,6 +24,8 @@ pub(super) struct Kept {
     bytes: u64,
     /// Whether one has come since the last [`Wal::release`].
     has_grown: bool,
+    /// How many needed ones have gone for lack of room.
+    displaced: u64,
 }
 
 /// What the followers of an engine need of its files.
@@ -138,12 +140,21 @@ impl Wal {
             if is_needed && excess == 0 {
                 return;
             }
+            self.kept.displaced += u64::from(is_needed);
             self.kept.segments.pop_front();
             self.kept.bytes -= bytes;
             (log_bytes, excess) = (log_bytes - bytes, excess.saturating_sub(bytes));
             self.remove_segment(number, disk);
         }
-        self.release_snapshots(|_| excess > 0, disk);
+        if excess > 0 {
+            self.kept.displaced += self.kept.snapshots.len() as u64;
+            self.release_snapshots(|_| true, disk);
+        }
+    }
+
+    /// The number of files that followers needed, and that have gone for lack of room.
+    pub(crate) fn displaced_files(&self) -> u64 {
+        self.kept.displaced
     }
 
     /// Recovery no longer needs a segment.

@@ -140,8 +140,8 @@ fn feed(
     }
 }
 
-/// The end of an error, which names the first damaged file. Segments come first: a snapshot seems to
-/// be missing if the log has lost the record of its successor.
+/// The end of an error, which names the first damaged file. Segments come first: a snapshot seems
+/// to be missing if the log has lost the record of its successor.
 fn first_damage(events: &[Event]) -> String {
     let damaged = events.iter().filter_map(|event| match *event {
         Event::Damaged { file, offset } => Some((file, offset)),

@@ -86,7 +86,7 @@ impl Forecast {
         let peak = samples.iter().rev().max_by_key(|it| it.left_bytes)?;
         let mut gained = peak.left_bytes.checked_sub(now.left_bytes)?;
         if facts.copies > 0 || facts.sent_bytes > 0 {
-            // It also falls when a newer snapshot replaces a copy and its log, or an estimate improves.
+            // It also falls when a newer snapshot replaces a copy, or an estimate improves.
             gained = gained.min(now.taken_bytes - peak.taken_bytes);
         }
         let took = Some(now.at - peak.at).filter(|took| *took >= SAMPLE_EVERY)?;

@@ -66,6 +66,8 @@ struct Feed {
     has_copied: bool,
     /// See [`ExtraEvent::FeedLacksDisk`].
     lacks_disk_bytes: u64,
+    /// [`Wal::displaced_files`] when it began.
+    displaced_before: u64,
 }
 
 /// A file that cannot be read.
@@ -265,6 +267,7 @@ impl Feeds {
                 present_at: context.now.mono,
                 has_copied: false,
                 lacks_disk_bytes: 0,
+                displaced_before: context.wal.displaced_files(),
             });
             self.list.len() - 1
         });
@@ -365,6 +368,10 @@ impl Feed {
 
     /// The files that the follower was reading have given way.
     fn note_removal(&mut self, store: &Store, context: &mut Context<'_>) {
+        if context.wal.displaced_files() == self.displaced_before {
+            // They went before this feed had asked for them, so more disk would not have helped.
+            return;
+        }
         // Writes that are slower than the follower add less log during a copy than it has bytes.
         let bytes = (store.live_memory() as u64).max(context.config.limits.segment_bytes);
         let Follower { partition, node } = self.to;

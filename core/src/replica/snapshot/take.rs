@@ -272,13 +272,15 @@ impl Taking {
         }
     }
 
-    /// Whether snapshots reach into the reserve of the disk. The log does not count, because it may
+    /// Whether snapshots reach into the reserve of the disk. The log may use that, because it may
     /// have to wait for this one. A small one goes on anyway, and so does one that will free room.
     fn fills_disk(&self, context: &Context<'_>) -> bool {
         let (wal, config) = (&*context.wal, context.config);
         let harmless = wal.snapshot_bytes_of(self.partition).max(config.limits.segment_bytes);
-        let is_full =
-            |room: &Occupancy| room.used.snapshots + wal.bytes_under_way() > room.usable_disk();
+        let is_full = |room: &Occupancy| {
+            let snapshots = room.used.snapshots + wal.bytes_under_way();
+            snapshots > room.usable_disk() || snapshots + room.used.log > room.disk
+        };
         !self.complete
             && self.bytes > harmless
             && context.peers.rooms.of(config.node).is_some_and(is_full)
