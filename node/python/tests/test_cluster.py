@@ -83,6 +83,11 @@ def test_values_are_those_of_the_http_routes(node, client, value):
     assert repr(node.ask(GATEWAY, "/get/ours")["value"]) == repr(value)
 
 
+def test_a_prefix_that_fits_no_url_is_refused(client):
+    with pytest.raises(RefusedError, match="too long"):
+        list(client.keys("k" * 70_000))
+
+
 def test_a_ttl_is_in_seconds(node, client):
     client.put("session", 1, ttl=1_000)
     assert 900 < node.ask(GATEWAY, "/get/session")["ttl"] <= 1_001

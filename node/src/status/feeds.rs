@@ -43,6 +43,8 @@ impl Feeds {
             let own = feeds.iter().filter(|(_, feed)| feed.node == node);
             forecast.note_sent(own.map(|(id, feed)| (*id, feed.sent_bytes)).collect());
             facts.seconds_left = forecast.seconds_left(at, &facts);
+            // Partitions that are done have no feed any more.
+            facts.sent_bytes = forecast.taken_bytes;
             self.0.insert(node, (facts, forecast));
         }
     }

@@ -44,7 +44,8 @@ fn help_explains_subcommands_commands_and_settings() {
         let said = run(line).unwrap();
         assert!(said.contains(part), "{line}: {said}");
     }
-    let complaint = "driftless: \"fly\" is no subcommand, Redis command or setting\n";
+    let complaint = "driftless: \"fly\" is no subcommand, Redis command or setting of a node; \
+        `help ring set` lists those of the ring\n";
     assert_eq!(run("help fly").unwrap_err(), complaint);
 }
 

@@ -37,6 +37,10 @@ fn lists_sets_and_hashes_reach_the_servers_of_their_keys() {
         ("dbsize", "Result: 3"),
         ("del jobs tags user", "Result: 3"),
         ("smembers tags", "(empty)"),
+        ("mset 'a b' \"x y\"", "Key set successfully"),
+        ("getdel 'a b'", "Result: x y"),
+        ("set 'a b' x  y", "Key set successfully"),
+        ("getdel 'a b'", "Result: x  y"),
         ("hget user", "Usage: hget key field"),
         ("sadd tags 'open", "Invalid argument(s): check the quotes"),
         ("blpop jobs 0", "blpop needs a Redis connection: use `driftless cli` without --servers"),
@@ -111,4 +115,12 @@ fn a_lost_reply_repeats_a_read_but_no_push() {
 fn behind_a_port_mapping_other_servers_are_only_named() {
     let (said, well) = at_prompt(unreliable_server().0, "keys");
     assert!(well && said.contains("Left out: server 2 may have another address"), "{said}");
+}
+
+#[test]
+fn the_mixed_port_of_a_secondary_leads_to_the_primary() {
+    let cluster = Cluster::start_steady(3, &["--followers=reject", "--mixed-port=true"]);
+    for at in 0..3 {
+        check(cluster.address(at), &[("incr n", &format!("Result: {}", at + 1))]);
+    }
 }

@@ -23,6 +23,7 @@ from ._errors import RefusedError, UnavailableError, UnknownOutcomeError
 # A node closes a connection after 15 idle seconds. A write must not cross that on the wire.
 LONGEST_IDLE_S = 10.0
 NETWORK_ERRORS = (OSError, HTTPException, HTTPError)
+HEAD_TOO_LONG = (HTTPStatus.REQUEST_URI_TOO_LONG, HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
 
 
 class Address(NamedTuple):
@@ -133,7 +134,9 @@ def _result(node: Address, response: BaseHTTPResponse) -> Any:
     except (ValueError, LookupError, TypeError):
         detail = repr(response.data[:200])
     message = f"{node} replied {response.status}: {detail}"
-    # The status proves nothing: a proxy also sends 503 after it has passed a request on.
+    if response.status in HEAD_TOO_LONG:
+        raise RefusedError(f"the request is too long for {node}")
+    # No other status is proof: a proxy also sends 503 after it has passed a request on.
     if response.headers.get("driftless-outcome") != "not-done":
         raise UnknownOutcomeError(message)
     if response.status == HTTPStatus.SERVICE_UNAVAILABLE:

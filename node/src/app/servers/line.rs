@@ -201,14 +201,27 @@ fn quoted_words(line: &str) -> Result<Vec<Vec<u8>>, String> {
 
 /// The words of a line, up to a comment. The value of `set` is the rest of its line.
 fn plain_words(line: &str) -> Vec<&str> {
-    let words: Vec<_> = line.split_whitespace().take_while(|it| !it.starts_with('#')).collect();
-    let mut all = line.split_whitespace();
-    match (all.next(), all.next(), all.next()) {
-        (Some(set), Some(key), Some(_)) if set.eq_ignore_ascii_case("set") => {
-            vec![set, key, line.trim()[set.len()..].trim_start()[key.len()..].trim_start()]
+    let all: Vec<_> =
+        std::iter::successors(first_word(line), |(_, rest)| first_word(rest)).collect();
+    let words = all.iter().map(|(word, _)| *word).take_while(|it| !it.starts_with('#'));
+    match all[..] {
+        [(set, _), (key, value), _, ..] if set.eq_ignore_ascii_case("set") => {
+            vec![set, key, value.trim()]
         }
         // A key may begin with `#`.
-        (Some(command), Some(key), None) if words.len() == 1 => vec![command, key],
-        _ => words,
+        [(command, _), (key, _)] if !command.starts_with('#') => vec![command, key],
+        _ => words.collect(),
     }
+}
+
+/// The first word, and the rest. Quotes join several words. Those around one word are part of it,
+/// as of a JSON string.
+fn first_word(text: &str) -> Option<(&str, &str)> {
+    let text = text.trim_start();
+    let first = text.chars().next()?;
+    let quoted = text.strip_prefix(['"', '\'']).and_then(|inside| inside.split_once(first));
+    let joined = quoted.filter(|(word, rest)| {
+        word.contains(char::is_whitespace) && rest.chars().next().is_none_or(char::is_whitespace)
+    });
+    Some(joined.or_else(|| text.split_once(char::is_whitespace)).unwrap_or((text, "")))
 }

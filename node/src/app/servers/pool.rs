@@ -39,6 +39,8 @@ struct Membership {
     servers: Vec<Member>,
     sharded: Option<bool>,
     server_id: u64,
+    /// A second port on which this server takes lines.
+    mixed_port: Option<u16>,
 }
 
 #[derive(Deserialize)]
@@ -162,7 +164,8 @@ impl Pool {
         self.identify(&membership.servers);
         // Behind a tunnel or a port mapping, the addresses of members may mean other servers here.
         let own = membership.servers.iter().find(|member| member.id == membership.server_id);
-        let is_direct = own.is_some_and(|own| self.servers[at].port() == Some(own.port));
+        let is_direct =
+            [own.map(|own| own.port), membership.mixed_port].contains(&self.servers[at].port());
         for member in &membership.servers {
             let place = self.place_of(member.id).unwrap_or_else(|| {
                 self.servers.push(Server { node: Some(member.id), ..Server::default() });

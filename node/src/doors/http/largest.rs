@@ -189,7 +189,7 @@ impl<'a> Sampler<'a> {
         for key in keys {
             match self.session.answer().await? {
                 Answer::Integer(bytes) => {
-                    self.tally.add(key.name, bytes.unsigned_abs(), key.weight)
+                    self.tally.add(key.name, bytes.unsigned_abs(), key.weight);
                 }
                 Answer::Error(error) if error.starts_with("NOPERM") => {
                     outcome = Err(CommandError::Forbidden(error));

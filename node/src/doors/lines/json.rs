@@ -37,6 +37,7 @@ struct Request {
     #[serde(alias = "seconds")]
     ttl: Option<f64>,
     args: Option<IgnoredAny>,
+    keys: Option<IgnoredAny>,
     user: Option<String>,
     password: Option<String>,
 }
@@ -48,6 +49,7 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
         Err(problem) => return error(node, None, &invalid(&problem)).into(),
     };
     let command = request.command.to_ascii_uppercase();
+    let is_batch = request.args.is_some() || request.key.is_none() && request.keys.is_some();
     let line = match command.as_str() {
         "STATS" | "SERVERS" => match client.allow().await {
             Err(failure) => error(node, None, &explain(&failure)),
@@ -62,7 +64,7 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
             Ok(bound) => success(node, json!({"max_staleness_ms": bound})),
             Err(failure) => error(node, None, &explain(&failure)),
         },
-        "GET" | "SET" | "DELETE" | "EXPIRE" if request.args.is_none() => match &request.key {
+        "GET" | "SET" | "DELETE" | "EXPIRE" if !is_batch => match &request.key {
             Some(key) => on_key(client, &command, key, &request).await,
             None => error(node, None, "Key is required"),
         },
@@ -216,12 +218,16 @@ fn servers(client: &Client) -> String {
         })
         .collect();
     let sharded = is_sharded(&client.context.status.ring());
-    let fields = json!({
+    let mut fields = json!({
         "total_servers": servers.len(),
         "servers": servers,
         "sharding": if sharded { "consistent hashing with virtual nodes" } else { "none" },
         "sharded": sharded,
     });
+    let settings = &client.context.settings;
+    if settings.own.mixed_port {
+        fields["mixed_port"] = settings.clients_at.port().into();
+    }
     success(client.context.node, fields)
 }
 
