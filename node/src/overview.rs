@@ -141,7 +141,7 @@ pub struct EventualOverview {
     pub partitions: u64,
     /// Partitions with a filled replica on a node that is up.
     pub served: u64,
-    /// Partitions whose filled replicas report equal digests. Writes on their way lower it.
+    /// Partitions whose replicas report equal digests. Refills and writes on their way lower it.
     pub equal: u64,
 }
 

@@ -1,7 +1,7 @@
 //! The state of eventual partitions, as JSON. Each node reports its replicas, and the node that
 //! shows the cluster compares the reports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::engine::EventualState;
 use driftless_core::ring::Ring;
@@ -54,11 +54,15 @@ fn keyspaces(ring: &Ring) -> Vec<u8> {
 pub(super) fn overview(ring: &Ring, nodes: &[Value]) -> Option<EventualOverview> {
     let partitioning = ring.eventual_partitioning()?;
     let mut digests: BTreeMap<u64, Vec<&Value>> = BTreeMap::new();
+    let mut filling = BTreeSet::new();
     for replica in nodes.iter().flat_map(|node| replicas(&node["stats"]["eventual"])) {
-        if let Some(id) = replica["partition"].as_u64().filter(|_| replica["state"] == "filled") {
-            digests.entry(id).or_default().push(&replica["digest"]);
+        match replica["partition"].as_u64().zip(replica["state"].as_str()) {
+            Some((id, "filled")) => digests.entry(id).or_default().push(&replica["digest"]),
+            Some((id, "filling")) => _ = filling.insert(id),
+            _ => {}
         }
     }
+    let whole = digests.iter().filter(|(id, _)| !filling.contains(*id));
     let may_serve = |node: &NodeId| {
         let is_mute = |it: &Value| it["status"] == "alive" && it["ports"]["http"] == 0;
         nodes.iter().any(|it| is_mute(it) && it["node_id"] == name(*node))
@@ -70,7 +74,7 @@ pub(super) fn overview(ring: &Ring, nodes: &[Value]) -> Option<EventualOverview>
         keyspaces: keyspaces(ring),
         partitions: partitioning.partitions().into(),
         served: partitioning.each_partition().filter(is_served).count() as u64,
-        equal: digests.values().filter(|all| all.iter().all(|it| *it == all[0])).count() as u64,
+        equal: whole.filter(|(_, all)| all.iter().all(|it| *it == all[0])).count() as u64,
     })
 }
 
