@@ -90,7 +90,7 @@ fn a_copy_stops_at_the_disk_limit_of_its_receiver_and_the_majority_goes_on() {
     for (_, key) in (0..3).flat_map(|round| (100..340).map(move |key| (round, key))) {
         until("a key is written", || client.set::<_, _, ()>(key, vec![1_u8; VALUE_BYTES]).ok());
     }
-    cluster.set_arguments(follower, &["--max-disk", "16mb"]);
+    cluster.set_variable(follower, "DRIFTLESS_MAX_DISK", "16mb");
     cluster.restart(follower);
     until("the status names the disk", || {
         let problems = get(cluster.http_address(leader), "/status").json()["problems"].to_string();
