@@ -82,6 +82,17 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
+    /// A heartbeat of this life names its last message in a channel. Returns whether one is lost.
+    pub(crate) fn note_published(&mut self, life: Life, last: u64) -> bool {
+        if life > self.life {
+            self.received = 0;
+            self.before_start = if self.life == Life(0) { last } else { 0 };
+        }
+        let is_missing = last > self.received;
+        self.received = self.received.max(last);
+        is_missing
+    }
+
     /// Whether messages arrive in both directions without a relay, as far as is known.
     fn linked(&self) -> bool {
         self.near && self.hears_directly

@@ -22,6 +22,8 @@ pub(crate) struct Electing {
     pub(crate) votes: Vec<NodeId>,
     /// Damaged voters that granted it.
     damaged_votes: Vec<NodeId>,
+    /// Voters that have refused its last candidacy.
+    pub(super) refusals: Vec<NodeId>,
     /// The term and the votes of a candidacy that has timed out. A late vote resumes it.
     suspended: Option<(Term, Vec<NodeId>)>,
     /// The candidate whose vote is not on disk yet.
@@ -119,7 +121,7 @@ impl Raft {
         let voting_for_itself = self.role == Role::Candidate && !self.hard_state_is_durable();
         let goes_on =
             voting_for_itself || self.is_saving_vote(context) || self.awaits_votes(context);
-        if goes_on || self.is_outpaced(context) || self.installing {
+        if goes_on || self.may_yet_win(context) || self.is_outpaced(context) || self.installing {
             return;
         }
         if self.role == Role::Candidate {
@@ -147,6 +149,7 @@ impl Raft {
         self.leader = None;
         self.electing.votes.clear();
         self.electing.damaged_votes.clear();
+        self.electing.refusals.clear();
         self.electing.transferred = transferred;
         self.electing.lost += 1;
         self.following.restart();
@@ -220,7 +223,9 @@ impl Raft {
         });
         // A pre-vote would begin the next election before any node knows of this replica's vote.
         // That of a disk which hangs would promise a vote that never comes, and so split the votes.
-        let abstains = || self.is_saving_vote(context) || self.is_outpaced(context);
+        let abstains = || {
+            self.is_saving_vote(context) || self.may_yet_win(context) || self.is_outpaced(context)
+        };
         if hears_leader && !request.transfer || request.pre && !is_unclean && abstains() {
             return;
         }
@@ -323,6 +328,9 @@ impl Raft {
         if !vote.granted {
             if vote.term > self.term {
                 self.follow(vote.term, StepDown::HigherTerm, context);
+            } else if !vote.pre && vote.term == self.term && !self.electing.refusals.contains(&from)
+            {
+                self.electing.refusals.push(from);
             }
             return;
         }

@@ -5,11 +5,13 @@
 
 use crate::config::{Bug, Flaw};
 use crate::ids::Index;
-use crate::raft::{Context, Raft};
+use crate::raft::{Context, Raft, Role};
 use crate::time::Span;
 
 /// A vote may wait for a sync that is under way, and then for its own.
 const SYNCS_OF_VOTE: u64 = 2;
+/// A full segment and a snapshot may come between these two.
+const MOST_SYNCS_OF_VOTE: u64 = 4;
 
 impl Raft {
     /// Whether the disk here is stalled, and a majority could work much faster without it.
@@ -34,8 +36,28 @@ impl Raft {
     /// Whether other votes may still be on their way to the disks, in the election in which this
     /// replica has voted. The longer those syncs run, the longer this holds.
     pub(super) fn awaits_votes<J>(&self, context: &Context<'_, J>) -> bool {
+        self.has_voted_within(SYNCS_OF_VOTE, context)
+    }
+
+    /// Whether this candidate has a majority if the slow voters that have not replied grant their
+    /// votes. It waits longer for those than after a split vote.
+    pub(super) fn may_yet_win<J>(&self, context: &Context<'_, J>) -> bool {
+        let disks = context.peers.disks(self.me, context.now);
+        let is_slow = |node| {
+            disks.of(node).is_some_and(|it| it.sync_time() > context.config.timing.disk_stall)
+        };
+        let is_awaited = |node| {
+            is_slow(node) && context.peers.fit(node) && !self.electing.refusals.contains(&node)
+        };
+        let counts = |node| self.electing.votes.contains(&node) || is_awaited(node);
+        self.role == Role::Candidate
+            && self.config().quorum(Bug::None, counts)
+            && self.has_voted_within(MOST_SYNCS_OF_VOTE, context)
+    }
+
+    fn has_voted_within<J>(&self, syncs: u64, context: &Context<'_, J>) -> bool {
         let Some(voted_at) = self.electing.voted_at else { return false };
-        let syncs = self.majority_sync_time(context).0.saturating_mul(SYNCS_OF_VOTE);
+        let syncs = self.majority_sync_time(context).0.saturating_mul(syncs);
         let most = Span(syncs.saturating_add(context.config.timing.heartbeat_every.0));
         context.now.since(voted_at) < most && !Flaw::ElectionIgnoresDisks.active(context.flaw)
     }

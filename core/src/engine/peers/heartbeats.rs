@@ -244,14 +244,9 @@ impl Heartbeats {
         if restarted || heartbeat.stalled != peer.stalled || deaf || cured {
             peer.changed_at = now;
         }
-        peer.life = heartbeat.life;
-        let received = if restarted { 0 } else { peer.received };
-        let lost = heartbeat.published > received
+        let lost = peer.note_published(heartbeat.life, heartbeat.published)
             || restarted && Flaw::RestartClosesSubscribers.active(context.flaw);
-        peer.received = received.max(heartbeat.published);
-        if restarted {
-            peer.before_start = if known == Life(0) { heartbeat.published } else { 0 };
-        }
+        peer.life = heartbeat.life;
         let newly_stalled = heartbeat.stalled && !peer.stalled;
         peer.stalled = heartbeat.stalled;
         peer.disk.note(heartbeat.disk, heartbeat.stalled, now, &context.config.timing);

@@ -6,8 +6,8 @@ use driftless_core::command::{Spec, every};
 use crate::three_nodes::three::{MS, Three};
 
 /// The commands of Driftless that are meant for clients.
-const PUBLIC: &str = "backup|begin changes client|ack getttl ring|drain ring|nodes ring|remove \
-                      ring|set ring|status ring|undrain ring|upgrade";
+const PUBLIC: &str = "backup|begin changes client|ack getttl keyrange ring|drain ring|nodes \
+                      ring|remove ring|set ring|status ring|undrain ring|upgrade";
 /// All others, each with the command that it serves.
 const INTERNAL: [(&str, &str); 6] = [
     ("backup|next", "backup|begin"),
