@@ -232,6 +232,11 @@ impl Occupancy {
         self.disk / DATA_PART
     }
 
+    /// The memory limit at which eviction leaves this many bytes of keys.
+    pub fn limit_that_keeps(keys: u64) -> u64 {
+        keys.saturating_add(keys / (HEADROOM_PART - 1))
+    }
+
     /// Bytes of memory at which even writes in flight and anti-entropy store no more.
     pub fn hard_limit(&self) -> u64 {
         hard_limit(self.memory)

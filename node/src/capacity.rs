@@ -2,10 +2,11 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use driftless_core::EngineId;
-use driftless_core::budget::{Budget, Holder};
+use driftless_core::budget::{Budget, Heap, Holder};
 use driftless_core::room::{Capacity, Policy, Usage};
+use driftless_core::{EngineId, Instant};
 
+use crate::memory::Ceiling;
 use crate::settings::Settings;
 use crate::system::{self, Bound};
 
@@ -26,6 +27,8 @@ struct State {
     policy: Policy,
     /// By engine.
     usages: Vec<Usage>,
+    is_defragmenting: Vec<bool>,
+    ceiling: Ceiling,
 }
 
 impl Capacities {
@@ -33,7 +36,13 @@ impl Capacities {
     pub fn new(settings: &Settings) -> Self {
         let own = &settings.own;
         let usages = vec![Usage::default(); settings.shared.engines.into()];
-        let state = State { max_memory: own.maxmemory.0, policy: own.maxmemory_policy, usages };
+        let state = State {
+            max_memory: own.maxmemory.0,
+            policy: own.maxmemory_policy,
+            is_defragmenting: vec![false; usages.len()],
+            usages,
+            ceiling: Ceiling::default(),
+        };
         Self { bound: system::memory_limit(), max_disk: own.max_disk.0, state: Mutex::new(state) }
     }
 
@@ -46,7 +55,10 @@ impl Capacities {
 
     /// Changes `maxmemory-policy`.
     pub fn set_policy(&self, policy: Policy) {
-        self.state().policy = policy;
+        let mut state = self.state();
+        if std::mem::replace(&mut state.policy, policy) != policy {
+            state.ceiling = Ceiling::default();
+        }
     }
 
     /// Bytes that the files may take on a volume with this room.
@@ -62,7 +74,35 @@ impl Capacities {
         let elsewhere = state.usages.iter().copied().fold(Usage::default(), Usage::plus);
         state.usages[own] = usage;
         let memory = if state.max_memory > 0 { state.max_memory } else { self.derived() };
+        let memory = state.ceiling.limit().map_or(memory, |ceiling| ceiling.min(memory));
         Capacity { memory, policy: state.policy, disk: self.disk(volume), elsewhere }
+    }
+
+    /// Takes an engine's measurement of the process, which may change the limit of a cache.
+    pub(crate) fn note_heap(
+        &self,
+        engine: EngineId,
+        heap: &Heap,
+        is_defragmenting: bool,
+        now: Instant,
+    ) {
+        let mut state = self.state();
+        state.is_defragmenting[usize::from(engine.0)] = is_defragmenting;
+        if engine.0 > 0 {
+            // Its clock cannot be compared with that of the first engine.
+            return;
+        }
+        if state.policy == Policy::NoEviction || state.usages.iter().all(|it| it.evictable == 0) {
+            state.ceiling = Ceiling::default();
+        } else if !state.is_defragmenting.contains(&true)
+            && state.ceiling.note(heap, self.derived() as usize, now)
+        {
+            tracing::warn!(
+                maxmemory = state.ceiling.limit(),
+                of = heap.limit,
+                "its keys do not fit into the process: evicts for a lower limit"
+            );
+        }
     }
 
     /// Writes the limit of memory to the log, with its origin.

@@ -13,3 +13,4 @@ pub mod load;
 pub mod process;
 pub mod ring;
 pub mod source;
+pub mod ulimit;

@@ -35,6 +35,7 @@ pub struct Books {
     budget: Budget,
     held: [Cell<usize>; HOLDERS],
     heap: Heap,
+    is_defragmenting: bool,
     most: [Cell<usize>; HOLDERS],
 }
 
@@ -51,6 +52,15 @@ impl Books {
 
     pub(crate) fn set_heap(&mut self, heap: Heap) {
         self.heap = heap;
+    }
+
+    /// Whether the engine is moving its values, so that the heap may soon shrink.
+    pub fn is_defragmenting(&self) -> bool {
+        self.is_defragmenting
+    }
+
+    pub(crate) fn set_defragmenting(&mut self, is_defragmenting: bool) {
+        self.is_defragmenting = is_defragmenting;
     }
 
     /// The shares.

@@ -3,7 +3,7 @@
 //!
 //! **Invariant: the heap decides what a node admits, never what an entry does.**
 
-use super::{Held, Holder};
+use super::{BASE_BYTES, Held, Holder};
 
 /// The reserve is an eighth of the process. A small one needs this much for its largest items.
 const LEAST_RESERVE: usize = 64 << 20;
@@ -52,7 +52,18 @@ impl Heap {
         self.overdraft() > self.reserve() / 2
     }
 
-    pub(crate) fn reserve(&self) -> usize {
+    /// Whether defragmentation is worth trying: the heap is short, or far larger than the books.
+    pub fn may_be_fragmented(&self) -> bool {
+        self.room() == 0 || self.unbooked() > BASE_BYTES + self.booked.by(Holder::Keys) / 2
+    }
+
+    /// The bytes by which a short heap has to change before that means anything.
+    pub fn margin(&self) -> usize {
+        self.reserve() / 8
+    }
+
+    /// The size of the reserve.
+    pub fn reserve(&self) -> usize {
         (self.limit / 8).max(LEAST_RESERVE).min(self.limit / 4)
     }
 

@@ -98,7 +98,7 @@ use crate::dots::{Actor, Dot, Seen};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Bounded, Reply};
 use crate::ring::Level;
-use crate::store::Store;
+use crate::store::{Pass, Store};
 use crate::time::WallTime;
 
 /// The circumstances of a write.
@@ -485,6 +485,19 @@ impl Crdt {
     fn free(&mut self, steps: usize) {
         self.state.view.store.free(steps);
         self.state.shelf.stores_mut().into_iter().for_each(|store| store.free(steps));
+    }
+
+    /// Moves the next parts of its stores.
+    pub(crate) fn defragment(&mut self, pass: &mut Pass) {
+        let State { shelf, view, .. } = &mut self.state;
+        let mut stores = shelf.stores_mut();
+        pass.each(stores.len() + 1, |at, pass| {
+            if let Some(store) = stores.get_mut(at) {
+                return store.defragment(None, pass);
+            }
+            let [long, ..] = &mut stores;
+            view.store.defragment(Some(long), pass);
+        });
     }
 
     /// Compares about `bytes` of memory with its hashes, and leaves the rest of them. Rebuilds a

@@ -12,6 +12,7 @@ use crate::time::Instant;
 /// The steps at the end of a turn.
 impl Engine {
     pub(super) fn run_timers(&mut self, out: &mut Outputs) {
+        self.defragment();
         let Self { shared, partitions, heartbeats, strays, verifying, disk, clients, .. } = self;
         let context = &mut shared.context(out);
         context.sessions.send_refusals(context.flaw, context.out);
@@ -131,6 +132,7 @@ impl Engine {
         sooner(stalls_at.map(|at| heartbeats.judges_at(at)), "disk");
         sooner(shared.wal.flush_due(), "log");
         sooner(self.meter.wake(shared.peers.rooms.is_tight()), "room");
+        sooner(self.defrag.wake(), "defragmentation");
         sooner(clients.memory.wake, "memory");
         sooner(clients.idle.wake(), "silence");
         sooner(clients.users.wake(now), "users");

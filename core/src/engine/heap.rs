@@ -6,11 +6,16 @@ use crate::ids::NodeId;
 
 impl Turn<'_> {
     /// Takes what the process really holds. Near its limit, clients get less memory than their
-    /// share, and then none. The driver may leave this out while [`Heap::room`] stays above 0.
+    /// share, and then none. The driver may leave this out while [`Heap::may_be_fragmented`] stays
+    /// false.
     pub fn heap(&mut self, heap: Heap) {
-        let Engine { shared, clients, .. } = &mut *self.engine;
+        let Engine { shared, clients, defrag, .. } = &mut *self.engine;
+        if heap.overdraft() > 0 || shared.books.heap().overdraft() > 0 {
+            clients.memory.count_soon();
+        }
+        defrag.note(&heap, shared.now.mono);
         shared.books.set_heap(heap);
-        clients.memory.count_soon();
+        shared.books.set_defragmenting(defrag.is_running());
     }
 }
 
@@ -27,6 +32,15 @@ impl Engine {
         // Up to its hard limit, the node has agreed to these keys, so something else is too large.
         let most = room.hard_limit().max(heap.limit as u64 / 2);
         (keys > most).then(|| keys.max(self.keys_by_peers()) as usize)
+    }
+
+    #[inline]
+    pub(super) fn defragment(&mut self) {
+        let Self { shared, partitions, defrag, .. } = self;
+        if defrag.is_running() {
+            defrag.go_on(partitions, &shared.config.limits, shared.now.mono);
+            shared.books.set_defragmenting(defrag.is_running());
+        }
     }
 
     /// The keys that this node will have, if its replicas become as large as those of its peers.

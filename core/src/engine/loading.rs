@@ -2,12 +2,13 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::budget::Budget;
+use crate::budget::{Budget, Heap, Held};
 use crate::config::EngineConfig;
 use crate::eventual::{self, is_founded};
 use crate::ids::{Index, PartitionId, Term};
 use crate::replica;
 use crate::ring::Ring;
+use crate::store::Pass;
 use crate::wal::{Loader, LoggedEntry};
 
 /// The replicas that are built so far.
@@ -28,6 +29,8 @@ pub(super) struct Gauge {
     /// Bytes of chunks and entries: those that were taken, and those that came after the limit.
     taken: usize,
     skipped: Option<usize>,
+    /// Bytes that entries may have freed since the last defragmentation. Each may have left a gap.
+    freed: usize,
 }
 
 impl Gauge {
@@ -76,6 +79,29 @@ impl Loading<'_> {
         (gauge.keys, gauge.taken) =
             ((gauge.keys + after).saturating_sub(before), gauge.taken + bytes);
         gauge.skipped = gauge.limit.is_some_and(|limit| gauge.keys > limit).then_some(0);
+        gauge.freed += (before + bytes).saturating_sub(after);
+        self.defragment_if_short();
+    }
+
+    /// A replay leaves the same gaps that the running node had to close.
+    fn defragment_if_short(&mut self) {
+        let Loaded { consensus, eventual, gauge } = &mut *self.loaded;
+        let Some(process) = self.budget.process() else { return };
+        let [keys, freed] =
+            [gauge.keys, gauge.freed].map(|it| it * usize::from(self.config.engines));
+        let worst = Heap::new(process, keys + freed, Held::default());
+        if worst.room() > 0 || freed < 2 * worst.margin() {
+            return;
+        }
+        gauge.freed = 0;
+        for _ in 0..Pass::A_ROUND {
+            for restore in consensus.values_mut() {
+                Pass::default().step(usize::MAX, |pass| restore.defragment(pass));
+            }
+            for restore in eventual.values_mut() {
+                Pass::default().step(usize::MAX, |pass| restore.defragment(pass));
+            }
+        }
     }
 
     fn restore(&mut self, id: PartitionId) -> Restore<'_> {

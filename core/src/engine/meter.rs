@@ -266,8 +266,10 @@ impl Meter {
             self.holdings.book(partitions, &mut self.usage, context);
         }
         if context.books.heap().is_critical() {
-            // The rest of the memory for keys is gone, so growing writes wait at every node.
-            self.usage.pending = self.usage.pending.max(capacity.memory.min(MOST_PENDING));
+            // The rest of the memory for keys is gone, so growing writes wait at every node. A
+            // heap that shrinks counts as progress.
+            let gone = capacity.memory.min(MOST_PENDING) + context.books.heap().overdraft() as u64;
+            self.usage.pending = self.usage.pending.max(gone);
         }
         let first = context.partitioning.first();
         if self.first.replace(first).is_some_and(|before| before != first) {

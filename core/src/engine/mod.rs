@@ -5,6 +5,7 @@
 
 mod caught_up;
 mod clients;
+mod defrag;
 mod disk;
 mod eventual;
 mod extra;
@@ -79,6 +80,7 @@ pub struct Engine {
     verifying: verify::Verifying,
     disk: disk::Disk,
     meter: meter::Meter,
+    defrag: defrag::Defrag,
     clients: clients::Clients,
     untaken: extra::Untaken,
     /// Reused memory for [`Turn::prefetch`].

@@ -15,6 +15,7 @@ use crate::config::EngineConfig;
 use crate::context::Counts;
 use crate::engine::clients::Clients;
 use crate::engine::clients::users_copy::UsersCopy;
+use crate::engine::defrag::Defrag;
 use crate::engine::disk::Disk;
 use crate::engine::loading::{Loaded, Loading};
 use crate::engine::meter::Meter;
@@ -328,6 +329,7 @@ fn assemble(
         verifying: Verifying::default(),
         disk: Disk::default(),
         meter: Meter::default(),
+        defrag: Defrag::default(),
         ahead: crate::resp::ArgsBuffer::default(),
         clients: Clients::new(&config, settings, users, now.mono),
         untaken: <_>::default(),

@@ -12,6 +12,7 @@ use crate::event::Event;
 use crate::eventual::snapshot::Snapshots;
 use crate::ids::{Index, Life, PartitionId, Term};
 use crate::rng::Chance;
+use crate::store::Pass;
 use crate::wal::RecoveredPartition;
 
 /// What the disk has of a replica.
@@ -90,6 +91,10 @@ impl Restore {
     pub(crate) fn memory(&self) -> usize {
         self.read.crdt.live_memory()
             + self.loading.iter().flatten().map(Loading::memory).sum::<usize>()
+    }
+
+    pub(crate) fn defragment(&mut self, pass: &mut Pass) {
+        self.read.crdt.defragment(pass);
     }
 
     pub(crate) fn add_chunk(&mut self, chunk: &[u8], config: &EngineConfig) {

@@ -15,6 +15,7 @@ use crate::quorum::{Config, Configs};
 use crate::raft::{Log, Raft, Start};
 use crate::ring::Ring;
 use crate::room::SPARE_PART;
+use crate::store::Pass;
 use crate::time::{Now, Stamp};
 use crate::wal::{Entries, LoggedEntry, RecoveredPartition};
 
@@ -158,6 +159,10 @@ impl Restore {
     pub(crate) fn memory(&self) -> usize {
         let waiting = self.reading.log.bytes().saturating_sub(self.log_bytes);
         self.state.store.live_memory() + waiting as usize
+    }
+
+    pub(crate) fn defragment(&mut self, pass: &mut Pass) {
+        self.state.store.defragment(None, pass);
     }
 
     /// Takes the next chunk of the snapshot. An unreadable one is empty.

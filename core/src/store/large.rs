@@ -3,7 +3,9 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use crate::store::Pass;
 use crate::store::content::Body;
+use crate::store::text::Blocks;
 
 /// A key and its value.
 #[derive(Clone, Debug, Default)]
@@ -73,6 +75,31 @@ impl Large {
         self.bytes -= entry.memory();
         edit(&mut entry.value);
         self.bytes += entry.memory();
+    }
+
+    /// Moves the entries, and lets `visit` move the parts of their values.
+    pub(super) fn defragment(
+        &mut self,
+        pass: &mut Pass,
+        mut visit: impl FnMut(&[u8], &mut Body, &mut Pass),
+    ) {
+        pass.each(self.entries.len(), |at, pass| {
+            let LargeEntry { key, value } = &mut self.entries[at];
+            visit(key, value, pass);
+            let bytes = key.len();
+            pass.move_box(key, bytes);
+        });
+        pass.move_vec(&mut self.entries);
+        pass.move_vec(&mut self.free);
+    }
+
+    /// The blocks of a string, for moving them.
+    pub(super) fn blocks_mut(&mut self, index: u32) -> Option<&mut Blocks> {
+        if let Body::Text(blocks) = &mut self.entries[index as usize].value {
+            Some(blocks)
+        } else {
+            None
+        }
     }
 
     /// Bytes of memory of one entry.

@@ -1,5 +1,7 @@
 //! A segment of the hash table: the entries whose hashes begin with the same bits.
 
+mod arena;
+
 use alloc::vec::Vec;
 
 use prefetch_index::prefetch_index;
@@ -10,6 +12,7 @@ use crate::store::deadline::Deadline;
 use crate::store::hash::Hasher;
 use crate::store::large::{Large, LargeEntry};
 use crate::store::record::{HASHED_FROM, HEADER, Header, INLINE_MOST, LARGE_INDEX};
+use crate::store::segment::arena::{KEPT_WHEN_EMPTY, arena_size};
 use crate::store::slots::{OFFSET_LIMIT, Slot, Slots};
 use crate::store::waste::Waste;
 use crate::store::{Kind, Value, Version};
@@ -84,13 +87,6 @@ impl Segment {
     pub(super) fn memory(&self) -> Footprint {
         let beside = self.slots.memory() + self.large.memory();
         Footprint { held: beside + self.arena.capacity(), live: beside + self.live_bytes() }
-    }
-
-    /// Compacts the arena if more than a little of it is waste.
-    pub(super) fn trim(&mut self) {
-        if self.wasted * TRIMMED_PART > self.arena.len() && self.wasted > KEPT_WHEN_EMPTY {
-            self.compact(0);
-        }
     }
 
     /// The largest hash of this segment.
@@ -360,12 +356,6 @@ impl Segment {
         }
     }
 
-    /// Makes room for `len` entries in all, whose records have about this many bytes.
-    pub(super) fn expect(&mut self, len: usize, bytes: usize) {
-        self.slots.reserve(len);
-        self.arena.reserve_exact(arena_size(bytes).saturating_sub(self.arena.len()));
-    }
-
     /// Hands over all large values. Returns their number.
     pub(super) fn discard_all(self, waste: &mut Waste) -> usize {
         let count = self.large.len();
@@ -443,7 +433,7 @@ impl Segment {
     }
 
     /// The index of a large entry.
-    fn large_index(&self, offset: usize) -> u32 {
+    pub(super) fn large_index(&self, offset: usize) -> u32 {
         let body = &self.arena[offset + HEADER..][..LARGE_INDEX];
         u32::from_le_bytes([body[0], body[1], body[2], body[3]])
     }
@@ -517,34 +507,6 @@ impl Segment {
         }
     }
 
-    /// Makes room for `need` more bytes: compacts the arena if there is much waste, else grows it.
-    fn reserve(&mut self, need: usize) {
-        if self.arena.capacity() - self.arena.len() >= need {
-            return;
-        }
-        if self.wasted * 4 > self.arena.len() && self.wasted >= need {
-            return self.compact(need);
-        }
-        let len = self.arena.len();
-        self.arena.reserve_exact(arena_size(len + need) - len);
-    }
-
-    /// Copies the live records, in hash order, into a new arena with room for `need` more bytes.
-    fn compact(&mut self, need: usize) {
-        let live = self.live_bytes();
-        let old = core::mem::take(&mut self.arena);
-        let mut arena = Vec::with_capacity(arena_size(live + need));
-        self.slots.map_offsets(|offset| {
-            let header = Header::read(&old[offset..]);
-            let moved = arena.len();
-            arena.extend_from_slice(&old[offset..offset + header.size()]);
-            moved
-        });
-        assert_eq!(arena.len(), live, "compaction copies exactly the live records");
-        self.arena = arena;
-        self.wasted = 0;
-    }
-
     /// Builds a segment of the entries whose hash `belongs` to it. Large entries are moved, not
     /// copied.
     fn split_off(&mut self, first: u64, depth: u8, belongs: impl Fn(u64) -> bool) -> Self {
@@ -574,21 +536,5 @@ impl Segment {
     }
 }
 
-/// The least number of bytes that an arena grows by.
-const GROWTH_LEAST: usize = 256;
-/// An arena has this many sizes between a power of two and the next one. Each byte is copied about
-/// as many times while a segment fills. Allocators have the same sizes, and would leave the rest of
-/// a larger one unused.
-const SIZES: usize = 8;
-/// Arenas up to this size are neither compacted nor freed when empty. Else keys that come and go
-/// would allocate every time.
-const KEPT_WHEN_EMPTY: usize = 4096;
-/// Eviction leaves at most this part of an arena as waste.
-const TRIMMED_PART: usize = 16;
 /// This much unused capacity is not worth reclaiming.
 const SLACK_KEPT: usize = 32;
-
-/// The size of an arena that has room for `need` bytes.
-fn arena_size(need: usize) -> usize {
-    need.next_multiple_of((need.next_power_of_two() / 2 / SIZES).max(GROWTH_LEAST))
-}

@@ -12,6 +12,8 @@ use alloc::vec::Vec;
 
 use prefetch_index::prefetch_index;
 
+use crate::store::Pass;
+
 /// Bits of a cell that hold the offset of the record.
 const OFFSET_BITS: u32 = 24;
 const OFFSET_MASK: u64 = (1 << OFFSET_BITS) - 1;
@@ -204,6 +206,10 @@ impl Slots {
     /// All entries in order.
     pub(super) fn iter(&self) -> impl Iterator<Item = Slot> + use<'_> {
         self.occupied_from(0)
+    }
+
+    pub(super) fn defragment(&mut self, pass: &mut Pass) {
+        pass.move_vec(&mut self.cells);
     }
 
     /// Panics if an invariant is violated.

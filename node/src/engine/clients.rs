@@ -1,6 +1,7 @@
 //! The clients of one engine: reads their commands and sends their answers.
 
 mod replies;
+mod sockets;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -58,6 +59,7 @@ pub(super) struct Clients {
     resized: Vec<u32>,
     /// When to search for clients that have stalled, if any may have.
     stalls_due: Option<Instant>,
+    sweep: sockets::Sweep,
     /// Bytes of commands that the engine has taken in this turn.
     taken: usize,
     /// The node is about to end, and the engine gets no more commands.
@@ -181,6 +183,7 @@ impl Clients {
             resume: false,
             resized: Vec::new(),
             stalls_due: None,
+            sweep: sockets::Sweep::default(),
             taken: 0,
             stopped: false,
             received: 0,

@@ -62,6 +62,8 @@ pub(super) struct Connection {
     unsent: Pieces<PIECE_BYTES>,
     /// Bytes of its first piece that are sent.
     sent: usize,
+    /// The memory of the sent bytes that the system held when it was last asked.
+    in_socket: usize,
     /// The shared parts that have left `unsent`, until the engine learns of them.
     pub(super) shared_sent: usize,
     /// Bytes that were ever sent out of `unsent`.
@@ -120,6 +122,7 @@ impl Connection {
             unused,
             unsent,
             sent,
+            in_socket: 0,
             shared_sent: 0,
             drained,
             stored: 0,
@@ -139,6 +142,18 @@ impl Connection {
             Stream::Socket(socket) => (text(socket.peer_addr()), text(socket.local_addr())),
             Stream::Local { addresses, .. } => addresses.clone().unwrap_or_default(),
         }
+    }
+
+    /// The socket, unless a task of this process translates for the client.
+    pub(super) fn socket(&self) -> Option<&net::TcpStream> {
+        if let Stream::Socket(stream) = &self.stream { Some(stream.socket()) } else { None }
+    }
+
+    /// Takes the size of the system's send buffer. Returns whether [`Self::buffered`] has changed.
+    pub(super) fn note_in_socket(&mut self, bytes: usize) -> bool {
+        // Any reply stays there until it is acknowledged.
+        let bytes = if bytes > KEEP_BYTES { bytes } else { 0 };
+        std::mem::replace(&mut self.in_socket, bytes) != bytes
     }
 
     /// Whether a task of this process translates for the client.
@@ -204,8 +219,8 @@ impl Connection {
         Buffered {
             input: self.unused.len() + self.ahead.len(),
             input_free: self.unused.capacity() - self.unused.len(),
-            output: self.unsent.len() - self.sent,
-            output_capacity: self.unsent.own_len(),
+            output: self.unsent.len() - self.sent + self.in_socket,
+            output_capacity: self.unsent.own_len() + self.in_socket,
             drained: self.drained,
         }
     }

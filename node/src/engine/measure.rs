@@ -82,7 +82,13 @@ impl Driver {
         let heap = settings.capacities.bound().and_then(|it| self.heap.measure(now, it, booked));
         let demanded = booked.by(Holder::Keys) + booked.by(Holder::Snapshots);
         self.demand.note(demanded, self.heap.is_short());
-        [report, heap.map(|heap| ExtraInput::Heap(Box::new(heap)))]
+        let books = self.engine.books();
+        heap.inspect(|heap| {
+            settings.capacities.note_heap(self.id, heap, books.is_defragmenting(), now)
+        });
+        self.clients.measure_sockets(books.budget().share(Holder::Input), now);
+        let news = heap.filter(|heap| heap.may_be_fragmented() || books.heap().may_be_fragmented());
+        [report, news.map(|heap| ExtraInput::Heap(Box::new(heap)))]
     }
 
     /// Fails if the node cannot hold the keys that its logs demand.

@@ -30,17 +30,13 @@ impl HeapWatch {
         self.was_short
     }
 
-    /// Measures if that is due. Returns the result if the engine has to know it.
+    /// Measures if that is due.
     pub(crate) fn measure(&mut self, now: Instant, bound: Bound, booked: Held) -> Option<Heap> {
         if now < self.due {
             return None;
         }
         let limit = usize::try_from(bound.bytes).unwrap_or(usize::MAX);
-        let measure = |settles| Some(Heap::new(limit, held_bytes(bound.counts, settles)?, booked));
-        let (begun, mut heap) = (std::time::Instant::now(), measure(self.was_short));
-        if !self.was_short && heap.is_some_and(|heap| heap.room() == 0) {
-            heap = measure(true);
-        }
+        let (begun, heap) = (std::time::Instant::now(), self.measure_now(bound, booked));
         // Without a file left to open, the engine keeps the last result.
         let room = heap.map_or(usize::MAX, |heap| heap.room());
         let pause = Span::millis((room / FASTEST_GROWTH).clamp(APART_MS.0, APART_MS.1) as u64);
@@ -57,6 +53,18 @@ impl HeapWatch {
                 "is nearly out of memory: admits only small commands, and closes the largest clients"
             );
         }
-        (std::mem::replace(&mut self.was_short, room == 0) || room == 0).then_some(heap)
+        Some(heap)
+    }
+
+    /// Measures at once. A short heap first returns its free pages.
+    pub(crate) fn measure_now(&mut self, bound: Bound, booked: Held) -> Option<Heap> {
+        let limit = usize::try_from(bound.bytes).unwrap_or(usize::MAX);
+        let measure = |settles| Some(Heap::new(limit, held_bytes(bound.counts, settles)?, booked));
+        let mut heap = measure(self.was_short)?;
+        if !self.was_short && heap.room() == 0 {
+            heap = measure(true)?;
+        }
+        self.was_short = heap.room() == 0;
+        Some(heap)
     }
 }

@@ -31,6 +31,8 @@ pub use real::{
 };
 #[cfg(not(madsim))]
 use real::{DetachedSocket, attach_socket, detach_socket};
+#[cfg(not(madsim))]
+pub(crate) use real::{buffered, limit_received};
 #[cfg(madsim)]
 pub use sim::{
     BoundPort, Datagrams, Hangups, Listener, bind_ports, first_bytes, run_on_thread, set_up_client,
@@ -40,8 +42,11 @@ pub use sim::{
 use sim::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(madsim)]
 pub use sim::{bind_door, dial, may_connect, may_keep, refused_connections, reserve_files};
+#[cfg(madsim)]
+pub(crate) use sim::{buffered, limit_received};
 
 pub use crate::compat::net::*;
+pub(crate) use crate::system::Buffered;
 pub(crate) use linger::linger;
 pub use stream::{Detached, Stream, TlsStream, accept, attach, connect, detach, read_hello};
 

@@ -4,6 +4,7 @@ use std::fmt;
 use std::future::Future;
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener, TcpStream as StdStream};
+use std::os::fd::AsFd as _;
 use std::task::{Context, Poll, ready};
 use std::thread;
 use std::time::Duration;
@@ -16,10 +17,14 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 
 use super::late::bind_when_free;
-use crate::system::BALANCES_SHARED_PORTS;
+use crate::system::{self, BALANCES_SHARED_PORTS, Buffered};
 
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 1_024;
+
+/// Bytes that the system buffers for a client beyond those in flight. The rest waits in the node,
+/// where subscribers share their messages.
+const UNSENT_BYTES: u32 = 64 << 10;
 
 /// Probes without an answer after which the system closes a connection.
 const PROBES: u32 = 3;
@@ -129,10 +134,21 @@ impl Listener {
 /// answer.
 pub fn set_up_client(stream: &TcpStream, keepalive: Option<Duration>) -> io::Result<()> {
     stream.set_nodelay(true)?;
+    system::limit_unsent(stream.as_fd(), UNSENT_BYTES);
     let Some(time) = keepalive.map(|time| time.min(LONGEST_KEEPALIVE)) else { return Ok(()) };
     let interval = (time / PROBES).max(Duration::from_secs(1));
     let probes = TcpKeepalive::new().with_time(time).with_interval(interval).with_retries(PROBES);
     SockRef::from(stream).set_tcp_keepalive(&probes)
+}
+
+/// The memory of the system's buffers for a connection, as far as it tells.
+pub(crate) fn buffered(stream: &TcpStream) -> Buffered {
+    system::buffered(stream.as_fd()).unwrap_or_default()
+}
+
+/// Lets the system buffer only about this many received bytes.
+pub(crate) fn limit_received(stream: &TcpStream, bytes: usize) {
+    _ = SockRef::from(stream).set_recv_buffer_size(bytes);
 }
 
 /// Reads the first four bytes of a connection without consuming them. Returns early, padded with

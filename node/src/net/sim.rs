@@ -87,6 +87,13 @@ pub fn set_up_client(stream: &TcpStream, _keepalive: Option<Duration>) -> io::Re
     stream.set_nodelay(true)
 }
 
+/// A simulated connection has no buffers of the system.
+pub(crate) fn buffered(_stream: &TcpStream) -> super::Buffered {
+    super::Buffered::default()
+}
+
+pub(crate) fn limit_received(_stream: &TcpStream, _bytes: usize) {}
+
 /// A simulated connection cannot show bytes without consuming them.
 pub fn first_bytes(_stream: &TcpStream, _known: &[[u8; 4]]) -> Ready<io::Result<[u8; 4]>> {
     ready(Ok([0; 4]))

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
+use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::path::Path;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use rustix::fs::{Advice, fadvise, statvfs};
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 
-use super::{Bound, Counted, Held, Memory, Volume};
+use super::{Bound, Buffered, Counted, Held, Memory, Volume};
 
 /// The directory that lists the open files of this process.
 pub(crate) const OPEN_FILES: &str = "/proc/self/fd";
@@ -41,6 +42,25 @@ pub(super) fn memory_limits() -> impl Iterator<Item = Bound> {
 /// The memory of this process, as a limit counts it.
 pub(crate) fn held(counted: Counted) -> Option<Held> {
     held_by_status(&fs::read_to_string("/proc/self/status").ok()?, counted)
+}
+
+/// The memory of a socket that counts towards the limit of a cgroup.
+#[expect(unsafe_code, reason = "rustix and socket2 lack this option")]
+pub(crate) fn buffered(socket: BorrowedFd<'_>) -> Option<Buffered> {
+    let mut fields = [0_u32; libc::SK_MEMINFO_WMEM_QUEUED as usize + 1];
+    let mut length = size_of_val(&fields) as libc::socklen_t;
+    let (socket, buffer) = (socket.as_raw_fd(), fields.as_mut_ptr().cast());
+    // SAFETY: the call writes at most `length` bytes.
+    let status = unsafe {
+        libc::getsockopt(socket, libc::SOL_SOCKET, libc::SO_MEMINFO, buffer, &raw mut length)
+    };
+    let [received, .., unsent] = fields.map(|bytes| bytes as usize);
+    (status == 0).then_some(Buffered { received, unsent })
+}
+
+/// Lets a socket take no more bytes while this many wait to be sent. Its window stays as it is.
+pub(crate) fn limit_unsent(socket: BorrowedFd<'_>, bytes: u32) {
+    _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(bytes);
 }
 
 /// The memory of a process, unless it has ended.

@@ -9,7 +9,7 @@ use std::ffi::{CStr, c_int};
 use std::fs::File;
 use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
-use std::os::fd::AsRawFd as _;
+use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::path::Path;
 use std::time::Duration;
 use std::{io, mem, ptr};
@@ -18,7 +18,7 @@ use driftless_core::Span;
 use driftless_core::command::connection::Process;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::{Bound, Counted, Held, Memory, Volume};
+use super::{Bound, Buffered, Counted, Held, Memory, Volume};
 
 pub(crate) const OPEN_FILES: &str = "/dev/fd";
 /// With `SO_REUSEPORT`, one socket would get all connections.
@@ -36,6 +36,13 @@ pub(crate) fn held(_: Counted) -> Option<Held> {
     let total = memory_of(std::process::id())?.resident as usize;
     Some(Held { total, heap: total })
 }
+
+/// The buffers of sockets come from a pool of the kernel, and count for no process.
+pub(crate) fn buffered(_: BorrowedFd<'_>) -> Option<Buffered> {
+    None
+}
+
+pub(crate) fn limit_unsent(_: BorrowedFd<'_>, _: u32) {}
 
 /// The memory of a process, unless it has ended.
 pub fn memory_of(process: u32) -> Option<Memory> {

@@ -18,8 +18,8 @@ use macos as native;
 compile_error!("Driftless runs on Linux and macOS");
 
 pub(crate) use native::{
-    BALANCES_SHARED_PORTS, OPEN_FILES, drop_cache, ephemeral_ports, held, start_writeback,
-    time_since_boot, usage, volume,
+    BALANCES_SHARED_PORTS, OPEN_FILES, buffered, drop_cache, ephemeral_ports, held, limit_unsent,
+    start_writeback, time_since_boot, usage, volume,
 };
 pub use native::{avoid_huge_pages, ignores_hangups, memory_of, raise_file_limit};
 
@@ -60,6 +60,14 @@ pub(crate) struct Held {
     pub(crate) total: usize,
     /// The part that belongs to the allocator, whether in use or freed.
     pub(crate) heap: usize,
+}
+
+/// The memory of the buffers of a socket, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Buffered {
+    pub(crate) received: usize,
+    /// With those that are not acknowledged yet.
+    pub(crate) unsent: usize,
 }
 
 /// Size of a file system, in bytes.

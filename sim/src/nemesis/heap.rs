@@ -11,23 +11,30 @@ use crate::queue::{MS, Time};
 
 /// The memory of such a process. Its last quarter is the reserve.
 const LIMIT: usize = 16 * within_budget::SHARE;
+/// The unbooked bytes of a fragmented heap without a limit.
+const GAPS: usize = 1 << 30;
 /// A heap keeps its size for this long.
 const PERIOD: Time = 700 * MS;
 
-/// What a driver measures now, if its engine does not know that yet. In every other seed with
-/// greedy clients, the heap reaches into its reserve in one period of four.
+/// What a driver measures now, if its engine does not know that yet. In every other seed, the
+/// heap is fragmented at times. With greedy clients, it also reaches into its reserve.
 pub(crate) fn new_heap(
     (node, thread): (usize, usize),
     options: &Options,
     machines: &Machines,
 ) -> Option<Heap> {
-    if !within_budget::applies(&options.limits) || options.seed % 2 == 1 {
+    let has_limit = within_budget::applies(&options.limits);
+    if options.seed % 2 == 1 {
         return None;
     }
     let period = (machines.now / PERIOD) << 8 | node as u64;
-    let chance = &mut Chance::new(Seed::from_number(options.seed), stream::HEAPS + period);
-    let held = chance.between(LIMIT as u64 / 4 * 3, LIMIT as u64) as usize;
-    let is_short = machines.faulty && chance.chance(1, 4);
-    let heap = if is_short { Heap::new(LIMIT, held, Held::default()) } else { Heap::default() };
+    let heap = if has_limit {
+        let chance = &mut Chance::new(Seed::from_number(options.seed), stream::HEAPS + period);
+        let held = chance.between(LIMIT as u64 / 4 * 3, LIMIT as u64) as usize;
+        chance.chance(1, 4).then(|| Heap::new(LIMIT, held, Held::default()))
+    } else {
+        (period % 3 == options.seed % 3).then(|| Heap::new(usize::MAX, GAPS, Held::default()))
+    };
+    let heap = heap.filter(|_| machines.faulty).unwrap_or_default();
     (machines.nodes[node].threads[thread].engine.as_ref()?.books().heap() != heap).then_some(heap)
 }

@@ -487,8 +487,9 @@ fn the_core_has_no_standard_library() {
 
 /// These files call C: the allocator, and the functions of macOS that rustix lacks. The last one
 /// replaces functions of C.
-const UNSAFE: [&str; 4] = [
+const UNSAFE: [&str; 5] = [
     "node/src/app/allocator.rs",
+    "node/src/system/linux.rs",
     "node/src/system/macos.rs",
     "sim/src/memory.rs",
     "tests/src/bin/measure/harness/disk/preload.rs",

@@ -5,7 +5,6 @@ use alloc::string::String;
 
 /// The fields of each section.
 const FIELDS: &[(&str, &[&str])] = &[
-    ("memory", &["active_defrag_running:0"]),
     ("persistence", &["async_loading:0", "aof_rewrite_in_progress:0", "aof_rewrite_scheduled:0"]),
     (
         "stats",

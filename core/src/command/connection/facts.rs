@@ -180,6 +180,7 @@ pub struct Facts<'a> {
 pub(crate) struct ExtraFacts<'a> {
     /// The memory of the node, if its driver reports it.
     pub(crate) memory: Option<&'a Report>,
+    pub(crate) is_defragmenting: bool,
     pub(crate) role: Role,
     pub(crate) sentinel_ports: &'a [(NodeId, u16)],
 }

@@ -30,6 +30,7 @@ const SUMMED: &[&str] = &[
     "tracking_clients",
     "watching_clients",
     "mem_clients_normal",
+    "active_defrag_running",
     "tracking_total_keys",
     "tracking_total_prefixes",
     "eventloop_duration_sum",

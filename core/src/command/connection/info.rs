@@ -106,6 +106,10 @@ fn info(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
                 written = written.and_then(|()| write(caller.facts, &mut text));
             }
             written = written.and_then(|()| budget(name, caller.extra.memory, &mut text));
+            if name == "memory" {
+                let runs = u8::from(caller.extra.is_defragmenting);
+                written = written.and_then(|()| write!(text, "active_defrag_running:{runs}\r\n"));
+            }
             written.expect("writing to memory does not fail");
             absent::put(name, &mut text);
         }

@@ -140,6 +140,7 @@ impl Clients {
         facts.in_cluster_mode = connection.in_cluster_mode;
         let topology = Topology::new(&self.router, context);
         let mut extra = ExtraFacts { memory: self.reported.shown.as_ref(), ..<_>::default() };
+        extra.is_defragmenting = context.books.is_defragmenting();
         if connection.in_cluster_mode && spec.name.starts_with("cluster|") {
             let epoch = partitions.replicas().map(|replica| replica.raft().term()).max();
             facts.cluster = Some(topology.cluster(connection, epoch.unwrap_or_default()));

@@ -55,6 +55,12 @@ impl Suspects {
         let engines = usize::from(context.config.engines);
         let floor = heap.unbooked() / INNOCENT_PART / engines / clients.len().max(1);
         self.floor = Some(floor);
+        if context.books.is_defragmenting()
+            && heap.limit.saturating_sub(heap.held) > 2 * heap.margin()
+        {
+            // Gaps between values may explain the heap, so the suspects only wait.
+            return 0;
+        }
         clients.retain(|(_, Reverse([_, whole]), _)| *whole > floor);
         clients.sort_unstable();
         let (mut wanted, mut closed) = (heap.overdraft() / engines, 0);

@@ -21,6 +21,7 @@ use crate::ids::{NodeId, PartitionId};
 use crate::message::{Answer, Forward};
 use crate::placement::Partitioning;
 use crate::replica::{Replica, forwarding, has_room_on_disk};
+use crate::store::Pass;
 use crate::time::Instant;
 use crate::wal::Durable;
 
@@ -232,6 +233,20 @@ impl Partitions {
                 self.touched.push(partition.id);
             }
         }
+    }
+
+    /// Moves the next parts of all stores.
+    pub(super) fn defragment(&mut self, pass: &mut Pass) {
+        pass.each(self.list.len(), |at, pass| {
+            let Partition { replica, eventual, .. } = &mut self.list[at];
+            if let Some(replica) = replica {
+                replica.store.defragment(None, pass);
+            } else if let Some(eventual) = eventual
+                && let Some(replica) = eventual.replica_mut()
+            {
+                replica.defragment(pass);
+            }
+        });
     }
 
     /// Takes a command that another node has forwarded.

@@ -5,6 +5,7 @@ use crate::context::portion::{Footprint, Portion};
 use crate::eventual::lag::lags;
 use crate::eventual::{EventualReplica, Relief};
 use crate::room::{Occupancy, Policy, Usage};
+use crate::store::Pass;
 
 impl EventualReplica {
     /// What it uses in memory, at a node with this policy.
@@ -31,6 +32,10 @@ impl EventualReplica {
     pub(crate) fn fit(&mut self, portion: Portion) -> bool {
         let before = core::mem::replace(&mut self.open_log, portion.open_log.max(1));
         !self.log.has_room(before) && self.log.has_room(self.open_log)
+    }
+
+    pub(crate) fn defragment(&mut self, pass: &mut Pass) {
+        self.crdt.defragment(pass);
     }
 
     /// Sweeps expired keys and tombstones early. Returns whether there were any.

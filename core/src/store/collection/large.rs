@@ -6,6 +6,7 @@ use core::ops::Range;
 
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
+use crate::store::Pass;
 use crate::store::collection::list::List;
 use crate::store::collection::records::Records;
 use crate::store::collection::{DEADLINE_SHIFT, Layout, name_of, order_of};
@@ -68,6 +69,20 @@ impl Large {
             Self::Named(named) => named.items.len(),
             Self::List(list) => list.items().len(),
             Self::Records(records) => records.items.len(),
+        }
+    }
+
+    pub(super) fn defragment(&mut self, pass: &mut Pass) {
+        match self {
+            Self::Named(Named { items, index: None, .. }) => items.defragment(pass),
+            Self::Named(Named { items, index: Some(index), .. }) => {
+                pass.each(2, |tree, pass| match tree {
+                    0 => items.defragment(pass),
+                    _ => index.defragment(pass),
+                });
+            }
+            Self::List(list) => list.defragment(pass),
+            Self::Records(records) => records.items.defragment(pass),
         }
     }
 

@@ -7,6 +7,7 @@ use core::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::store::Pass;
 use crate::store::tree::Sequence;
 
 /// The base of the hash: odd, so that it has an inverse.
@@ -39,6 +40,10 @@ impl List {
 
     pub(super) fn items(&self) -> &Sequence {
         &self.items
+    }
+
+    pub(super) fn defragment(&mut self, pass: &mut Pass) {
+        self.items.defragment(pass);
     }
 
     pub(super) fn into_items(self) -> Sequence {

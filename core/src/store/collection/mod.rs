@@ -42,6 +42,7 @@ pub use read::Items;
 pub use sorted::{Score, score_of};
 pub(super) use undo::Earlier;
 
+use crate::store::Pass;
 use crate::store::collection::large::Large;
 use crate::store::content::{Kind, Parts};
 use crate::store::stream;
@@ -114,6 +115,16 @@ impl Collection {
         match &self.form {
             Form::Packed(bytes) => bytes.capacity(),
             Form::Large(large) => large.memory(),
+        }
+    }
+
+    pub(super) fn defragment(&mut self, pass: &mut Pass) {
+        match &mut self.form {
+            Form::Packed(bytes) => pass.move_vec(bytes),
+            Form::Large(large) => {
+                large.defragment(pass);
+                pass.move_box(large, size_of::<Large>());
+            }
         }
     }
 

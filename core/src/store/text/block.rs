@@ -1,11 +1,13 @@
 //! The blocks of long strings. A dense block holds its bytes. A sparse one holds only its words
 //! that are not zero. Both forms of the same bytes have the same hash.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::bytes::Malformed;
+use crate::store::Pass;
 
 /// Bytes of each block but the last. The digest depends on it, so all replicas must use the same
 /// size.
@@ -148,6 +150,14 @@ impl Block {
     pub(super) fn expand(&mut self) {
         if self.is_sparse {
             (self.bytes, self.is_sparse) = (self.expanded(), false);
+        }
+    }
+
+    /// Moves a block, unless it is shared.
+    pub(super) fn defragment(place: &mut Arc<Self>, pass: &mut Pass) {
+        if let Some(block) = Arc::get_mut(place) {
+            pass.move_vec(&mut block.bytes);
+            *place = Arc::new(Self { bytes: core::mem::take(&mut block.bytes), ..*block });
         }
     }
 

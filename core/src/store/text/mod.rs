@@ -11,6 +11,7 @@ use core::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::store::Pass;
 use crate::store::content::Parts;
 pub(super) use crate::store::text::block::Block;
 use crate::store::text::block::{BLOCK, OVERHEAD, ZEROS};
@@ -248,6 +249,19 @@ impl Blocks {
     pub(super) fn spoil(&mut self, rehash: bool) -> bool {
         let last = self.list.len().checked_sub(1);
         last.map(|last| self.edit(last, |block| block.spoil(rehash))).is_some()
+    }
+
+    /// Moves the blocks that no other string but `partner` shares.
+    pub(super) fn defragment(&mut self, mut partner: Option<&mut Self>, pass: &mut Pass) {
+        pass.each(self.list.len(), |at, pass| {
+            let partner = partner.as_deref_mut().filter(|other| self.shares(other, at));
+            let Some(block) = &mut self.list[at] else { return };
+            let Some(partner) = partner else { return Block::defragment(block, pass) };
+            partner.list[at] = None;
+            Block::defragment(block, pass);
+            partner.list[at] = Some(Arc::clone(block));
+        });
+        pass.move_vec(&mut self.list);
     }
 
     /// Frees the last block that takes memory. Returns whether there was one.

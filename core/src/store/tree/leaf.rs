@@ -7,6 +7,7 @@ use core::ops::Range;
 
 use prefetch_index::prefetch_index;
 
+use crate::store::Pass;
 use crate::store::tree::bin::Bin;
 use crate::store::tree::page::Page;
 use crate::store::tree::search::partition;
@@ -181,6 +182,11 @@ impl<S: Slot> Leaf<S> {
     /// Bytes of the items.
     pub(super) fn bytes(&self) -> usize {
         self.bytes.len()
+    }
+
+    pub(super) fn defragment(&mut self, pass: &mut Pass) {
+        pass.move_vec(&mut self.slots);
+        pass.move_vec(&mut self.bytes);
     }
 
     /// Bytes of memory, without the page itself.

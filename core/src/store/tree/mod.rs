@@ -43,6 +43,7 @@ pub(super) use leaf::{Hashed, Keyed, Slot, Sorted, Unkeyed};
 pub(super) use search::Found;
 pub(super) use walk::Walk;
 
+use crate::store::Pass;
 use crate::store::tree::branch::Branch;
 use crate::store::tree::leaf::Leaf;
 use crate::store::tree::page::Page;
@@ -82,6 +83,10 @@ impl<S: Slot> Tree<S> {
     /// Whether there are no items.
     pub(super) fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    pub(super) fn defragment(&mut self, pass: &mut Pass) {
+        Page::defragment(&mut self.root, pass);
     }
 
     /// The sum of the lengths of all items.

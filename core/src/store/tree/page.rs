@@ -3,6 +3,7 @@
 use alloc::sync::Arc;
 use core::ops::Range;
 
+use crate::store::Pass;
 use crate::store::tree::branch::{Branch, next};
 use crate::store::tree::leaf::{Leaf, Slot};
 
@@ -49,6 +50,21 @@ impl<S: Slot> Page<S> {
                 Sums { memory: page + branch.memory() + branch.below.memory, ..branch.below }
             }
         }
+    }
+
+    /// Moves a page and those below it, as far as they are not shared.
+    pub(super) fn defragment(place: &mut Arc<Self>, pass: &mut Pass) {
+        let Some(page) = Arc::get_mut(place) else { return };
+        match page {
+            Self::Leaf(leaf) => leaf.defragment(pass),
+            Self::Branch(Branch { children, .. }) => {
+                pass.each(children.len(), |at, pass| {
+                    Self::defragment(&mut children[at].page, pass);
+                });
+                pass.move_vec(children);
+            }
+        }
+        *place = Arc::new(core::mem::replace(page, Self::Leaf(Leaf::empty())));
     }
 
     /// The number of pages: this one and all below it.

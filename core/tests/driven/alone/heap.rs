@@ -41,3 +41,18 @@ fn only_keys_beyond_the_hard_limit_stop_a_node() {
         assert_eq!(needed, stops.then_some(keys), "{held} MB with {keys} MB of keys");
     }
 }
+
+#[test]
+fn futile_defragmentation_rests_until_the_gap_widens() {
+    let mut node = node_with(Heap::default(), Usage::default());
+    let begins = [(13, 100), (13, 100), (14, 2_100), (14, 2_100), (14, 2_100), (14, 100), (4, 100)]
+        .map(|(held, wait)| {
+            node.turn(|turn| turn.heap(Heap::new(LIMIT, held << 20, Held::default())));
+            let has_begun = node.engine.books().is_defragmenting();
+            node.run(wait);
+            assert!(!node.engine.books().is_defragmenting());
+            has_begun
+        });
+    assert_eq!(begins, [true, false, true, true, false, true, false]);
+    assert_eq!(node.ask(&["GET", "k"]), "$1\r\nv\r\n");
+}

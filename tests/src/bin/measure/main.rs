@@ -8,6 +8,7 @@ mod copies;
 mod costs;
 #[cfg(not(madsim))]
 mod doors;
+mod drift;
 mod dump_restore;
 mod elastic;
 mod engines;
@@ -118,6 +119,8 @@ enum Command {
     Engines(engines::Engines),
     /// Uses three nodes as a cache: measures their memory, and compares the hit rate with Redis.
     Eviction(eviction::Eviction),
+    /// Gives a cache and a store, on three nodes of 512 MB each, values whose sizes drift.
+    Drift(drift::Drift),
     /// Sends greedy clients to three nodes with 256 MB each. No node may end, pass its limit, stop
     /// serving a modest client, lose a write or fail to restart.
     #[cfg(not(madsim))]
@@ -181,6 +184,7 @@ impl Command {
             | Self::BesideRedis(beside_redis::BesideRedis { program, .. })
             | Self::KeyRange(key_range::KeyRange { program, .. })
             | Self::Undo(undo::Undo { program, .. })
+            | Self::Drift(drift::Drift { program, .. })
             | Self::Elastic(elastic::Elastic { program, .. })
             | Self::Eviction(eviction::Eviction { program, .. }) => program.given.is_none(),
             Self::Routine(_)
@@ -245,6 +249,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Copies(arguments) => copies::run(&arguments),
         Command::KeyRange(arguments) => key_range::run(&arguments),
         Command::Restart(arguments) => restart::run(&arguments),
+        Command::Drift(sizes) => sizes.run(),
         Command::Undo(flush) => flush.run(),
         Command::Engines(arguments) => engines::run(&arguments),
         Command::Eviction(arguments) => eviction::run(&arguments),

@@ -43,13 +43,13 @@ fn a_directory_that_is_too_large_names_the_memory_that_it_needs() {
     let mut cluster = Cluster::start(1, &["--fsync", "never"]);
     serves(&cluster, 0);
     let (mut client, value) = (Client::to(cluster.address(0)), "x".repeat(VALUE));
-    (0..2 * KEYS).for_each(|key| client.run(&["SET", &key.to_string(), &value]));
+    (0..3 * KEYS).for_each(|key| client.run(&["SET", &key.to_string(), &value]));
     cluster.kill(0);
     cluster.set_program(0, capped());
     let line = cluster.refusal(0);
-    assert!(line.contains("with 256 MB of memory: start it with at least 4"), "{line}");
+    assert!(line.contains("with 256 MB of memory: start it with at least 6"), "{line}");
     cluster.set_program(0, binary());
     cluster.restart(0);
     serves(&cluster, 0);
-    assert_eq!(Client::to(cluster.address(0)).call(&["DBSIZE"]), Answer::Integer(400));
+    assert_eq!(Client::to(cluster.address(0)).call(&["DBSIZE"]), Answer::Integer(600));
 }

@@ -1,0 +1,103 @@
+//! Lowers the memory limit of a cache whose keys do not fit into its process, even defragmented.
+//! The leaders then evict for it as for any other limit.
+//!
+//! **Invariant: only keys and unbooked memory lower the limit, and only while eviction helps.** The
+//! buffers of clients, logs and snapshots come and go, so they cost no key.
+
+use driftless_core::budget::{Heap, Holder};
+use driftless_core::room::Occupancy;
+use driftless_core::{Instant, Span};
+
+/// How long a shortage lasts before it counts. Meanwhile the engines close the clients behind it.
+const PATIENCE: Span = Span::millis(1_000);
+
+/// The limit that the process leaves for the keys of a cache.
+#[derive(Debug, Default)]
+pub(crate) struct Ceiling {
+    /// The bytes of keys that fit, once they have not.
+    fitting: Option<usize>,
+    shortage: Option<Shortage>,
+}
+
+#[derive(Debug)]
+struct Shortage {
+    /// When the limit is lowered next; never, once that has proved futile.
+    due: Option<Instant>,
+    /// The memory before the first eviction.
+    before: Option<Lasting>,
+}
+
+/// The memory that no client, log or snapshot will give back.
+#[derive(Clone, Copy, Debug)]
+struct Lasting {
+    keys: usize,
+    unbooked: usize,
+}
+
+impl Ceiling {
+    /// The limit, if there is one.
+    pub(crate) fn limit(&self) -> Option<u64> {
+        self.fitting.map(|keys| Occupancy::limit_that_keeps(keys as u64))
+    }
+
+    /// Takes a measurement at which no engine defragments. Keys within `share` are not to blame,
+    /// so they go only if writes would stop otherwise. Returns whether it has lowered the limit.
+    pub(crate) fn note(&mut self, heap: &Heap, share: usize, now: Instant) -> bool {
+        let (keys, unbooked) = (heap.booked.by(Holder::Keys), heap.unbooked());
+        let mark = heap.limit - if keys > share { heap.reserve() } else { heap.reserve() / 2 };
+        let fits = mark.saturating_sub(unbooked + 2 * heap.margin());
+        if keys + unbooked <= mark {
+            (self.fitting, self.shortage) = (self.fitting.map(|before| before.max(fits)), None);
+            return false;
+        }
+        let due = Some(now.plus(PATIENCE));
+        let shortage = self.shortage.get_or_insert(Shortage { due, before: None });
+        if shortage.due.take_if(|due| *due <= now).is_none() {
+            return false;
+        }
+        let before = *shortage.before.get_or_insert(Lasting { keys, unbooked });
+        let evicted = before.keys.saturating_sub(keys);
+        if fits == 0 || unbooked > before.unbooked + evicted / 2 + heap.margin() {
+            self.fitting = None;
+            return false;
+        }
+        // A step leaves the limit above the keys, so that writes go on meanwhile.
+        (self.fitting, shortage.due) = (Some(fits.max(keys - keys / 6)), due);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use driftless_core::budget::Held;
+
+    use super::*;
+
+    /// Takes the MB of keys, of clients and of unbooked memory in each second, in a process of
+    /// 256 MB. Returns the MB of keys that may stay after each.
+    fn kept<const N: usize>(seconds: [[usize; 3]; N]) -> [Option<usize>; N] {
+        let (mut ceiling, mut now) = (Ceiling::default(), Instant(0));
+        seconds.map(|megabytes| {
+            let [keys, output, unbooked] = megabytes.map(|it| it << 20);
+            let booked = Held::default().with(Holder::Keys, keys).with(Holder::Output, output);
+            now = now.plus(PATIENCE);
+            ceiling.note(&Heap::new(256 << 20, keys + output + unbooked, booked), 96 << 20, now);
+            ceiling.fitting.map(|bytes| bytes >> 20)
+        })
+    }
+
+    #[test]
+    fn the_limit_falls_in_steps_and_rises_with_the_room() {
+        let seconds = [[180, 0, 50], [180, 0, 50], [150, 0, 46], [130, 0, 46], [130, 0, 30]];
+        assert_eq!(kept(seconds), [None, Some(150), Some(130), Some(130), Some(146)]);
+    }
+
+    #[test]
+    fn no_key_goes_for_clients_or_in_vain() {
+        assert_eq!(kept([[150, 70, 30]; 3]), [None; 3]);
+        assert_eq!(kept([[90, 0, 130]; 3]), [None; 3]);
+        assert_eq!(kept([[10, 0, 230]; 3]), [None; 3]);
+        let futile = [[180, 0, 50], [180, 0, 50], [150, 0, 80], [150, 0, 80]];
+        assert_eq!(kept(futile), [None, Some(150), None, None]);
+    }
+}
