@@ -541,8 +541,9 @@ pub(super) fn encode_write(
 ) {
     let ring = context.ring;
     // The sender of new options has seen the level rise, which may not be known here yet.
-    let has_risen =
-        spec.has_new_options(args, ring.level()) && context.may_rise_to(Level::RELEASE_0_3);
+    let has_risen = spec.has_new_options(args, ring.level())
+        && context.may_rise_to(Level::RELEASE_0_3)
+        || ring.level() < Level::RELEASE_0_3 && command::claims_idle(args);
     let spec = if has_risen { spec } else { spec.at(ring.level()) };
     if ring.level() >= Level::BOUNDED || command::multiplies(spec, args) && ring.is_fixed() {
         command::encode_bounded(spec, keyspace, args, context.config.limits.result_bytes, op);
