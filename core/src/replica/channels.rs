@@ -283,7 +283,7 @@ impl Replica {
     }
 
     /// The nodes that have subscribers at this leader, or have not said yet whether they do.
-    pub(crate) fn audience(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn subscribing_nodes(&self) -> BTreeSet<NodeId> {
         let Channels { term, nodes, subscribers, .. } = &self.channels;
         if self.raft.leading_term() != Some(*term) {
             return BTreeSet::new();

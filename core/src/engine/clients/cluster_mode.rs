@@ -57,7 +57,7 @@ impl Router {
             return false;
         }
         cold_path();
-        self.changed = true;
+        (self.changed, self.shard) = (true, None);
         match leader {
             Some(_) => self.vacant_since.remove(&partition),
             None => self.vacant_since.insert(partition, now),
@@ -144,11 +144,24 @@ impl Router {
         // It is right to read at a replica of the master, even if the read has to be forwarded.
         let reads = connection.read_only && (spec.has(flag::READONLY) || spec.id == WATCH);
         let leader = self.leader(id).filter(|leader| reads && *leader != context.config.node);
-        if leader.is_some_and(|leader| leader == Topology::new(self, context).shard()) {
+        if leader.is_some_and(|leader| leader == self.shard(context)) {
             return false;
         }
         // A replica may answer a stale read, so this may well be the right node.
         !connection.wants_notices() || !is_stale && self.notify_or_redirect(client, id, context)
+    }
+
+    /// [`Topology::shard`], which visits all partitions, as of the last heartbeat or new leader.
+    fn shard(&mut self, context: &Context<'_>) -> NodeId {
+        let now = context.now.mono;
+        if let Some((master, until)) = self.shard
+            && now < until
+        {
+            return master;
+        }
+        let master = Topology::new(self, context).shard();
+        self.shard = Some((master, now.plus(context.config.timing.heartbeat_every)));
+        master
     }
 
     /// The address of a node, whichever protocols it serves.

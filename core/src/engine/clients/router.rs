@@ -46,6 +46,8 @@ pub(in crate::engine) struct Router {
     pub(super) vacant_since: BTreeMap<PartitionId, Instant>,
     /// Whether a leader is new. Waiting commands have to ask again.
     pub(super) changed: bool,
+    /// The master of this node's shard, and until when that is assumed.
+    pub(super) shard: Option<(NodeId, Instant)>,
     pub(in crate::engine) notices: Notices,
     /// Where clients find the nodes.
     pub(in crate::engine) addresses: Vec<NodeAddress>,

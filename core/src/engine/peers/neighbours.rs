@@ -40,7 +40,8 @@ pub(in crate::engine) fn keep_contacts(partitions: &Partitions, context: &mut Co
     if !context.peers.large {
         return;
     }
-    let audience: BTreeSet<NodeId> = partitions.replicas().flat_map(Replica::audience).collect();
+    let audience: BTreeSet<NodeId> =
+        partitions.replicas().flat_map(Replica::subscribing_nodes).collect();
     let is_full = context.config.engine == FIRST && context.peers.rooms.full.is_some();
     for node in context.ring.nodes() {
         let is_owed = context.peers.owes_heartbeats(node, context.now.mono);
