@@ -46,7 +46,11 @@ impl Ledger {
     /// Reads that of a data directory, or begins one whose history reaches back to `from`.
     pub(super) fn open(path: &Path, from: WallTime) -> Self {
         let file = path.join(LEDGER);
-        let stored = fs::read(&file).ok().and_then(|it| serde_json::from_slice(&it).ok());
+        let parse = |bytes: Vec<u8>| {
+            let warn = |error: &_| tracing::warn!(%error, "{LEDGER} is damaged: begins a new one");
+            serde_json::from_slice(&bytes).inspect_err(warn).ok()
+        };
+        let stored = fs::read(&file).ok().and_then(parse);
         let new = Facts { unbroken_from_ms: from.0, is_unsaved: true, ..Facts::default() };
         let ledger = Self { facts: Mutex::new(stored.unwrap_or(new)), file: Some(file.into()) };
         ledger.save();
