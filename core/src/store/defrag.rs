@@ -1,7 +1,7 @@
 //! Defragmentation: moves the parts of a store into new allocations, a few in each step.
 //!
-//! An allocator cannot return a page while one value is left in it. But it fills one page after the
-//! other, so a pass that copies every value empties the sparse ones. No address is inspected.
+//! An allocator cannot return a page while one value is left in it. But if it fills its pages in a
+//! fixed order, a pass that copies every value empties the last ones. No address is inspected.
 //!
 //! **Invariant: a pass changes no key, cursor, digest or count of live bytes.** Every vector keeps
 //! its capacity, except that arenas lose their waste. Shared parts stay where they are.

@@ -166,6 +166,10 @@ mod fast {
 
     /// How long mimalloc waits before it returns freed memory, in milliseconds.
     const PURGE_DELAY: mi_option_t = 15;
+    /// How many partly used pages of one size a thread keeps. It fills these in turn, so values
+    /// that move would never leave one empty. All other pages are filled in a fixed order.
+    const PAGE_MAX_RECLAIM: mi_option_t = 41;
+    const KEPT_PAGES: c_long = 8;
     /// Longer than the thread of [`return_freed`] ever pauses.
     const HOUR: c_long = 3_600_000;
     /// The pause of that thread. Meanwhile, freed memory can be reused without page faults.
@@ -199,7 +203,10 @@ mod fast {
     /// Arranges that freed memory returns to the system. No other thread may run yet.
     pub(super) fn return_freed() -> io::Result<()> {
         // SAFETY: any number is valid, and no other thread runs.
-        unsafe { mi_option_set(PURGE_DELAY, HOUR) };
+        unsafe {
+            mi_option_set(PURGE_DELAY, HOUR);
+            mi_option_set(PAGE_MAX_RECLAIM, KEPT_PAGES);
+        }
         // SAFETY: all threads may call it at any time.
         let collect = || unsafe { mi_collect(true) };
         driftless::usage::describe_allocator(move || {

@@ -52,12 +52,13 @@ impl Ceiling {
         }
         let due = Some(now.plus(PATIENCE));
         let shortage = self.shortage.get_or_insert(Shortage { due, before: None });
-        if shortage.due.take_if(|due| *due <= now).is_none() {
+        if fits == 0 || shortage.due.take_if(|due| *due <= now).is_none() {
             return false;
         }
         let before = *shortage.before.get_or_insert(Lasting { keys, unbooked });
         let evicted = before.keys.saturating_sub(keys);
-        if fits == 0 || unbooked > before.unbooked + evicted / 2 + heap.margin() {
+        // Writes go on meanwhile, so only a large eviction shows its effect.
+        if evicted >= heap.reserve() / 2 && unbooked > before.unbooked + evicted / 4 * 3 {
             self.fitting = None;
             return false;
         }
@@ -97,7 +98,7 @@ mod tests {
         assert_eq!(kept([[150, 70, 30]; 3]), [None; 3]);
         assert_eq!(kept([[90, 0, 130]; 3]), [None; 3]);
         assert_eq!(kept([[10, 0, 230]; 3]), [None; 3]);
-        let futile = [[180, 0, 50], [180, 0, 50], [150, 0, 80], [150, 0, 80]];
-        assert_eq!(kept(futile), [None, Some(150), None, None]);
+        let futile = [[180, 0, 50], [180, 0, 50], [150, 0, 80], [125, 0, 105], [125, 0, 105]];
+        assert_eq!(kept(futile), [None, Some(150), Some(125), None, None]);
     }
 }

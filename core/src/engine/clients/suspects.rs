@@ -7,6 +7,7 @@
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use crate::budget::Holder;
 use crate::context::Context;
 use crate::engine::clients::memory::holding;
 use crate::session::Client;
@@ -18,6 +19,8 @@ const RETRY_AFTER: Span = Span::millis(500);
 const GROWTH_PART: usize = 16;
 /// All clients that are no suspects together weigh less than this part of the missed memory.
 const INNOCENT_PART: usize = 8;
+/// An allocator rounds the keys up by about this part.
+const ROUNDING_PART: usize = 8;
 /// The half-life of recent commands, while the books explain the heap.
 const HALF_LIFE: Span = Span::millis(10_000);
 
@@ -40,7 +43,8 @@ impl Suspects {
     /// Closes the heaviest ones, if that is due. Returns their number.
     pub(super) fn close(&mut self, context: &mut Context<'_>) -> u64 {
         let (heap, now) = (context.books.heap(), context.now.mono);
-        if !heap.is_critical() || heap.unbooked() <= heap.reserve() {
+        let explained = heap.reserve() + heap.booked.by(Holder::Keys) / ROUNDING_PART;
+        if !heap.is_critical() || heap.unbooked() <= explained {
             (self.floor, self.due) = Default::default();
             self.age(context);
             return 0;

@@ -112,7 +112,7 @@ impl Pool {
     }
 
     fn take(&mut self, chance: &mut Chance) -> Option<Stored> {
-        let at = (!self.keys.is_empty()).then(|| chance.index(self.keys.len()))?;
+        let at = (!self.keys.is_empty()).then(|| below(chance, self.keys.len()))?;
         self.bytes -= self.keys[at].len;
         Some(self.keys.swap_remove(at))
     }
@@ -145,13 +145,13 @@ impl Client {
             *writes += 1;
             let replaced = chance.chance(1, 3).then(|| passing.take(chance)).flatten();
             let (number, len) =
-                (replaced.map_or(*writes, |it| it.number), size - chance.index(size / 8));
+                (replaced.map_or(*writes, |it| it.number), size - below(chance, size / 8));
             pipeline.set(number, &value[..len]);
             let pool = if chance.chance(1, 12) { &mut *lasting } else { &mut *passing };
             pool.add(Stored { number, len });
         }
         for _ in 0..BATCH_WRITES.min(lasting.keys.len()) {
-            pipeline.strlen(lasting.keys[chance.index(lasting.keys.len())].number);
+            pipeline.strlen(lasting.keys[below(chance, lasting.keys.len())].number);
         }
         Ok(pipeline.exec(server)?)
     }
@@ -185,4 +185,8 @@ impl Client {
         }
         Ok(())
     }
+}
+
+fn below(chance: &mut Chance, end: usize) -> usize {
+    chance.up_to(end as u64 - 1) as usize
 }
