@@ -40,10 +40,10 @@ pub(crate) struct Route {
     pub(crate) partition: PartitionId,
     /// Whether it is a script that runs as a read.
     pub(crate) as_read: bool,
-    /// Whether it is a script that writes for the first time, or has left its partition before.
-    pub(crate) is_doubtful: bool,
     /// Whether that script may move to the partition of its first key.
     pub(crate) may_move: bool,
+    /// Whether its scripts may turn out to need other partitions.
+    pub(crate) may_leave: bool,
     /// Whether its scripts have reached a locked key.
     pub(crate) awaits_locks: bool,
     /// Whether a resharding has replaced its partition. No guard keeps its order there, so it runs
@@ -53,13 +53,8 @@ pub(crate) struct Route {
 
 impl Route {
     pub(crate) fn to(partition: PartitionId) -> Self {
-        let (as_read, is_doubtful, may_move) = (false, false, false);
-        Self { partition, as_read, is_doubtful, may_move, awaits_locks: false, is_gone: false }
-    }
-
-    /// Whether it is likely to be handed back, so that later commands wait in all partitions.
-    fn is_trial(self) -> bool {
-        self.as_read || self.is_doubtful
+        let (as_read, may_move, may_leave) = (false, false, false);
+        Self { partition, as_read, may_move, may_leave, awaits_locks: false, is_gone: false }
     }
 }
 
@@ -97,7 +92,10 @@ pub(crate) enum Form {
 #[derive(Debug, Default)]
 pub(crate) struct Keeping {
     /// The number of those without a reply, by partition.
-    open: BTreeMap<PartitionId, usize>,
+    open: Counts,
+    /// The same for those that may leave.
+    leaving: Counts,
+    /// The scripts that run as reads.
     trials: usize,
     handed_back: usize,
     /// The sequence number after that of the last command that a resharding has handed back.
@@ -112,11 +110,16 @@ impl Keeping {
     /// Whether some command may still be handed back.
     #[inline]
     pub(crate) fn is_open(&self) -> bool {
-        !self.open.is_empty()
+        !self.open.0.is_empty()
     }
 
     pub(crate) fn is_open_in(&self, partition: PartitionId) -> bool {
-        self.open.contains_key(&partition)
+        self.open.0.contains_key(&partition)
+    }
+
+    /// Whether a script that is open in another partition may come to use keys of this one.
+    pub(crate) fn may_leave_for(&self, partition: PartitionId) -> bool {
+        self.leaving.0.keys().any(|from| *from != partition)
     }
 
     /// Whether the next command of the client has to wait.
@@ -125,14 +128,41 @@ impl Keeping {
         self.trials + self.handed_back > 0
     }
 
+    /// A command is sent.
+    fn add(&mut self, kept: &Kept) {
+        self.open.add(kept.route.partition);
+        if kept.route.may_leave {
+            self.leaving.add(kept.route.partition);
+        }
+        self.trials += usize::from(kept.route.as_read);
+        self.bytes += kept.memory();
+    }
+
     /// A command has its reply.
     fn close(&mut self, kept: &Kept) {
-        let count = self.open.get_mut(&kept.route.partition).expect("it was counted");
+        self.open.remove(kept.route.partition);
+        if kept.route.may_leave {
+            self.leaving.remove(kept.route.partition);
+        }
+        self.trials -= usize::from(kept.route.as_read);
+    }
+}
+
+/// A number of commands for each partition that has any.
+#[derive(Debug, Default)]
+struct Counts(BTreeMap<PartitionId, usize>);
+
+impl Counts {
+    fn add(&mut self, partition: PartitionId) {
+        *self.0.entry(partition).or_default() += 1;
+    }
+
+    fn remove(&mut self, partition: PartitionId) {
+        let count = self.0.get_mut(&partition).expect("it was counted");
         *count -= 1;
         if *count == 0 {
-            self.open.remove(&kept.route.partition);
+            self.0.remove(&partition);
         }
-        self.trials -= usize::from(kept.route.is_trial());
     }
 }
 
@@ -174,9 +204,7 @@ impl Sessions {
     pub(crate) fn keep(&mut self, ticket: Ticket, kept: Kept) {
         self.room.take(kept.memory());
         let client = self.client_mut(ticket.client).expect("its command is open");
-        *client.keeping.open.entry(kept.route.partition).or_default() += 1;
-        client.keeping.trials += usize::from(kept.route.is_trial());
-        client.keeping.bytes += kept.memory();
+        client.keeping.add(&kept);
         let state = &mut client.slots[(ticket.sequence - client.first) as usize].state;
         *state = State::Kept(Box::new(kept), matches!(state, State::Caught));
     }

@@ -9,6 +9,7 @@
 //! * `clock`: the time that a run sees. `publish`: its messages.
 //! * `read`, `write`: a run as a read, or as an operation of the log. Both may span turns.
 //! * `across`: a run at the coordinator, on the keys of several partitions.
+//! * `confined`: the scripts that never need that.
 //!
 //! **Invariant: a run depends on the store, the arguments, the stamp and the version alone.** Even
 //! its count of steps does, so a script that passes a limit does so on all replicas.
@@ -17,6 +18,7 @@ mod across;
 mod call_log;
 mod calls;
 mod clock;
+mod confined;
 mod constant;
 mod envelope;
 pub(super) mod functions;
@@ -37,6 +39,7 @@ use core::cell::Cell;
 
 pub(super) use across::{ScriptAcross, Yield, export_texts};
 pub(crate) use clock::Micros;
+pub(crate) use confined::is_confined;
 pub(crate) use envelope::{Envelope, Retry};
 pub(crate) use interpreter::Interpreter;
 pub(crate) use publish::Publication;

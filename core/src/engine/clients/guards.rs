@@ -3,6 +3,9 @@
 //! **Invariant: while a command may be handed back, each later one of its client for that partition
 //! carries its guard, or waits.** A command that may park waits too, since the coordinator would
 //! wait behind it.
+//!
+//! **Invariant: while a script may leave its partition, later commands for other partitions wait.**
+//! No guard reaches them there, and the script may yet use their keys.
 
 use alloc::vec::Vec;
 
@@ -83,16 +86,21 @@ fn way_of(command: &Offered<'_>, scripts: &Scripts, context: &Context<'_>) -> Wa
     let client = context.sessions.client(command.client).expect("it has just asked");
     let usual_if = |may| if may { Way::Usual } else { Way::Wait };
     let is_fresh = context.now.mono.since(client.keeping.script_at) < LONGEST_CHAIN;
+    let is_free = |home| !client.keeping.may_leave_for(home);
     let home = match spec.scope {
         Scope::Connection => return usual_if(HARMLESS.contains(&spec.name)),
-        _ if command.eventual.is_some() => return usual_if(spec.is_plain),
-        _ if spec.runs_script() => return usual_if(scripts.writes_at_home(command, context)),
+        _ if command.eventual.is_some() => {
+            return usual_if(spec.is_plain && command.home.is_some_and(is_free));
+        }
+        _ if spec.runs_script() => {
+            return usual_if(scripts.home_of_write(command, context).is_some_and(is_free));
+        }
         Scope::Exec => {
             let own = client.connection.transaction.as_deref();
             return usual_if(own.is_some_and(|it| {
                 (is_fresh || it.has_script)
                     && it.others.is_empty()
-                    && it.partition.is_some()
+                    && it.partition.is_some_and(is_free)
                     && !transaction::crosses(it, client, scripts, context)
             }));
         }
@@ -100,7 +108,7 @@ fn way_of(command: &Offered<'_>, scripts: &Scripts, context: &Context<'_>) -> Wa
         _ if spec.has(BLOCKING) || spec.id == WATCH || !command::may_join(spec) => None,
         _ => partition_of(spec, args, keyspace, context.partitioning).ok().flatten(),
     };
-    match home {
+    match home.filter(|home| is_free(*home)) {
         Some(home) if !client.keeping.is_open_in(home) => Way::Usual,
         Some(home) if is_fresh && may_wrap(command, client, context) => Way::Wrapped(home),
         _ => Way::Wait,
@@ -172,6 +180,7 @@ impl Clients {
         let broken = broken.max(client.keeping.generation);
         self.guards.generation = self.guards.generation.max(broken + 1);
         let Kept { spec, keyspace, proto, agreed, words, route } = kept;
+        debug_assert!(route.may_leave || retry != Retry::Across, "a confined script has left");
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
         let args = match &words {
             Words::Command(words) => buffer.decode(words).expect("it was encoded here"),

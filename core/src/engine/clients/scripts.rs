@@ -81,14 +81,18 @@ impl Hashed {
 }
 
 impl Scripts {
-    /// Whether a script goes to the partition of its keys as a write.
-    pub(super) fn writes_at_home(&self, command: &Offered<'_>, context: &Context<'_>) -> bool {
-        let Offered { spec, args, keyspace, .. } = *command;
-        let home = partition_of(spec, args, keyspace, context.partitioning);
-        home.is_ok_and(|home| home.or(context.partitioning.whole(keyspace)).is_some())
-            && writes(spec)
-            && self.learned.writes(args)
-            && !self.learned.roams((spec, keyspace, args), context)
+    /// The partition of a script's keys, if it goes there as a write.
+    pub(super) fn home_of_write(
+        &self,
+        &Offered { spec, args, keyspace, .. }: &Offered<'_>,
+        context: &Context<'_>,
+    ) -> Option<PartitionId> {
+        let home = partition_of(spec, args, keyspace, context.partitioning).ok()?;
+        home.or(context.partitioning.whole(keyspace)).filter(|_| {
+            writes(spec)
+                && self.learned.writes(args)
+                && !self.learned.roams((spec, keyspace, args), context)
+        })
     }
 }
 
@@ -119,8 +123,7 @@ impl Clients {
         };
         let (may_move, first) = (home.is_none(), partitioning.first());
         let as_read = may_move || !writes(spec) || !learned.writes(args);
-        let is_doubtful = learned.has_roamed((spec, keyspace, args), context);
-        let route = Route { as_read, is_doubtful, may_move, ..Route::to(home.unwrap_or(first)) };
+        let route = Route { as_read, may_move, ..Route::to(home.unwrap_or(first)) };
         self.send_script(asked, route, partitions, context);
     }
 
@@ -137,9 +140,7 @@ impl Clients {
             Retry::At(partition) => Route { partition, may_move: false, ..route },
             Retry::AsWrite => {
                 self.scripts.learned.note_write(args, context);
-                // Its trial has not shown where it writes.
-                let is_doubtful = may_leave(asked.ticket.client, context);
-                Route { may_move: false, as_read: false, is_doubtful, ..route }
+                Route { may_move: false, as_read: false, ..route }
             }
             Retry::Locked => Route { awaits_locks: true, ..route },
             Retry::Across => {
@@ -171,7 +172,7 @@ impl Clients {
     fn send_script(
         &mut self,
         asked: &Asked<'_>,
-        route: Route,
+        mut route: Route,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
@@ -186,6 +187,9 @@ impl Clients {
         let envelope =
             envelope(&self.users, ticket.client, (route, guard), (sha, is_trial), context);
         if route.as_read || guard.is_some() {
+            route.may_leave = may_leave(ticket.client, context)
+                && (route.as_read
+                    || !self.scripts.learned.is_confined(spec, args, partitions, context));
             guards::keep(asked, guards::words_of(args), route, context);
         }
         let read_only = is_trial.then(|| [spec.name, "_ro"].concat());

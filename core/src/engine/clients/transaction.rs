@@ -27,7 +27,7 @@ use crate::engine::clients::parked::blocking::put_nothing;
 use crate::engine::clients::parked::exec::join_others;
 use crate::engine::clients::parked::spanning;
 use crate::engine::clients::router::{CROSS_SLOT, homes_of, partition_of};
-use crate::engine::clients::scripts::Scripts;
+use crate::engine::clients::scripts::{Scripts, may_leave};
 use crate::engine::clients::{Asked, Clients, guards};
 use crate::engine::partitions::Partitions;
 use crate::eventual::uses_keys;
@@ -159,14 +159,7 @@ impl Clients {
             transaction.open = false;
             connection(ticket, context).transaction = Some(transaction);
         }
-        let (learned, mut route) = (&self.scripts.learned, Route::to(home));
-        if has_script {
-            commands.each(|spec, keyspace, args| {
-                route.is_doubtful |=
-                    spec.runs_script() && learned.has_roamed((spec, keyspace, args), context);
-            });
-        }
-        let route = (!is_across).then_some(route);
+        let route = (!is_across).then_some(Route::to(home));
         self.send_transaction(asked, (commands, has_script), route, partitions, context);
     }
 
@@ -180,7 +173,7 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let (ticket, id) = (asked.ticket, asked.ticket.client);
-        let Some(route) = route else {
+        let Some(mut route) = route else {
             if has_script {
                 self.parked.waits.await_everywhere(ticket, context);
                 self.add_envelopes(&mut commands, id, (None, None), context);
@@ -194,6 +187,12 @@ impl Clients {
         let guard = needs_guard.then(|| self.guards.next((id, route), is_eager, context)).flatten();
         if has_others {
             context.sessions.park(ticket, Parked::Exec);
+        }
+        if is_eager && may_leave(id, context) {
+            commands.each(|spec, _, args| {
+                route.may_leave |= spec.runs_script()
+                    && !self.scripts.learned.is_confined(spec, args, partitions, context);
+            });
         }
         if guard.is_some() {
             guards::keep(asked, Words::Transaction(commands.clone()), route, context);

@@ -2,9 +2,7 @@
 //! serial order, whichever partitions hold the keys. A request comes after each one that was
 //! answered before it was sent, and a refused one has no effect.
 //!
-//! Two pipelined requests keep their order if they share a key, or if one spans partitions. A
-//! script with undeclared keys holds back only the requests that span partitions or use its
-//! declared key.
+//! Two pipelined requests keep their order if they share a key, or if one spans partitions.
 //!
 //! An EXEC gets nil only after a resharding, or a write that names a watched key.
 //!
@@ -69,7 +67,7 @@ struct Request {
     reply: Option<Vec<Numbers>>,
     /// Whether it has certainly run as a transaction across partitions.
     spans: bool,
-    /// The only key that it declares, if it is a script with undeclared keys.
+    /// The only key that it declares, if it is a script that may have ended before its other keys.
     declared: Option<usize>,
 }
 
@@ -181,6 +179,7 @@ impl StrictlySerializable {
         let names: Vec<_> = request.keys().map(|key| step::name(family, key)).collect();
         // BLPOP may be an ordinary pop of its first key.
         request.spans = !blocks && !is_cut && are_apart(&names);
+        request.declared.take_if(|_| !is_cut);
         (request.reply, request.ended) = (Some(replies), at);
         Ok(true)
     }
@@ -267,7 +266,8 @@ impl Request {
         self.steps.iter().flat_map(|step| step.keys())
     }
 
-    fn declared_keys(&self) -> impl Iterator<Item = usize> {
+    /// The keys that it has declared or certainly reached.
+    fn sure_keys(&self) -> impl Iterator<Item = usize> {
         self.keys().filter(|key| self.declared.is_none_or(|only| only == *key))
     }
 
@@ -282,12 +282,10 @@ impl Request {
 
     /// Whether a request that was sent later must wait for this one, even without its reply.
     fn holds_back(&self, later: &Self) -> bool {
-        let is_later = |key| later.declared_keys().any(|other| key == other);
+        let is_later = |key| later.sure_keys().any(|other| key == other);
         self.connection == later.connection
             && self.form != Form::Backup
-            && (self.spans && self.declared.is_none()
-                || later.spans
-                || self.declared_keys().any(is_later))
+            && (self.spans || later.spans || self.keys().any(is_later))
     }
 
     fn show(&self, family: usize) -> String {
