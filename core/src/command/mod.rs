@@ -38,6 +38,7 @@ mod inspect;
 mod key_range;
 mod keys;
 mod keyspaces;
+mod likeness;
 mod lists;
 mod long;
 mod merge;
@@ -101,6 +102,7 @@ pub(crate) use key_range::{KEYRANGE, KEYRANGE_STEP, RangeQuery};
 pub(crate) use keyspaces::{
     MOVE, MOVE_APART, SWAP_APART, SWAPDB, crosses_keyspaces, keyspaces_of, swaps_apart,
 };
+pub(crate) use likeness::Likeness;
 pub(crate) use long::{Identity, can_run_later, unnamed_keys};
 pub use long::{LongCommand, LongResult, keys_of};
 pub use merge::merge;
@@ -127,7 +129,7 @@ pub(crate) use scripts::{
     Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Retry,
     ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts, steps_of_turn,
 };
-pub(crate) use scripts::{FUNCTION_VIA, has_script, is_confined, via_node};
+pub(crate) use scripts::{FUNCTION_VIA, ITEMS_OF_CALLS, has_script, is_confined, via_node};
 pub use sort::{patterns, strays};
 pub(crate) use spanning::{Spanning, Stage, each_reply, may_span};
 pub use spec::Spec;

@@ -57,6 +57,11 @@ impl Receiver {
         (attempt, place) < ((self.life, self.attempt), self.next)
     }
 
+    /// Whether this is the latest attempt, and has not ended.
+    pub(crate) fn is_taking(&self, attempt: (Life, u64)) -> bool {
+        attempt == (self.life, self.attempt) && !self.refused
+    }
+
     pub(crate) fn take(&mut self, id: u64) {
         self.next += 1;
         self.taken = id + 1;

@@ -194,6 +194,7 @@ impl Replica {
         while !self.long_commands.has_write() {
             let body = shared.unwrap_or(&parts);
             let position = Position { index, place: place.number };
+            self.backlog.reach(position, context);
             prefetch(place.number, &body[place.start..], &self.store);
             if !self.look_up_beside(&mut answer, position, (&body[place.start..], now), context) {
                 self.applying.place = Some(place);
@@ -223,6 +224,7 @@ impl Replica {
             let how = (applying, known.is_some());
             match self.apply_operation(bytes, how, (&mut reply, receivers), outbox, context) {
                 Applied::Whole(expired) => {
+                    self.backlog.note_visited(context.visited.get() - before);
                     context.visited.update(|visited| before + (visited - before) * weight);
                     context.counts.expired += u64::from(expired) * leads;
                     self.name_author(waiter.origin, version, context);
@@ -299,10 +301,10 @@ impl Replica {
         self.applying.note_sizes(place);
         self.applying.twin = Twin::default();
         let (bytes, items) = (place.start - from.0.start, context.visited.get() - from.1);
-        self.note_work(items.saturating_sub(bytes / ITEM_BYTES));
+        self.snapshot.replay_items += items.saturating_sub(bytes / ITEM_BYTES) as u64;
     }
 
-    /// Writes have visited items, beyond what their bytes in the log suggest.
+    /// A write that takes more than a turn has visited items.
     #[inline]
     pub(super) fn note_work(&mut self, items: usize) {
         self.snapshot.replay_items += items as u64;

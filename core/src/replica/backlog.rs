@@ -2,38 +2,59 @@
 //!
 //! A log is applied in order, so a small write waits for all writes before it. Bytes limit the work
 //! of most of them. But a short command that [rereads](Spec::rereads) large values can cost
-//! milliseconds, again and again. Its cost shows only when it runs. So the leader expects the mean
-//! cost of the latest ones, and starts slowly, as TCP does. Writes without room wait in the outbox
-//! of their node, where clients take turns.
+//! milliseconds, again and again, and a script even seconds. That shows only when it runs. So the
+//! leader measures each such write, and makes a [`Forecast`] for the next ones. Writes without room
+//! wait in the outbox of their node, where clients take turns.
 //!
-//! **Invariant: the unapplied writes of a node are expected to visit at most [`budget`] items, plus
-//! those of one write.**
+//! **Invariant: the unapplied writes of a node are expected to take at most [`BUDGET`], plus the
+//! time of one write.**
+
+mod forecast;
 
 use alloc::collections::{BTreeMap, VecDeque};
 
-use crate::command::Spec;
+use crate::command::{Likeness, Spec};
 use crate::config::Flaw;
-use crate::context::Context;
+use crate::context::{Context, Request};
 use crate::ids::{Index, NodeId};
+use crate::replica::reads::Position;
+use crate::store::Store;
 use crate::time::{Instant, Span};
+use forecast::Forecast;
 
-/// The writes that a node may have in the log before their cost is known.
-const FIRST_WRITES: usize = 32;
-/// The mean is that of about this many writes.
-const MEAN_OF: usize = 16;
-/// How long cheap writes predict that the next ones are cheap.
-const PREDICTS: Span = Span::millis(1_000);
+/// The work that one node may queue in a log.
+const BUDGET: Span = Span::millis(64);
+/// Time stands still within a turn. There, [`crate::config::Limits::steps`] items count as this.
+const TIME_OF_STEPS: Span = Span::millis(4);
+/// An empty backlog keeps room for this many writes.
+const KEPT_WRITES: usize = 256;
 
 /// The writes that reread values, from when a leader takes them until it has applied them.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    /// Their entries, by the node of their clients.
-    open: BTreeMap<NodeId, VecDeque<Index>>,
-    /// The items that the log has visited since one of them was last applied.
+    /// In the order of the log.
+    writes: VecDeque<Write>,
+    /// Their expected time, by the node of their clients.
+    expected: BTreeMap<NodeId, Span>,
+    running: Running,
+    forecast: Forecast,
+}
+
+#[derive(Debug)]
+struct Write {
+    position: Position,
+    node: NodeId,
+    likeness: Likeness,
+    expected: Span,
+}
+
+/// The operation that is being applied.
+#[derive(Debug, Default)]
+struct Running {
+    position: Option<Position>,
     visited: usize,
-    /// The items that the latest ones have visited on average, and until when that counts.
-    mean: usize,
-    known_until: Instant,
+    /// When it began, if it takes more than a turn.
+    since: Option<Instant>,
 }
 
 impl Backlog {
@@ -45,56 +66,68 @@ impl Backlog {
 
     #[inline(never)]
     fn has_room_for_one(&self, node: NodeId, context: &Context<'_>) -> bool {
-        let open = self.open.get(&node).map_or(0, VecDeque::len);
-        open.saturating_mul(self.expected(context)) < budget(context)
+        self.expected.get(&node).is_none_or(|expected| *expected < BUDGET)
             || Flaw::CostlyWritesFillTheLog.active(context.flaw)
     }
 
-    /// The items that the next write will probably visit.
-    fn expected(&self, context: &Context<'_>) -> usize {
-        let is_known = context.now.mono < self.known_until;
-        if is_known { self.mean } else { self.mean.max(budget(context) / FIRST_WRITES) }
+    /// A write has joined the log.
+    #[inline(never)]
+    pub(super) fn add(
+        &mut self,
+        write: &Request<'_>,
+        position: Position,
+        store: &Store,
+        context: &Context<'_>,
+    ) {
+        let node = write.forwarded.map_or(context.config.node, |forwarded| forwarded.node);
+        let likeness = Likeness::of(&write.command(), store);
+        let expected = self.forecast.begin(likeness, context.now.mono);
+        self.expected.entry(node).or_default().0 += expected.0;
+        self.writes.push_back(Write { position, node, likeness, expected });
     }
 
-    /// A write of a node will be applied with the entry at `index`.
-    pub(super) fn add(&mut self, node: NodeId, index: Index) {
-        if self.open.is_empty() {
-            self.visited = 0;
+    /// The batch that was to become the entry `from` becomes several, the last at `to`.
+    pub(super) fn move_writes(&mut self, from: Index, to: Index) {
+        for write in self.writes.iter_mut().rev().take_while(|it| it.position.index == from) {
+            write.position.index = to;
         }
-        self.open.entry(node).or_default().push_back(index);
     }
 
+    /// The running operation has visited more items.
     #[inline]
     pub(super) fn note_visited(&mut self, items: usize) {
-        self.visited = self.visited.saturating_add(items);
+        self.running.visited = self.running.visited.saturating_add(items);
     }
 
-    /// The log is applied up to an index.
+    /// It goes on after this turn, so the clock can measure it.
+    pub(super) fn note_long(&mut self, now: Instant) {
+        self.running.since.get_or_insert(now);
+    }
+
+    /// All operations before a position are applied.
     #[inline]
-    pub(super) fn settle(&mut self, applied: Index, context: &Context<'_>) {
-        if !self.open.is_empty() {
-            self.measure(applied, context);
+    pub(super) fn reach(&mut self, position: Position, context: &Context<'_>) {
+        if !self.writes.is_empty() && self.running.position < Some(position) {
+            self.measure(position, context);
         }
     }
 
-    fn measure(&mut self, applied: Index, context: &Context<'_>) {
-        let mut done = 0;
-        self.open.retain(|_, entries| {
-            done += entries.drain(..entries.partition_point(|index| *index <= applied)).len();
-            !entries.is_empty()
-        });
-        if done == 0 {
-            return;
+    #[inline(never)]
+    fn measure(&mut self, reached: Position, context: &Context<'_>) {
+        let (Running { position, visited, since }, now) =
+            (core::mem::take(&mut self.running), context.now.mono);
+        self.running.position = Some(reached);
+        while let Some(write) = self.writes.pop_front_if(|write| write.position < reached) {
+            let steps = context.config.limits.steps.max(1) as u64;
+            let counted = Span(TIME_OF_STEPS.0.saturating_mul(visited as u64) / steps);
+            let took = counted.max(now.since(since.unwrap_or(now)));
+            // Another entry may have taken its place.
+            let took = if position == Some(write.position) { took } else { write.expected };
+            self.forecast.end(write.likeness, took, now);
+            self.expected.get_mut(&write.node).expect("it was counted").0 -= write.expected.0;
         }
-        // One very costly write among cheap ones must not slow those down for long.
-        let each = (core::mem::take(&mut self.visited) / done).min(budget(context));
-        let weight = done.min(MEAN_OF);
-        let sum = self.expected(context) * (MEAN_OF - weight) + each * weight;
-        (self.mean, self.known_until) = (sum / MEAN_OF, context.now.mono.plus(PREDICTS));
+        if self.writes.is_empty() {
+            self.writes.shrink_to(KEPT_WRITES);
+        }
     }
-}
-
-/// The work that one node may queue in a log: some tens of milliseconds.
-fn budget(context: &Context<'_>) -> usize {
-    context.config.limits.steps.saturating_mul(16).min(usize::MAX / MEAN_OF)
 }

@@ -121,6 +121,15 @@ impl Held {
         command
     }
 
+    fn remove_all(&mut self, sender: Sender) -> VecDeque<StoredRequest> {
+        let all = core::mem::take(&mut self.commands).into_iter();
+        let (own, others): (VecDeque<_>, _) = all.partition(|it| Sender::of(it.origin) == sender);
+        self.commands = others;
+        self.senders.remove(&sender);
+        self.bytes -= own.iter().map(|command| command.args.len()).sum::<usize>();
+        own
+    }
+
     /// A command has come from a node. If it is one that was returned, says when it first came.
     fn welcome(&mut self, sender: Sender) -> Option<Instant> {
         let Sender::Node(node) = sender else { return None };
@@ -291,7 +300,7 @@ impl Replica {
 
     /// Takes the commands that have to wait no longer, in order.
     #[inline]
-    pub(super) fn release_held(&mut self, context: &mut Context<'_>) {
+    pub(super) fn release_held(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         if !self.blocked.claims.take_ended() && self.held.is_idle() {
             return;
         }
@@ -303,6 +312,11 @@ impl Replica {
             if self.must_wait(&first.request(&mut buffer), first.since, is_first, context) {
                 return;
             }
+            let node = first.forwarded.map_or(context.config.node, |forwarded| forwarded.node);
+            if !self.backlog.has_room(node, first.spec, context) && self.send_back(outbox, context)
+            {
+                continue;
+            }
             let command = self.held.remove(0);
             if writes(command.spec) {
                 self.accept_write(&command.request(&mut buffer), context);
@@ -310,6 +324,24 @@ impl Replica {
                 self.accept_read(&command.request(&mut buffer), context);
             }
         }
+    }
+
+    /// The log has no room for the first command, a costly write. Returns the commands of its
+    /// sender to their outbox, where clients take turns. Fails if their attempt has ended already.
+    fn send_back(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) -> bool {
+        let (origin, mut buffer) = (self.held.commands[0].origin, ArgsBuffer::default());
+        let Origin::Peer { node, life, attempt, .. } = origin else {
+            for command in self.held.remove_all(Sender::of(origin)) {
+                outbox.accept(self.id, &command.request(&mut buffer), context);
+            }
+            return true;
+        };
+        let receiver = self.receivers.get_mut(&node).filter(|it| it.is_taking((life, attempt)));
+        let Some(receiver) = receiver else { return false };
+        receiver.refuse();
+        self.held.drop_from(0);
+        context.not_taken(self.id, origin, Fate::Busy, self.raft.term(), self.raft.leader());
+        true
     }
 
     fn may_release(&self) -> bool {

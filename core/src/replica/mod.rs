@@ -355,10 +355,10 @@ impl Replica {
         if self.participant.is_active {
             participant::unlock(self, context);
         }
-        self.release_held(context);
+        self.release_held(outbox, context);
         outbox.flush_into(self, context);
         if self.participant.is_active {
-            participant::lock(self, context);
+            participant::lock(self, outbox, context);
         }
         self.renew_lease(context);
         self.propose_batch(context);
@@ -366,7 +366,10 @@ impl Replica {
         self.raft.advance_commit(&mut context.raft());
         self.apply(outbox, context);
         self.report_flush(context);
-        self.backlog.settle(self.applied, context);
+        self.backlog.reach(reads::Position::after(self.applied), context);
+        if self.long_commands.has_write() || self.scripts.has_write() {
+            self.backlog.note_long(context.now.mono);
+        }
         if outbox.awaits_own_log() {
             // With all entries applied, the time of the log may have jumped.
             self.note_offset(context);

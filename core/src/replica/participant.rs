@@ -4,7 +4,8 @@
 //! **Invariant: [`Participant::locks`] covers the keys that are locked at the end of the log.** So
 //! the leader can hold back exactly the commands that its replicas would refuse.
 //!
-//! **Invariant: whatever has waited for one batch enters the log before the locks of the next.**
+//! **Invariant: whatever has waited for one batch enters the log before the locks of the next**,
+//! as far as the [backlog](super::backlog) has room.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -16,8 +17,8 @@ use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Kind};
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
 use crate::message::{Fate, Finding, Order, Query, Question, Report};
-use crate::replica::Replica;
 use crate::replica::drafting::Drafting;
+use crate::replica::{Outbox, Replica};
 use crate::resp::Proto;
 use crate::store::LockSet;
 use crate::time::{Instant, Span};
@@ -243,7 +244,7 @@ pub(super) fn unlock(replica: &mut Replica, context: &mut Context<'_>) {
 }
 
 /// After the held commands: proposes the locks of the next batch, if it has come.
-pub(super) fn lock(replica: &mut Replica, context: &mut Context<'_>) {
+pub(super) fn lock(replica: &mut Replica, outbox: &mut Outbox, context: &mut Context<'_>) {
     let Participant { locked: None, round: Some(round), proposed, .. } = &replica.participant
     else {
         return;
@@ -258,7 +259,7 @@ pub(super) fn lock(replica: &mut Replica, context: &mut Context<'_>) {
     }
     // None of these may happen under locks, and there may be no other gap for a long time.
     let keys = round.locks.clone();
-    replica.release_held(context);
+    replica.release_held(outbox, context);
     replica.follow_reshard(context);
     replica.follow_closing(context);
     replica.note_offset(context);

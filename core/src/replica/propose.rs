@@ -15,6 +15,7 @@ use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::backlog::Backlog;
 use crate::replica::expiry::{MOST_OPERATIONS, Progress};
+use crate::replica::reads::Position;
 use crate::replica::retention::Retention;
 use crate::replica::{Replica, Waiter, participant, recall};
 use crate::resp::{Args, Proto};
@@ -172,8 +173,8 @@ impl Replica {
         entry::finish_operation(entry, start);
         self.note_touched(spec, args, context.config.bug);
         if spec.rereads {
-            let node = request.forwarded.map_or(context.config.node, |forwarded| forwarded.node);
-            self.backlog.add(node, self.batch_index());
+            let position = Position { index: self.batch_index(), place: self.batch.len() as u32 };
+            self.backlog.add(request, position, &self.store, context);
         }
         if self.eviction.tracks_accesses() {
             self.note_accesses(request, context);
@@ -453,6 +454,7 @@ impl Replica {
         self.touched.move_writes(first, index);
         self.reads.move_reads(first, index);
         self.blocked.move_writes(first, index);
+        self.backlog.move_writes(first, index);
     }
 
     fn propose_part(&mut self, most: usize, context: &mut Context<'_>) {

@@ -14,8 +14,8 @@ use core::hint::cold_path;
 
 use crate::budget::Holder;
 use crate::command::{
-    self, Applied, Applying, CommandId, Effects, Micros, NOT_BUSY, Outcome, Queued, Reading,
-    ScriptRead, ScriptWrite, UNKILLABLE,
+    self, Applied, Applying, CommandId, Effects, ITEMS_OF_CALLS, Micros, NOT_BUSY, Outcome, Queued,
+    Reading, ScriptRead, ScriptWrite, UNKILLABLE,
 };
 use crate::config::{Size, planted};
 use crate::context::{Context, Request};
@@ -50,6 +50,12 @@ impl Scripts {
     #[inline]
     pub(super) fn holds_store(&self) -> bool {
         self.running.is_some()
+    }
+
+    /// Whether a script of the log waits for its next steps.
+    #[inline]
+    pub(super) fn has_write(&self) -> bool {
+        self.write.is_unfinished()
     }
 
     /// Whether a read waits for its next steps.
@@ -93,7 +99,8 @@ impl Replica {
         reply: &mut Bounded<'_>,
         context: &mut Context<'_>,
     ) -> Applied {
-        if !self.admits_script(self.scripts.write.is_unfinished(), context) {
+        let (was_paused, before) = (self.scripts.has_write(), applying.visited.get());
+        if !self.admits_script(was_paused, context) {
             return Applied::Later;
         }
         context.interpreter.calls.is_muted = !proposed;
@@ -104,9 +111,15 @@ impl Replica {
         context.interpreter.calls.is_muted = false;
         self.note_heap(self.scripts.write.heap(), context);
         if self.scripts.write.is_unfinished() {
-            self.note_work(applying.steps);
+            self.snapshot.replay_items += applying.steps as u64;
+            self.backlog.note_visited(applying.steps.saturating_mul(ITEMS_OF_CALLS));
         }
         let Some(Effects { changed, mut published }) = effects else { return Applied::Later };
+        self.backlog.note_visited((applying.visited.get() - before).saturating_mul(ITEMS_OF_CALLS));
+        if was_paused && self.scripts.has_reads() {
+            // Ends the turn. A read could never begin if each turn ended within a script.
+            applying.visited.update(|visited| visited.saturating_add(applying.steps));
+        }
         let index = index_of(applying.version);
         if !planted!(ScriptWakesNobody, context.config.bug) {
             for name in &changed {

@@ -48,7 +48,7 @@ use crate::time::WallTime;
 
 /// Steps that a call counts by itself, and for each item that it visits or key that it saves.
 const CALL_STEPS: u64 = 100;
-const ITEM_STEPS: u64 = 20;
+pub(super) const ITEM_STEPS: u64 = 20;
 /// Bytes of its arguments and its answer that count as a step.
 const STEP_BYTES: usize = 8;
 /// A read of up to this many items counts only its answer.

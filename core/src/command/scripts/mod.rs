@@ -182,6 +182,8 @@ pub(crate) fn read_without_scripts(spec: &'static Spec, args: &Args<'_>, reply: 
 
 /// The steps of Lua that take as long as a write takes for one item.
 const STEPS_AN_ITEM: u64 = 400;
+/// The items that the calls of a script can visit within those steps.
+pub(crate) const ITEMS_OF_CALLS: usize = (STEPS_AN_ITEM / calls::ITEM_STEPS) as usize;
 
 /// The steps that a script takes in one turn, if the writes of a turn may visit this many items.
 pub(crate) fn steps_of_turn(items: usize) -> u64 {

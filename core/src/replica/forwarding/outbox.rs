@@ -3,6 +3,7 @@
 mod own_replica;
 mod probe;
 mod replies;
+mod turns;
 
 use alloc::vec::Vec;
 
@@ -47,6 +48,7 @@ pub(crate) struct Outbox {
     quiet_rounds: u32,
     probes: Probes,
     answer_budget: AnswerBudget,
+    window: turns::Window,
     /// The leader that other nodes have named, if this node holds no replica.
     hint: Option<(NodeId, Term)>,
     /// The replica to ask next if there is no such hint.
@@ -75,6 +77,7 @@ impl Default for Outbox {
             quiet_rounds: 0,
             probes: Probes::default(),
             answer_budget: AnswerBudget::new(FIRST_ANSWERS, 1),
+            window: turns::Window::default(),
             hint: None,
             ask: 0,
             pause_until: None,
@@ -233,7 +236,8 @@ impl Outbox {
     fn has_room(&mut self, context: &Context<'_>) -> bool {
         let budget = context.config.limits.forwarded_bytes;
         let (flying, answers) = (self.queue.unpaced(), self.answer_budget);
-        (answers.fits(flying, 0, budget) && !self.queue.awaits_long_write(context))
+        let waits = self.queue.awaits_long_write(context) || self.window.holds(&self.queue);
+        (answers.fits(flying, 0, budget) && !waits)
             || (answers.fits(flying.saturating_sub(1), 0, budget) && self.queue.is_woken_next())
     }
 
@@ -446,20 +450,6 @@ impl Outbox {
             }
         }
         true
-    }
-
-    /// The leader is busy. Returns whether other commands come first now.
-    fn reorder(&mut self, context: &Context<'_>) -> bool {
-        let is_costly = self.queue.peek().is_some_and(|(next, _)| next.spec.rereads);
-        let has_turns = is_costly && self.queue.has_numbered_write() && self.await_backlog(context);
-        self.queue.advance_woken() || has_turns
-    }
-
-    /// The next write waits for the [backlog](crate::replica::backlog) of a working leader. Returns
-    /// whether other commands come first now.
-    fn await_backlog(&mut self, context: &Context<'_>) -> bool {
-        self.patient_until = context.now.mono.plus(context.config.timing.patience);
-        self.queue.give_turns(context.now.mono)
     }
 
     /// The attempt has ended early: goes on with a newer leader, or with the same node after a

@@ -100,6 +100,7 @@ impl Outbox {
         let (oldest, length) = (self.queue.first(), self.queue.weight(id, length, context));
         let origin = self.queue.finish(id)?;
         self.alone = false;
+        self.window.widen(&self.queue);
         if self.queue.first() != oldest {
             self.heard(context);
             let timing = &context.config.timing;
