@@ -224,8 +224,7 @@ impl Replica {
             let how = (applying, known.is_some());
             match self.apply_operation(bytes, how, (&mut reply, receivers), outbox, context) {
                 Applied::Whole(expired) => {
-                    self.backlog.note_visited(context.visited.get() - before);
-                    context.visited.update(|visited| before + (visited - before) * weight);
+                    self.count_items(before, weight, context);
                     context.counts.expired += u64::from(expired) * leads;
                     self.name_author(waiter.origin, version, context);
                     self.answer_write(receivers, (&answer, version), outbox, context);
@@ -293,6 +292,14 @@ impl Replica {
             None if self.is_within_entry() => Position::after(self.applied.next()),
             None => Position::after(self.applied),
         }
+    }
+
+    /// An operation has visited the items since `before`. The turn counts each `weight` times.
+    #[inline(always)]
+    fn count_items(&mut self, before: usize, weight: usize, context: &Context<'_>) {
+        let items = context.visited.get() - before;
+        self.backlog.note_visited(items);
+        context.visited.set(before + items * weight);
     }
 
     /// Operations are applied up to `place`. `from`: their first place, and the items before them.

@@ -1,7 +1,7 @@
 //! Predicts the time that a write will take, from the latest ones of its [`Likeness`].
 //!
-//! A prediction can be wrong, so each class also has a *window*, as in TCP: the number of its writes
-//! that may be in the log at once. It starts small, and stays wide only while it is used.
+//! A prediction can be wrong, so each class also has a *window*, as in TCP: the number of its
+//! writes that may be in the log at once. It starts small, and stays wide only while it is used.
 
 use alloc::collections::BTreeMap;
 
