@@ -194,6 +194,7 @@ impl Replica {
         while !self.long_commands.has_write() {
             let body = shared.unwrap_or(&parts);
             let position = Position { index, place: place.number };
+            self.backlog.reach(position, context);
             prefetch(place.number, &body[place.start..], &self.store);
             if !self.look_up_beside(&mut answer, position, (&body[place.start..], now), context) {
                 self.applying.place = Some(place);
@@ -223,7 +224,7 @@ impl Replica {
             let how = (applying, known.is_some());
             match self.apply_operation(bytes, how, (&mut reply, receivers), outbox, context) {
                 Applied::Whole(expired) => {
-                    context.visited.update(|visited| before + (visited - before) * weight);
+                    self.count_items(before, weight, context);
                     context.counts.expired += u64::from(expired) * leads;
                     self.name_author(waiter.origin, version, context);
                     self.answer_write(receivers, (&answer, version), outbox, context);
@@ -293,16 +294,24 @@ impl Replica {
         }
     }
 
+    /// An operation has visited the items since `before`. The turn counts each `weight` times.
+    #[inline(always)]
+    fn count_items(&mut self, before: usize, weight: usize, context: &Context<'_>) {
+        let items = context.visited.get() - before;
+        self.backlog.note_visited(items);
+        context.visited.set(before + items * weight);
+    }
+
     /// Operations are applied up to `place`. `from`: their first place, and the items before them.
     #[inline]
     fn end_batch(&mut self, from: (Place, usize), place: Place, context: &Context<'_>) {
         self.applying.note_sizes(place);
         self.applying.twin = Twin::default();
         let (bytes, items) = (place.start - from.0.start, context.visited.get() - from.1);
-        self.note_work(items.saturating_sub(bytes / ITEM_BYTES));
+        self.snapshot.replay_items += items.saturating_sub(bytes / ITEM_BYTES) as u64;
     }
 
-    /// Writes have visited items, beyond what their bytes in the log suggest.
+    /// A write that takes more than a turn has visited items.
     #[inline]
     pub(super) fn note_work(&mut self, items: usize) {
         self.snapshot.replay_items += items as u64;
