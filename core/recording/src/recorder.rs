@@ -58,6 +58,11 @@ impl Recorder {
         })))
     }
 
+    /// Whether it records.
+    pub fn is_on(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Notes the first entry.
     pub fn start(&mut self, entry: impl FnOnce() -> Entry<'static>) {
         self.note(entry);

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::budget::{Budget, Heap, Held};
+use crate::budget::Budget;
 use crate::config::EngineConfig;
 use crate::eventual::{self, is_founded};
 use crate::ids::{Index, PartitionId, Term};
@@ -19,6 +19,19 @@ pub(super) struct Loaded {
     pub(super) gauge: Gauge,
 }
 
+impl Loaded {
+    pub(super) fn defragment(&mut self) {
+        for _ in 0..Pass::A_ROUND {
+            for restore in self.consensus.values_mut() {
+                Pass::default().step(usize::MAX, |pass| restore.defragment(pass));
+            }
+            for restore in self.eventual.values_mut() {
+                Pass::default().step(usize::MAX, |pass| restore.defragment(pass));
+            }
+        }
+    }
+}
+
 /// Measures the keys that are built.
 ///
 /// **Invariant: once they exceed the limit, nothing more is built, and no engine is made.**
@@ -29,8 +42,6 @@ pub(super) struct Gauge {
     /// Bytes of chunks and entries: those that were taken, and those that came after the limit.
     taken: usize,
     skipped: Option<usize>,
-    /// Bytes that entries may have freed since the last defragmentation. Each may have left a gap.
-    freed: usize,
 }
 
 impl Gauge {
@@ -79,29 +90,6 @@ impl Loading<'_> {
         (gauge.keys, gauge.taken) =
             ((gauge.keys + after).saturating_sub(before), gauge.taken + bytes);
         gauge.skipped = gauge.limit.is_some_and(|limit| gauge.keys > limit).then_some(0);
-        gauge.freed += (before + bytes).saturating_sub(after);
-        self.defragment_if_short();
-    }
-
-    /// A replay leaves the same gaps that the running node had to close.
-    fn defragment_if_short(&mut self) {
-        let Loaded { consensus, eventual, gauge } = &mut *self.loaded;
-        let Some(process) = self.budget.process() else { return };
-        let [keys, freed] =
-            [gauge.keys, gauge.freed].map(|it| it * usize::from(self.config.engines));
-        let worst = Heap::new(process, keys + freed, Held::default());
-        if worst.room() > 0 || freed < 2 * worst.margin() {
-            return;
-        }
-        gauge.freed = 0;
-        for _ in 0..Pass::A_ROUND {
-            for restore in consensus.values_mut() {
-                Pass::default().step(usize::MAX, |pass| restore.defragment(pass));
-            }
-            for restore in eventual.values_mut() {
-                Pass::default().step(usize::MAX, |pass| restore.defragment(pass));
-            }
-        }
     }
 
     fn restore(&mut self, id: PartitionId) -> Restore<'_> {

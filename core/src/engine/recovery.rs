@@ -151,6 +151,12 @@ impl Recovery {
         self.loaded.gauge.keys
     }
 
+    /// Moves all values that are built so far. A replay leaves the same gaps in the heap that the
+    /// running node had to close.
+    pub fn defragment(&mut self) {
+        self.loaded.defragment();
+    }
+
     /// An estimate of the bytes of all keys, if they exceed [`Recovery::limit_keys`].
     pub fn needed_for_keys(&self) -> Option<usize> {
         self.loaded.gauge.needed()

@@ -208,7 +208,7 @@ impl Client {
                 + if *blocked { self.elsewhere.blocked } else { 0 },
             replies: stash + self.long_bytes + self.gathered + self.messages.own_bytes() + leaving,
             sessions: self.elsewhere.subscribed + prefixes.sum::<usize>() + names,
-            output: if buffered.output > 0 { buffered.output_capacity } else { 0 },
+            output: buffered.output_capacity,
             unread: buffered.output + leaving + if is_next { self.long_bytes } else { 0 },
         }
     }

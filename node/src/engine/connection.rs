@@ -219,7 +219,7 @@ impl Connection {
         Buffered {
             input: self.unused.len() + self.ahead.len(),
             input_free: self.unused.capacity() - self.unused.len(),
-            output: self.unsent.len() - self.sent + self.in_socket,
+            output: self.unsent.len() - self.sent,
             output_capacity: self.unsent.own_len() + self.in_socket,
             drained: self.drained,
         }

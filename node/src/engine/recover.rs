@@ -1,9 +1,9 @@
 //! Recovery of an engine from its files.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 
-use driftless_core::budget::{Budget, Held, Holder};
+use driftless_core::budget::{Budget, Holder};
 use driftless_core::config::{EngineConfig, Flaw};
 use driftless_core::extra::ExtraConfig;
 use driftless_core::placement::Placement;
@@ -15,17 +15,13 @@ use driftless_recording::{EngineStart, Entry, Recorder};
 
 use crate::clock::Clock;
 use crate::disk::{Disk, file_name};
-use crate::memory::HeapWatch;
-use crate::system;
+use crate::memory::KeyRoom;
 
 /// Segments of the log that fit on a volume, unless that makes them smaller than this.
 const LEAST_SEGMENTS: u64 = 32;
 const SMALLEST_SEGMENT: u64 = 64 << 10;
 /// Bytes of a snapshot that are read at a time.
 const PIECE_BYTES: usize = 1 << 20;
-/// Keys may take all of a process but this much, and three eighths of a small one. Beyond that,
-/// they are loaded as long as the heap has room.
-const BESIDE_KEYS: usize = 88 << 20;
 /// Time between two lines on the progress of a long recovery.
 const TELL_EVERY: Span = Span::millis(5_000);
 
@@ -88,15 +84,9 @@ pub(crate) fn recover_recorded(
     let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();
     let (mut read, mut told_at) = (0, clock.now().mono);
     let process = budget.process().unwrap_or(usize::MAX);
-    let (most_keys, mut counted) = (process - BESIDE_KEYS.min(process / 8 * 5), 0);
-    let (bound, mut watch) = (system::memory_limit(), HeapWatch::default());
+    let mut room = KeyRoom::new(process, engines, all_keys, !recorder.is_on());
     let mut note_progress = |bytes: usize, recovery: &mut Recovery| {
-        let before = std::mem::replace(&mut counted, recovery.key_bytes());
-        let others = all_keys.fetch_add(counted.wrapping_sub(before), Ordering::Relaxed) - before;
-        let heap = bound.and_then(|bound| watch.measure_now(bound, Held::default()));
-        // A running node takes writes until half of its reserve is left, which is twice as much.
-        let free = heap.map_or(0, |it| it.limit.saturating_sub(it.held + it.reserve() / 4));
-        recovery.limit_keys(most_keys.saturating_sub(others).max(counted + free / engines));
+        room.review(recovery);
         read += bytes as u64;
         let now = clock.now().mono;
         if now.since(told_at) >= TELL_EVERY {
@@ -109,7 +99,7 @@ pub(crate) fn recover_recorded(
             .map_err(|error| explain(&error))?;
     }
     if let Some(own) = recovery.needed_for_keys() {
-        let others = all_keys.load(Ordering::Relaxed) - counted;
+        let others = room.others();
         // The other engines are assumed to have come as far through their files.
         let all =
             own + (others as u128 * own as u128 / recovery.key_bytes().max(1) as u128) as usize;

@@ -11,6 +11,9 @@ use driftless_core::{Instant, Span};
 /// How long a shortage lasts before it counts. Meanwhile the engines close the clients behind it.
 const PATIENCE: Span = Span::millis(1_000);
 
+/// The pause after a futile attempt, whose cause may pass. Each further one is eight times as long.
+const FIRST_REST: Span = Span::millis(10_000);
+
 /// The limit that the process leaves for the keys of a cache.
 #[derive(Debug, Default)]
 pub(crate) struct Ceiling {
@@ -21,8 +24,10 @@ pub(crate) struct Ceiling {
 
 #[derive(Debug)]
 struct Shortage {
-    /// When the limit is lowered next; never, once that has proved futile.
-    due: Option<Instant>,
+    /// When the limit is lowered next.
+    due: Instant,
+    /// The pause after the next futile attempt.
+    rest: Span,
     /// The memory before the first eviction.
     before: Option<Lasting>,
 }
@@ -50,15 +55,18 @@ impl Ceiling {
             (self.fitting, self.shortage) = (self.fitting.map(|before| before.max(fits)), None);
             return false;
         }
-        let due = Some(now.plus(PATIENCE));
-        let shortage = self.shortage.get_or_insert(Shortage { due, before: None });
-        if fits == 0 || shortage.due.take_if(|due| *due <= now).is_none() {
+        let due = now.plus(PATIENCE);
+        let shortage =
+            self.shortage.get_or_insert(Shortage { due, rest: FIRST_REST, before: None });
+        if fits == 0 || now < shortage.due {
             return false;
         }
         let before = *shortage.before.get_or_insert(Lasting { keys, unbooked });
         let evicted = before.keys.saturating_sub(keys);
         // Writes go on meanwhile, so only a large eviction shows its effect.
         if evicted >= heap.reserve() / 2 && unbooked > before.unbooked + evicted / 4 * 3 {
+            let rest = shortage.rest;
+            *shortage = Shortage { due: now.plus(rest), rest: Span(8 * rest.0), before: None };
             self.fitting = None;
             return false;
         }
@@ -100,5 +108,7 @@ mod tests {
         assert_eq!(kept([[10, 0, 230]; 3]), [None; 3]);
         let futile = [[180, 0, 50], [180, 0, 50], [150, 0, 80], [125, 0, 105], [125, 0, 105]];
         assert_eq!(kept(futile), [None, Some(150), Some(125), None, None]);
+        let later = kept::<14>(std::array::from_fn(|second| futile[second.min(4)]));
+        assert_eq!(later[12..], [None, Some(104)]);
     }
 }

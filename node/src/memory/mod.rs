@@ -4,6 +4,7 @@ mod ceiling;
 mod messages;
 mod meter;
 mod pool;
+mod recovery;
 mod watch;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,6 +16,7 @@ pub(crate) use ceiling::Ceiling;
 pub(crate) use messages::Messages;
 pub(crate) use meter::{Kept, Meter, Metered};
 pub(crate) use pool::{Claim, MODEST_BYTES, Need, Owner, Pool};
+pub(crate) use recovery::KeyRoom;
 pub(crate) use watch::HeapWatch;
 
 /// The process has this much memory for each connection at a port for HTTP, gRPC or lines. The

@@ -18,7 +18,7 @@ pub struct Buffered {
     pub input_free: usize,
     /// Answers that the client has not read yet.
     pub output: usize,
-    /// The size of the buffer that holds them.
+    /// The memory that holds them, and that of the socket's send buffer.
     pub output_capacity: usize,
     /// All answers that the client has ever read out of that buffer.
     pub drained: u64,
