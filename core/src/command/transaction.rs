@@ -168,7 +168,7 @@ impl Collected {
     }
 
     /// Whether it can be rolled back and run again. The journal cannot undo a write of all keys,
-    /// and a rollback gives watched keys new versions.
+    /// and below the level of release 0.5, a rollback gives watched keys new versions.
     pub(crate) fn may_be_undone(&self) -> bool {
         let mut may = self.watched == 0;
         self.each(|spec, _, _| may &= spec.only_answers() || !spec.keys.is_empty());

@@ -7,17 +7,31 @@
 //!
 //! **Invariant: while a journal is open, neither the history of changes nor the events show its
 //! write.** The keys do, so nothing may read them meanwhile: see [`Store::has_open_journal`].
+//!
+//! **Invariant: an [exact](Rollback::Exact) rollback restores the digest.** So it leaves neither a
+//! version nor a trace of a removal that WATCH could notice.
 
 use alloc::collections::btree_map::{BTreeMap, Entry};
 use alloc::vec::Vec;
 
 use crate::ids::{Key, Keyspace};
 use crate::store::collection::Earlier;
+use crate::store::deadline::Deadline;
+use crate::store::segment;
 use crate::store::{Blocks, Content, Edit, Edited, KeyEvent, Kind, Layout, Store, Text, Version};
 use crate::time::WallTime;
 
 /// The patches of one write may cost as much as this many pages. That bounds the time of its undo.
 const PATCH_PAGES: usize = 4;
+
+/// How a write is undone. Versions are replicated, so its entry decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rollback {
+    /// The keys get their old values and versions back.
+    Exact,
+    /// Before release 0.5: the write sets the old values again, with its own version.
+    Rewrite,
+}
 
 /// The state of a store before one write.
 #[derive(Debug, Default)]
@@ -40,8 +54,13 @@ struct Section {
     events: Vec<KeyEvent>,
 }
 
-/// A value and its deadline.
-type Saved = (Old, Option<WallTime>);
+/// A key as it was.
+#[derive(Debug)]
+struct Saved {
+    value: Old,
+    deadline: Deadline,
+    version: Version,
+}
 
 /// A value as it was. Large ones are shared, not copied.
 #[derive(Debug)]
@@ -94,11 +113,15 @@ impl Store {
             return false;
         };
         let old = self.tables.get(usize::from(key.keyspace.0)).and_then(|it| it.get(key.name));
-        place.insert(old.map(|old| (Old::of(old.content), old.deadline.time())));
+        place.insert(old.map(|old| Saved {
+            value: Old::of(old.content),
+            deadline: old.deadline,
+            version: old.version,
+        }));
         true
     }
 
-    /// [`Store::edit`] for a key that may be saved.
+    /// Changes a collection that may be saved, for [`Store::edit`].
     #[inline(never)]
     pub(super) fn edit_in_journal(
         &mut self,
@@ -109,9 +132,10 @@ impl Store {
         edit: &mut dyn FnMut(&mut Edit<'_>),
     ) -> Edited {
         let mut journal = self.journal.take().expect(OPEN);
-        let edited = self.edit(key, kind, now, version, &mut |items| {
+        let table = self.table_mut(key.keyspace);
+        let edited = table.edit_items(key.name, kind, now, version, &mut |items| {
             if items.items().packed().is_none()
-                && let Some(Some((Old::Items(earlier), _))) =
+                && let Some(Some(Saved { value: Old::Items(earlier), .. })) =
                     journal.present.saved.get_mut(&(key.keyspace, key.name.to_vec()))
             {
                 items.keeping(earlier, &mut journal.room, edit);
@@ -154,12 +178,12 @@ impl Store {
         earlier.saved.into_keys().chain(present.saved.into_keys()).map(|(_, name)| name)
     }
 
-    /// Undoes the write since its savepoint. The keys get the version of the write, because a
-    /// snapshot in progress would take a key with its old version twice.
-    pub(crate) fn undo_journal(&mut self) {
+    /// Undoes the write since its savepoint.
+    pub(crate) fn undo_journal(&mut self, rollback: Rollback) {
         let mut journal = self.journal.take().expect(OPEN);
         for ((keyspace, name), old) in &mut journal.present.saved {
-            self.restore(Key { keyspace: *keyspace, name }, old.as_mut(), journal.version);
+            let key = Key { keyspace: *keyspace, name };
+            self.restore(key, old.as_mut(), rollback, journal.version);
         }
         journal.present.events.clear();
         self.events.noted.truncate(journal.events_from);
@@ -171,26 +195,44 @@ impl Store {
     }
 
     /// Undoes the whole write, which must have saved all that it has changed. This is routine, so
-    /// the history of changes stays: it shows the keys with their old values.
-    pub(crate) fn withdraw_journal(&mut self) {
+    /// the history of changes stays.
+    pub(crate) fn withdraw_journal(&mut self, rollback: Rollback) {
         self.set_savepoint();
         let mut journal = self.journal.take().expect(OPEN);
         self.changes.drop_latest(journal.version);
         for ((keyspace, name), old) in &mut journal.earlier.saved {
             let key = Key { keyspace: *keyspace, name };
             if self.get(key).is_none_or(|value| value.version == journal.version) {
-                self.restore(key, old.as_mut(), journal.version);
+                self.restore(key, old.as_mut(), rollback, journal.version);
             }
         }
         journal.earlier.events.clear();
         self.journal = Some(journal);
     }
 
-    fn restore(&mut self, key: Key<'_>, old: Option<&mut Saved>, version: Version) {
+    fn restore(&mut self, key: Key<'_>, old: Option<&mut Saved>, how: Rollback, write: Version) {
         let layout = self.tables[0].layout;
-        match old.map(|(old, ends)| (old.content(layout), *ends)) {
-            Some((content, ends)) => self.set_content(key, content, ends, version),
-            None => _ = self.remove(key, version),
+        let old = old.map(|old| segment::Entry {
+            key: key.name,
+            content: old.value.content(layout),
+            deadline: old.deadline,
+            version: old.version,
+        });
+        self.changes.note_dirty(key);
+        match (how, old) {
+            (Rollback::Exact, Some(old)) => {
+                let table = self.table_mut(key.keyspace);
+                table.set(old);
+                let hash = table.hasher.hash_key(key.name);
+                table.snapshots.iter_mut().for_each(|it| it.note_restored(hash, &old));
+            }
+            (Rollback::Exact, None) => _ = self.table_mut(key.keyspace).remove(key.name),
+            // The traces of removals stay.
+            (Rollback::Rewrite, _) if key.keyspace == Keyspace::IMPORTS => {}
+            (Rollback::Rewrite, Some(old)) => {
+                self.set_content(key, old.content, old.deadline.time(), write);
+            }
+            (Rollback::Rewrite, None) => _ = self.remove(key, write),
         }
     }
 }

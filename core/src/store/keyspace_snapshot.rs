@@ -3,10 +3,11 @@
 //! The snapshot reads entries in hash order. Entries with a later version than the snapshot are not
 //! part of it. Before a write changes an entry that was not read yet, the entry is saved. A small
 //! one is copied; a large one shares its blocks or pages. If the keyspace is cleared, the snapshot
-//! takes over the old segments.
+//! takes over the old segments. A rollback brings a saved entry back with its old version, so the
+//! snapshot remembers to skip it.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -87,6 +88,9 @@ struct Saved {
     small: Vec<u8>,
     written: usize,
     large: VecDeque<LargeEntry>,
+    /// The keys that were saved and then rolled back, and their bytes.
+    restored: BTreeSet<Box<[u8]>>,
+    restored_bytes: usize,
 }
 
 /// A large entry, written in pieces.
@@ -114,15 +118,18 @@ struct Mark {
 impl KeyspaceSnapshot {
     /// Begins a snapshot of a keyspace as it is after the write `moment`.
     pub(super) fn new(owner: Owner, keyspace: Keyspace, moment: Version) -> Self {
-        let (small, large) = (Vec::new(), VecDeque::new());
-        let saved = Saved { keyspace, moment, small, written: 0, large };
+        let (small, large, restored) = <_>::default();
+        let saved =
+            Saved { keyspace, moment, small, written: 0, large, restored, restored_bytes: 0 };
         Self { owner, next: Some(0), saved, frozen: None, mark: Mark::default() }
     }
 
     /// Bytes of memory of the snapshot, without the blocks that it shares with the keyspace.
     pub(super) fn memory(&self) -> usize {
         let frozen = self.frozen.iter().flat_map(|directory| directory.segments.iter());
-        self.saved.small.capacity() + frozen.map(|segment| segment.memory().held).sum::<usize>()
+        self.saved.small.capacity()
+            + self.saved.restored_bytes
+            + frozen.map(|segment| segment.memory().held).sum::<usize>()
     }
 
     /// Bytes of the large entries that wait behind the one that is being written.
@@ -132,10 +139,24 @@ impl KeyspaceSnapshot {
 
     /// Saves an entry that is about to change, if the snapshot contains it and has not read it yet.
     pub(super) fn capture(&mut self, hash: u64, segment: &Segment, offset: usize) {
-        let passed = self.next.is_none_or(|next| prefix(hash) < next);
-        if !passed && self.frozen.is_none() && segment.version(offset) <= self.saved.moment {
+        if self.will_read(hash) && self.saved.needs(segment, offset) {
             self.saved.save(segment, offset);
         }
+    }
+
+    /// A rollback has brought back an entry that has passed [`Self::capture`].
+    pub(super) fn note_restored(&mut self, hash: u64, entry: &Entry<'_>) {
+        if self.will_read(hash)
+            && entry.version <= self.saved.moment
+            && self.saved.restored.insert(entry.key.into())
+        {
+            self.saved.restored_bytes += size_of::<Box<[u8]>>() + entry.key.len();
+        }
+    }
+
+    /// Whether it has yet to read this hash from the live keyspace.
+    fn will_read(&self, hash: u64) -> bool {
+        self.frozen.is_none() && self.next.is_some_and(|next| next <= prefix(hash))
     }
 
     /// The remaining bytes of a large entry that is partly written; else 0.
@@ -206,7 +227,7 @@ impl Saved {
             }
             last = Some(slot.hash);
             chunk.visited += 1;
-            if segment.version(slot.offset) > self.moment {
+            if !self.needs(segment, slot.offset) {
                 continue;
             }
             let entry = segment.entry(slot.offset);
@@ -217,6 +238,12 @@ impl Saved {
             }
         }
         segment.last().checked_add(1)
+    }
+
+    /// Whether an unread entry belongs to the snapshot, and is not saved yet.
+    fn needs(&self, segment: &Segment, offset: usize) -> bool {
+        segment.version(offset) <= self.moment
+            && (self.restored.is_empty() || !self.restored.contains(segment.entry(offset).key))
     }
 
     fn is_empty(&self) -> bool {

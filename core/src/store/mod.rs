@@ -57,6 +57,7 @@ use content::Body;
 pub use content::{Content, Kind, WrongType};
 pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};
 pub(crate) use eviction::Candidate;
+pub(crate) use journal::Rollback;
 pub(crate) use keyspace_snapshot::Owner;
 pub(crate) use locks::{LockSet, Locks};
 pub(crate) use offset::Offset;
@@ -311,10 +312,11 @@ impl Store {
         version: Version,
         edit: &mut dyn FnMut(&mut Edit<'_>),
     ) -> Edited {
-        if self.has_open_journal() {
-            return self.edit_in_journal(key, kind, now, version, edit);
-        }
-        let edited = self.table_mut(key.keyspace).edit_items(key.name, kind, now, version, edit);
+        let edited = if self.has_open_journal() {
+            self.edit_in_journal(key, kind, now, version, edit)
+        } else {
+            self.table_mut(key.keyspace).edit_items(key.name, kind, now, version, edit)
+        };
         match edited {
             Edited::WrongType | Edited::Ended | Edited::Unchanged => {}
             Edited::Removed => {

@@ -150,6 +150,9 @@ impl Store {
         traces.copy_within(place..others, place + 1);
         traces[place] = new;
         let kept = &traces[usize::from(others == BUCKET_TRACES)..=others];
+        if self.has_open_journal() {
+            self.save(hidden(&address.bucket));
+        }
         self.set_unlisted(hidden(&address.bucket), kept.as_flattened(), version);
     }
 }

@@ -17,7 +17,7 @@ use crate::command::run::{Applying, Run};
 use crate::command::scope::Scope;
 use crate::command::scripts::calls::Access;
 use crate::command::scripts::clock::{Clock, Micros};
-use crate::command::scripts::envelope::Retry;
+use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::interpreter::Interpreter;
 use crate::command::scripts::publish::Publication;
 use crate::command::scripts::script::{Progress, Script};
@@ -25,7 +25,8 @@ use crate::command::scripts::{STEPS_AN_ITEM, steps_of_turn};
 use crate::command::transaction::{Queued, Transaction, answers_most, answers_too_long};
 use crate::config::{Flaw, planted};
 use crate::resp::{ArgsBuffer, Bounded, Reply};
-use crate::store::Store;
+use crate::ring::Level;
+use crate::store::{Rollback, Store};
 use crate::time::Stamp;
 
 /// A leader that has not heard of the level of the cluster yet gives an operation no bound.
@@ -114,7 +115,6 @@ impl ScriptWrite {
         }
         if let Err(retry) = done {
             self.effects.published.clear();
-            turn.hand_back();
             retry.put(reply);
         }
         // The leader may have looked for an element while a script had taken it. So undone writes
@@ -207,13 +207,23 @@ impl ScriptWrite {
         }
         match progress {
             Progress::Paused => self.paused = Some((script, published)),
-            Progress::HandedBack(retry) => return Err(retry),
-            Progress::Aborted if !planted!(AbortedScriptKept, applying.bug) => store.undo_journal(),
+            Progress::HandedBack(retry) => {
+                turn.hand_back(rollback_of(command));
+                return Err(retry);
+            }
+            Progress::Aborted if !planted!(AbortedScriptKept, applying.bug) => {
+                store.undo_journal(rollback_of(command));
+            }
             Progress::Aborted | Progress::Ended => self.effects.published.append(&mut published),
             Progress::Overdue => unreachable!("a write knows only the time of the log"),
         }
         Ok(())
     }
+}
+
+fn rollback_of(script: &Queued<'_>) -> Rollback {
+    let envelope = Envelope::of(&script.args).expect("the script has begun");
+    if envelope.level >= Level::RELEASE_0_5 { Rollback::Exact } else { Rollback::Rewrite }
 }
 
 impl Turn<'_> {
@@ -226,8 +236,8 @@ impl Turn<'_> {
     }
 
     /// Undoes the operation, and stops the later commands of its connection.
-    fn hand_back(&mut self) {
-        self.store.withdraw_journal();
+    fn hand_back(&mut self, rollback: Rollback) {
+        self.store.withdraw_journal(rollback);
         if let Some(guard) = self.guard.filter(|_| !Flaw::GuardHolds.active(self.interpreter.flaw))
         {
             guard.breach(self.store, self.applying.version);

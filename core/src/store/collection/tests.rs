@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::ids::{Key, Keyspace};
 use crate::rng::{Chance, Seed};
-use crate::store::{Edit, Field, Items, Kind, Layout, Score, Store, Version, score_of};
+use crate::store::{Edit, Field, Items, Kind, Layout, Rollback, Score, Store, Version, score_of};
 use crate::time::WallTime;
 
 const KINDS: [Kind; 4] = [Kind::List, Kind::Set, Kind::Hash, Kind::SortedSet];
@@ -255,6 +255,8 @@ fn write_with_journal(chance: &mut Chance, version: u64, stores: &mut [Store], m
         store.open_journal(Version(version));
     }
     stores[1].forbid_patches();
+    let rollback = if chance.chance(1, 3) { Rollback::Rewrite } else { Rollback::Exact };
+    let digest = stores[0].digest();
     let (at_start, mut at_savepoint) = (model.clone(), Model::new());
     for _ in 0..chance.between(1, 2) {
         at_savepoint.clone_from(model);
@@ -270,11 +272,12 @@ fn write_with_journal(chance: &mut Chance, version: u64, stores: &mut [Store], m
     match chance.up_to(2) {
         0 => {}
         1 => {
-            stores.iter_mut().for_each(Store::undo_journal);
+            stores.iter_mut().for_each(|store| store.undo_journal(rollback));
             *model = at_savepoint;
         }
         _ => {
-            stores.iter_mut().for_each(Store::withdraw_journal);
+            stores.iter_mut().for_each(|store| store.withdraw_journal(rollback));
+            assert!(rollback == Rollback::Rewrite || stores[0].digest() == digest);
             *model = at_start;
         }
     }
@@ -288,6 +291,9 @@ fn patches_undo_a_write_as_copied_pages_do() {
     for (seed, page) in [(1, PAGE), (2, 300), (3, 1000)] {
         let mut chance = Chance::new(Seed::from_number(seed), 0);
         let (mut stores, mut model) = ([store(page), store(page)], Model::new());
+        for store in &mut stores {
+            store.begin_tracing_removals(Version(0));
+        }
         for round in 0..120 {
             let moment = 100 * round + 20;
             for version in moment - 19..=moment {
@@ -297,7 +303,9 @@ fn patches_undo_a_write_as_copied_pages_do() {
             if has_snapshot {
                 stores[0].begin_snapshot(Version(moment));
             }
-            write_with_journal(&mut chance, moment + 1, &mut stores, &mut model);
+            for version in [moment + 1, moment + 2] {
+                write_with_journal(&mut chance, version, &mut stores, &mut model);
+            }
             stores.iter().for_each(Store::check);
             assert_eq!(contents(&stores[0]), model);
             assert_eq!(stores[0].digest(), stores[1].digest());
@@ -333,7 +341,7 @@ fn only_the_first_small_edits_of_a_journal_copy_no_page() {
     };
     let is_in_place: Vec<_> = (0..100).map(replace).collect();
     assert!(is_in_place[..20].iter().all(|it| *it) && !is_in_place[99], "{is_in_place:?}");
-    store.undo_journal();
+    store.undo_journal(Rollback::Exact);
     assert_eq!(contents(&store), before);
 }
 

@@ -149,7 +149,7 @@ fn a_journal_undoes_the_changes_of_all_records() {
         store.open_journal(Version(0));
         store.save(KEY);
         (0..=round % 12).for_each(|_| edit(&mut store, &mut change));
-        store.undo_journal();
+        store.undo_journal(crate::store::Rollback::Exact);
         drop(store.close_journal());
         store.check();
         assert_eq!((records(&store), store.digest()), (before, digest));

@@ -396,8 +396,14 @@ impl Log {
                 }
                 if let Some(guard) = guard.filter(|_| self.hands_back(&work, version, state)) {
                     state.broken.add(guard);
-                    // The keys that it has restored have its version.
-                    self.versions.wrote(version, &work, [&state.database; 2]);
+                    if work
+                        .requests
+                        .iter()
+                        .filter_map(|it| it.limits)
+                        .any(|it| it.undoes_by_writing)
+                    {
+                        self.versions.wrote(version, &work, [&state.database; 2]);
+                    }
                     return None;
                 }
                 let answer = self.record(at, (version, witness), (&work, &watched), state);

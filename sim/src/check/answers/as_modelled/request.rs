@@ -53,6 +53,8 @@ pub(super) struct Limits {
     pub(super) is_full: bool,
     /// Whether a key of another partition aborts it.
     pub(super) aborts_astray: bool,
+    /// Whether a rollback gives the restored keys the version of the script.
+    pub(super) undoes_by_writing: bool,
     /// With a guard, a locked key hands it back. If it may leave, so does one of another partition.
     pub(super) guard: Option<Guard>,
     pub(super) may_leave: bool,
@@ -191,7 +193,9 @@ impl Request {
             let (_sha, _name, rules) = (reader.short()?, reader.short()?, reader.short()?);
             let (is_full, may_leave) = (flags & 4 != 0, flags & 16 != 0);
             let (guard, aborts_astray) = (Guard::decode(reader.take(reader.len())?), level >= 12);
-            self.limits = Some(Limits { steps, is_full, aborts_astray, guard, may_leave });
+            let undoes_by_writing = level < 14;
+            self.limits =
+                Some(Limits { steps, is_full, aborts_astray, undoes_by_writing, guard, may_leave });
             self.user = (!rules.is_empty()).then(|| Rc::new(User::new(rules)));
         }
         Ok(self)
