@@ -1,6 +1,8 @@
 //! Commands that wait until their passwords are hashed: AUTH, HELLO and ACL SETUSER. A slow hash
 //! takes tens of milliseconds and much memory. So the driver computes it elsewhere, and a later
 //! turn gets the result.
+//!
+//! The reply to a change of the users waits here too, until the copy of this engine has the change.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -14,6 +16,7 @@ use crate::engine::clients::parked::password_rules::{
 use crate::engine::clients::users::Users;
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::ids::ClientId;
+use crate::message::Ticket;
 use crate::outputs::{Given, Secret, SecretOutcome, SecretWork};
 use crate::resp::ArgsBuffer;
 use crate::session::Parked;
@@ -31,7 +34,16 @@ const NO_SUCH_PASSWORD: &str = "ERR Error in ACL SETUSER: The password you are t
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Logins {
     held: Vec<Held>,
+    changes: Vec<Change>,
     next: u64,
+}
+
+/// A change of the users that the leader has applied.
+#[derive(Debug)]
+struct Change {
+    ticket: Ticket,
+    reply: Vec<u8>,
+    applied_by: Instant,
 }
 
 /// A command that runs again later. Later commands of its client wait meanwhile, since their
@@ -119,6 +131,7 @@ impl Logins {
     /// Drops the waiting commands of a disconnected client.
     pub(super) fn client_gone(&mut self, client: ClientId) {
         self.held.retain(|held| held.command.ticket.client != client);
+        self.changes.retain(|change| change.ticket.client != client);
     }
 
     /// The bytes of the parked commands.
@@ -126,10 +139,19 @@ impl Logins {
         self.held.iter().map(|held| held.command.memory()).sum()
     }
 
-    /// Whether a login waits until the leader was asked for the users.
+    /// Whether a command waits until the leader was asked for the users.
     pub(in crate::engine) fn await_users(&self) -> bool {
         let refreshing = |held: &Held| matches!(held.stage, Stage::Refreshing { .. });
-        self.held.iter().any(refreshing)
+        !self.changes.is_empty() || self.held.iter().any(refreshing)
+    }
+
+    /// Takes the reply to a change of the users. It may be ahead of the users here.
+    pub(super) fn take_change(&mut self, ticket: Ticket, reply: &[u8], context: &mut Context<'_>) {
+        if reply.starts_with(b"-") {
+            return context.reply_bytes(ticket, reply);
+        }
+        context.sessions.park(ticket, Parked::Login);
+        self.changes.push(Change { ticket, reply: reply.to_vec(), applied_by: context.now.mono });
     }
 
     /// Takes the outcomes of the work with this number; `None` if too much work was waiting.
@@ -250,6 +272,13 @@ impl Logins {
         users: &mut Users,
         context: &mut Context<'_>,
     ) -> Vec<(StoredCommand, Looked)> {
+        for change in self.changes.extract_if(.., |change| change.applied_by <= asked_at) {
+            context.sessions.resume(change.ticket, Parked::Login);
+            context.reply_bytes(change.ticket, &change.reply);
+            users.urgent = true;
+        }
+        // A command that came after that question needs another one.
+        users.urgent |= !self.changes.is_empty();
         let mut ready = Vec::new();
         for held in core::mem::take(&mut self.held) {
             match &held.stage {

@@ -72,7 +72,7 @@ impl ParkedCommands {
         let reason = context.sessions.parked(ticket.client).expect("only then is a reply caught");
         context.sessions.resume(ticket, reason);
         match reason {
-            Parked::Users => context.reply_bytes(ticket, reply),
+            Parked::Users => self.logins.take_change(ticket, reply, context),
             Parked::Watch => exec::take_watched(ticket, reply, context),
             Parked::Exec => exec::take_applied(ticket, reply, context),
             Parked::Across => self.submitter.take(ticket, reply, parts.router, partitions, context),
