@@ -102,7 +102,8 @@ impl Replica {
     }
 }
 
-/// Lets all nodes notice that they have missed events.
+/// Lets all nodes notice that they have missed events. They hear of it in this turn, because they
+/// close all subscribers that they have by then.
 pub(super) fn lose_events(context: &mut Context<'_>) {
     if planted!(HeldUpEventsLost, context.config.bug) {
         return;
@@ -111,5 +112,6 @@ pub(super) fn lose_events(context: &mut Context<'_>) {
     for peer in context.peers.peers_mut() {
         peer.published += 1;
     }
+    context.ring.nodes().for_each(|node| context.peers.heartbeat_now(node));
     context.on_lost_messages(context.config.node);
 }
