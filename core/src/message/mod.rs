@@ -45,7 +45,7 @@ pub(crate) use encode::{
 pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead};
 pub(crate) use memo::Memo;
 pub(crate) use pieces::Lines;
-pub(crate) use query::{ChangedKeys, Finding, Query, QueryReply, Question, UserList};
+pub(crate) use query::{ChangedKeys, Finding, Query, QueryReply, Question, Rank, UserList};
 pub(crate) use transaction::{Order, Report};
 
 /// The largest frame accepted, which is larger than the largest command.

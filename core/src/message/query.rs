@@ -63,6 +63,8 @@ pub(crate) enum Question<'a> {
         number: u64,
         /// How long the client has waited.
         waited: Span,
+        /// Its rank, if a leader has queued it before.
+        rank: Option<Rank>,
         keyspace: Keyspace,
         /// The command, or nothing if it waits no longer.
         args: &'a [u8],
@@ -106,6 +108,30 @@ impl Question<'_> {
     }
 }
 
+/// The place of a blocked client in the queues of a partition. Its engine keeps it for later
+/// leaders. Needs [`crate::ring::Level::RELEASE_0_5`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rank {
+    pub(crate) partition: PartitionId,
+    /// The leader that has first queued the client.
+    pub(crate) term: Term,
+    /// When the client began to wait, by the clock of that leader.
+    pub(crate) since: Instant,
+}
+
+impl Rank {
+    fn put(self, buffer: &mut Vec<u8>) {
+        put_u32(buffer, self.partition.0);
+        put_u64(buffer, self.term.0);
+        put_u64(buffer, self.since.0);
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let partition = PartitionId(reader.u32()?);
+        Ok(Self { partition, term: Term(reader.u64()?), since: Instant(reader.u64()?) })
+    }
+}
+
 /// The answer to a [`Query`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct QueryReply<'a> {
@@ -130,6 +156,8 @@ pub(crate) enum Finding<'a> {
     Replicas { ticket: Ticket, reached: i64 },
     /// Answers [`Question::Elements`]: there is an element. Answers have places too.
     Elements { series: u64, place: u64, number: u64 },
+    /// The command of a [`Question::Elements`] has joined the queues of its keys.
+    Queued { number: u64, rank: Rank },
     /// Answers [`Question::Received`], with the questions received and answered in this series.
     Received { series: u64, sent: u64, received: u64, answered: u64 },
     /// Answers [`Question::Changes`].
@@ -237,8 +265,9 @@ fn put_question(buffer: &mut Vec<u8>, question: &Question<'_>) {
             put_u64(buffer, wanted.cast_unsigned());
             put_u64(buffer, hold.0);
         }
-        Question::Elements { series, place, number, waited, keyspace, args } => {
-            put_u8(buffer, 5);
+        Question::Elements { series, place, number, waited, rank, keyspace, args } => {
+            put_u8(buffer, if rank.is_some() { 11 } else { 5 });
+            rank.inspect(|rank| rank.put(buffer));
             put_u64(buffer, series);
             put_u64(buffer, place);
             put_u64(buffer, number);
@@ -281,7 +310,8 @@ fn take_question<'a>(reader: &mut Reader<'a>) -> Result<Question<'a>, Malformed>
             wanted: reader.u64()?.cast_signed(),
             hold: Span(reader.u64()?),
         },
-        5 => Question::Elements {
+        kind @ (5 | 11) => Question::Elements {
+            rank: (kind == 11).then(|| Rank::take(reader)).transpose()?,
             series: reader.u64()?,
             place: reader.u64()?,
             number: reader.u64()?,
@@ -330,10 +360,11 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_u64(buffer, reached.cast_unsigned());
         }
         Finding::Elements { series, place, number } => {
-            put_u8(buffer, 4);
-            put_u64(buffer, series);
-            put_u64(buffer, place);
-            put_u64(buffer, number);
+            put_numbers(buffer, 4, &[series, place, number]);
+        }
+        Finding::Queued { number, rank } => {
+            put_numbers(buffer, 14, &[number]);
+            rank.put(buffer);
         }
         Finding::Received { series, sent, received, answered } => {
             put_numbers(buffer, 5, &[series, sent, received, answered]);
@@ -394,7 +425,11 @@ fn put_users(buffer: &mut Vec<u8>, list: UserList<'_>) {
 pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply<'a>, Malformed> {
     let (partition, engine) = (PartitionId(reader.u32()?), EngineId(reader.u8()?));
     let life = Life(reader.u64()?);
-    let finding = match reader.u8()? {
+    Ok(QueryReply { partition, engine, life, finding: take_finding(reader)? })
+}
+
+fn take_finding<'a>(reader: &mut Reader<'a>) -> Result<Finding<'a>, Malformed> {
+    Ok(match reader.u8()? {
         0 => Finding::NotLeader {
             question: take_question(reader)?,
             term: Term(reader.u64()?),
@@ -450,7 +485,7 @@ pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply
             index: Index(reader.u64()?),
             kept: Index(reader.u64()?),
         },
+        14 => Finding::Queued { number: reader.u64()?, rank: Rank::take(reader)? },
         _ => return Err(Malformed),
-    };
-    Ok(QueryReply { partition, engine, life, finding })
+    })
 }

@@ -181,10 +181,20 @@ fn queries_and_their_answers_come_back() {
     let users = |known| Question::Users { known };
     let replicas = Question::Replicas { ticket: TICKET, wanted: -3, hold: Span(9) };
     let (series, place, number, waited, keyspace) = (4, 3, 5, Span(6), Keyspace(8));
-    let elements = Question::Elements { series, place, number, waited, keyspace, args: b"BLPOP" };
+    let rank = super::Rank { partition: PARTITION, term: Term(2), since: asked };
+    let elements =
+        |rank| Question::Elements { series, place, number, waited, rank, keyspace, args: b"BLPOP" };
     let received = Question::Received { series, sent: 7 };
     let last = Question::LastChange { asked };
-    for question in [last, users(None), users(Some(5)), replicas, elements, received] {
+    for question in [
+        last,
+        users(None),
+        users(Some(5)),
+        replicas,
+        elements(None),
+        elements(Some(rank)),
+        received,
+    ] {
         check(&Message::Query(Query {
             partition: PARTITION,
             engine: EngineId(2),
@@ -217,6 +227,7 @@ fn queries_and_their_answers_come_back() {
         term,
         leader: None,
     });
+    check_reply(Finding::Queued { number, rank });
     check_reply(Finding::Elements { series, place, number });
     check_reply(Finding::Received { series, sent: 7, received: 6, answered: 5 });
     for users in [None, Some(b"".as_slice()), Some(b"names and rules")] {

@@ -21,6 +21,7 @@ pub(crate) struct Leading {
     pub(crate) matched: Vec<(NodeId, Index)>,
     /// The first entry of this term has not been proposed yet.
     pub(crate) opening: bool,
+    pub(crate) elected_at: Instant,
     /// The last entry of earlier terms. An earlier leader may have committed entries up to it.
     pub(crate) inherited: Index,
     /// The own entries that are not committed yet, and when they were made.
@@ -46,6 +47,7 @@ impl Leading {
             matched: progress.iter().map(|follower| (follower.node, Index(0))).collect(),
             progress,
             opening: true,
+            elected_at: now,
             inherited: last,
             created: VecDeque::new(),
             lease_from: None,

@@ -23,14 +23,15 @@ mod wake;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use crate::command::{self, Awaited, awaited_keys, awaited_kind};
+use crate::command::{self, Awaited, Spec, awaited_keys, awaited_kind};
 use crate::config::{Flaw, planted};
 use crate::context::Context;
 use crate::ids::{EngineId, Index, Key, Keyspace, Life, NodeId, PartitionId};
-use crate::message::{Finding, Query, QueryReply, Question};
+use crate::message::{Finding, Query, QueryReply, Question, Rank};
 use crate::replica::Replica;
 use crate::replica::claims::{Claims, Names};
-use crate::resp::ArgsBuffer;
+use crate::resp::{Args, ArgsBuffer};
+use crate::ring::Level;
 use crate::session::NAME_BYTES;
 use crate::store::{Kind, LockSet};
 use crate::time::{Instant, Span};
@@ -84,7 +85,7 @@ pub(super) struct Waiter {
 
 #[derive(Debug)]
 struct Wait {
-    since: Instant,
+    rank: Rank,
     kind: Kind,
     keyspace: Keyspace,
     names: Vec<Vec<u8>>,
@@ -102,8 +103,8 @@ struct Wait {
 #[derive(Debug, Default)]
 struct Queue {
     /// The client that has waited longest comes first.
-    waiters: BTreeSet<(Instant, Waiter)>,
-    readers: BTreeSet<(Instant, Waiter)>,
+    waiters: BTreeSet<(Rank, Waiter)>,
+    readers: BTreeSet<(Rank, Waiter)>,
     /// Number of clients that were offered an element and have not tried to take it yet.
     told: usize,
     told_until: Instant,
@@ -111,7 +112,7 @@ struct Queue {
 
 impl Queue {
     /// The clients that wait as this one does.
-    fn line_of(&mut self, wait: &Wait) -> &mut BTreeSet<(Instant, Waiter)> {
+    fn line_of(&mut self, wait: &Wait) -> &mut BTreeSet<(Rank, Waiter)> {
         if wait.entries.is_some() { &mut self.readers } else { &mut self.waiters }
     }
 }
@@ -189,7 +190,7 @@ impl Blocked {
         for name in &wait.names {
             let queue = self.queues.entry(name.clone()).or_default();
             let queue = queue.entry(wait.keyspace).or_default();
-            queue.line_of(&wait).insert((wait.since, waiter));
+            queue.line_of(&wait).insert((wait.rank, waiter));
         }
         self.for_others += wait.bytes;
         self.waits.insert(waiter, wait);
@@ -201,7 +202,7 @@ impl Blocked {
         for name in &wait.names {
             if let Some(queues) = self.queues.get_mut(name) {
                 let queue = queues.get_mut(&wait.keyspace);
-                queue.map(|queue| queue.line_of(&wait).remove(&(wait.since, waiter)));
+                queue.map(|queue| queue.line_of(&wait).remove(&(wait.rank, waiter)));
             }
             self.drop_unused(name);
         }
@@ -343,7 +344,8 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         let Query { engine, life, question, .. } = *query;
-        let Question::Elements { series, place, number, waited, keyspace, args } = question else {
+        let Question::Elements { series, place, number, waited, rank, keyspace, args } = question
+        else {
             return;
         };
         let Some(series) = self.blocked.series_of((from, engine), life, series) else { return };
@@ -355,13 +357,7 @@ impl Replica {
         series.received += 1;
         let waiter = Waiter { node: from, engine, number };
         let mut buffer = ArgsBuffer::default();
-        let spec = buffer.decode(args).ok().and_then(|args| {
-            command::resolve(&args)
-                .ok()
-                .filter(|spec| spec.waits_for_element() || spec.may_wait_for_entries())
-                .map(|spec| (spec, args))
-        });
-        let Some((spec, args)) = spec else {
+        let Some((spec, args)) = blocking_command(args, &mut buffer) else {
             self.blocked.claims.cancel(|other| other == waiter);
             return self.blocked.remove(waiter);
         };
@@ -369,7 +365,6 @@ impl Replica {
             // Its engine has begun a new series, and so ignores the first answer.
             return self.blocked.tell(self.id, waiter, context);
         }
-        let now = context.now.mono;
         let mut names: Vec<Vec<u8>> = awaited_keys(spec, &args).map(<[u8]>::to_vec).collect();
         let target = spec.keys_in(&args).nth(names.len()).map(|(at, _)| args.at(at).to_vec());
         let partitioning = context.ring.partitioning_of(self.id);
@@ -380,11 +375,13 @@ impl Replica {
         if Flaw::OnlyFirstStreamAwaited.active(context.flaw) && entries.is_some() {
             names.truncate(1);
         }
-        let since = Instant(now.0.saturating_sub(waited.0));
+        let since = Instant(context.now.mono.0.saturating_sub(waited.0));
+        let earlier = rank.filter(|rank| self.honours(*rank, since));
         let kind = awaited_kind(spec);
         // The command refuses a key of another type when it begins. A question that is asked again
         // may be the first one that reaches a leader.
         let refused = entries.is_none()
+            && earlier.is_none()
             && planted!(true, context.config.bug, LateQuestionUnchecked => waited == Span(0))
             && names.iter().any(|name| {
                 self.content(Key { keyspace, name }, context).is_some_and(|it| it.kind() != kind)
@@ -394,17 +391,41 @@ impl Replica {
         if refused || locks.is_some_and(|it| names.iter().any(|name| it.keys.covers(name))) {
             return self.blocked.tell(self.id, waiter, context);
         }
-
+        let rank = earlier
+            .filter(|it| it.partition == self.id)
+            .unwrap_or_else(|| self.give_rank(waiter, query, since, context));
         let copies = 2 * args.bytes_len() + QUEUE_BYTES * names.len();
         let bytes = if from == context.config.node { 0 } else { copies };
         let wait =
-            Wait { since, kind, keyspace, names: names.clone(), target, entries, is_across, bytes };
+            Wait { rank, kind, keyspace, names: names.clone(), target, entries, is_across, bytes };
         context.sessions.room.take(bytes);
         self.blocked.add(waiter, wait);
         // Entries on their way may bring elements too.
         for name in names {
             self.blocked.note(self.last_write(), &name, false);
         }
+    }
+
+    /// Whether the rank of a client counts. It does not if its leader was already deposed.
+    fn honours(&self, rank: Rank, waits_since: Instant) -> bool {
+        rank.partition != self.id
+            || rank.term == self.raft.term()
+            || self.raft.leading().is_some_and(|it| waits_since <= it.elected_at)
+    }
+
+    /// Ranks a client behind those of earlier leaders, and tells its engine.
+    fn give_rank(
+        &self,
+        Waiter { node, number, .. }: Waiter,
+        query: &Query<'_>,
+        since: Instant,
+        context: &mut Context<'_>,
+    ) -> Rank {
+        let rank = Rank { partition: self.id, term: self.raft.term(), since };
+        if context.ring.level() >= Level::RELEASE_0_5 {
+            context.answer_query(node, &query.reply(Finding::Queued { number, rank }));
+        }
+        rank
     }
 
     /// The entry of the last write that this leader has taken.
@@ -448,4 +469,14 @@ impl Replica {
     pub(crate) fn has_claims(&self) -> bool {
         !self.blocked.claims.is_empty()
     }
+}
+
+/// The command in a question. `None` if it waits no longer.
+fn blocking_command<'a>(
+    bytes: &'a [u8],
+    buffer: &'a mut ArgsBuffer,
+) -> Option<(&'static Spec, Args<'a>)> {
+    let args = buffer.decode(bytes).ok()?;
+    let spec = command::resolve(&args).ok()?;
+    (spec.waits_for_element() || spec.may_wait_for_entries()).then_some((spec, args))
 }

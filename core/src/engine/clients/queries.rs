@@ -166,6 +166,7 @@ impl Clients {
                     let answer = Place { series, place };
                     self.parked.blocked.take(reply.partition, answer, number, context.now.mono);
                 }
+                Finding::Queued { number, rank } => self.parked.blocked.note_rank(number, rank),
                 Finding::Received { series, sent, received, answered } => {
                     let (id, numbers) = (reply.partition, [sent, received, answered]);
                     let bug = context.config.bug;

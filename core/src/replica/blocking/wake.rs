@@ -113,6 +113,8 @@ impl Replica {
     /// The client that a push surely wakes: the key has no other type, and cannot get one first.
     fn woken(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
         let waiter = self.blocked.first(key, kind)?;
+        // Before the first commit of this leader, the questions of other nodes are on their way.
+        self.raft.lease_age(context.now.mono)?;
         let fits = self.content(key, context).is_none_or(|content| content.kind() == kind);
         let is_sure = fits && !self.blocked.claims.has_write(key.name);
         (is_sure && self.lacks_elements(key, context)).then_some(waiter)

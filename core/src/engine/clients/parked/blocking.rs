@@ -32,7 +32,7 @@ use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;
 use crate::ids::{ClientId, PartitionId};
-use crate::message::{Query, Question};
+use crate::message::{Query, Question, Rank};
 use crate::resp::{ArgsBuffer, Reply, Value, decode};
 use crate::session::Parked;
 use crate::time::{Instant, Span};
@@ -83,6 +83,15 @@ impl Blocked {
         self.timers.extend(timer.map(|at| (at, number)));
         if let Some(before) = before.filter(|_| before != timer) {
             self.timers.remove(&(before, number));
+        }
+    }
+
+    /// A leader has queued a command.
+    pub(in crate::engine::clients) fn note_rank(&mut self, number: u64, rank: Rank) {
+        let Some(Wait { ranks, .. }) = self.waits.get_mut(&number) else { return };
+        match ranks.iter_mut().find(|known| known.partition == rank.partition) {
+            Some(known) => *known = rank.max(*known),
+            None => ranks.push(rank),
         }
     }
 
@@ -193,6 +202,7 @@ impl Blocked {
             command: StoredCommand::with_encoded(asked, command::first_try(spec, args)),
             homes,
             since,
+            ranks: Vec::new(),
             until,
             unblocked: false,
             may_end: Flaw::NilWithoutLook.active(context.flaw),
@@ -479,7 +489,8 @@ fn send(
 ) {
     let keyspace = wait.command.keyspace;
     let waited = wait.since.map_or(Span(0), |since| context.now.mono.since(since));
-    let question = Question::Elements { series, place, number, waited, keyspace, args };
+    let rank = wait.rank_for(partition, context);
+    let question = Question::Elements { series, place, number, waited, rank, keyspace, args };
     let (engine, life) = (context.config.engine, context.life);
     partitions.ask(&Query { partition, engine, life, question }, context);
 }

@@ -105,14 +105,15 @@ const FATES: &[Variant] = &[([0, 6], 0, &[]), ([7, 7], 13, &[])];
 const QUESTION: Field = OneOf(
     "question",
     &[
-        ([1, 1], 0, &[Fixed(8)]),                                // LastChange
-        ([2, 3], 0, &[Fixed(16)]),                               // Users
-        ([4, 4], 0, &[Fixed(34)]),                               // Replicas
-        ([5, 5], 0, &[Fixed(33), Within(&[IfAny(&[Command])])]), // Elements
-        ([6, 6], 0, &[Fixed(16)]),                               // Received
-        ([9, 9], 12, &[Fixed(21), Bytes, Bytes]),                // Transaction
-        ([7, 7], 10, &[Fixed(18)]),                              // Changes
-        ([10, 10], 13, &[Fixed(16)]),                            // Kept
+        ([1, 1], 0, &[Fixed(8)]),                                   // LastChange
+        ([2, 3], 0, &[Fixed(16)]),                                  // Users
+        ([4, 4], 0, &[Fixed(34)]),                                  // Replicas
+        ([5, 5], 0, &[Fixed(33), Within(&[IfAny(&[Command])])]),    // Elements
+        ([6, 6], 0, &[Fixed(16)]),                                  // Received
+        ([9, 9], 12, &[Fixed(21), Bytes, Bytes]),                   // Transaction
+        ([7, 7], 10, &[Fixed(18)]),                                 // Changes
+        ([10, 10], 13, &[Fixed(16)]),                               // Kept
+        ([11, 11], 14, &[Fixed(53), Within(&[IfAny(&[Command])])]), // Elements, with a rank
         ([8, 8], 11, &[Fixed(20), OneOf("backup step", BACKUP_STEPS)]),
     ],
 );
@@ -131,6 +132,7 @@ const FINDINGS: &[Variant] = &[
     ([10, 10], 12, &[Fixed(34), Bytes]), // Users, with a term
     ([11, 11], 12, &[Fixed(21), Bytes, Bytes]), // Transaction
     ([13, 13], 13, &[Fixed(24)]),        // Kept
+    ([14, 14], 14, &[Fixed(28)]),        // Queued
 ];
 
 const CHANGED_KEYS: &[Variant] = &[

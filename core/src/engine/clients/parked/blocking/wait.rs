@@ -10,7 +10,7 @@ use crate::engine::clients::router::{Router, partition_of};
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::ids::{Key, PartitionId};
-use crate::message::Agreed;
+use crate::message::{Agreed, Rank};
 use crate::resp::ArgsBuffer;
 use crate::session::{Sender, UNCOUNTED_READ};
 use crate::store::Kind;
@@ -22,6 +22,8 @@ pub(super) struct Wait {
     pub(super) homes: Homes,
     /// When the leader was first asked.
     pub(super) since: Option<Instant>,
+    /// Its ranks, one for each partition that has queued it.
+    pub(super) ranks: Vec<Rank>,
     /// `None`: no timeout.
     pub(super) until: Option<Instant>,
     /// Whether CLIENT UNBLOCK has ended it with an error.
@@ -115,6 +117,13 @@ impl Wait {
     fn on_behalf<'a>(&'a self, number: u64, buffer: &'a mut ArgsBuffer) -> Asked<'a> {
         let (ticket, agreed) = (Sender::Pop.ticket(number), Agreed::default());
         Asked { ticket, agreed, ..self.command.asked(buffer) }
+    }
+
+    /// Its rank in a partition, or else in one that a resharding has replaced.
+    pub(super) fn rank_for(&self, id: PartitionId, context: &Context<'_>) -> Option<Rank> {
+        let counts =
+            |rank: &Rank| rank.partition == id || !context.partitioning.has(rank.partition);
+        self.ranks.iter().copied().filter(counts).max_by_key(|rank| rank.partition == id)
     }
 
     /// Whether a leader has been missing for too long after its timeout.
