@@ -73,6 +73,7 @@ mod texts;
 mod transaction;
 mod users;
 mod uses;
+mod watch;
 
 pub(crate) use across::{
     Batch, BatchLimits, Draft, DraftLimits, Execution, Host, LOCKED, LongPiece, Next, Pass, Piece,
@@ -125,7 +126,8 @@ pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};
 pub use scope::{Merge, Scope};
 pub(crate) use scripts::{
     Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Retry,
-    ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts, steps_of_turn,
+    ReturnedMessages, ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts,
+    steps_of_turn,
 };
 pub(crate) use scripts::{FUNCTION_VIA, has_script, via_node};
 pub use sort::{patterns, strays};

@@ -14,7 +14,7 @@
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u8, put_u32, put_u64};
+use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u32};
 use crate::command::budget::Budget;
 use crate::command::comparisons::{SET_WITHOUT_COMPARISONS, is_comparing_set};
 use crate::command::cost::Growth;
@@ -25,7 +25,7 @@ use crate::command::notes::Notes;
 use crate::command::operation::names_its_keys;
 use crate::command::quota::EXEC_OOM;
 use crate::command::reading_transaction;
-use crate::command::run::{Apply, Applying, Done, Found, Keys, Reading, Refusal, Run, Stop, View};
+use crate::command::run::{Apply, Applying, Done, Found, Keys, Reading, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::spec::access::RO;
 use crate::command::spec::category::TRANSACTION;
@@ -35,10 +35,11 @@ use crate::command::spec::flag::{
 use crate::command::spec::{KEY, KeySpec, Spec};
 use crate::command::streams::read::claims_idle;
 use crate::command::table::{CommandId, resolve};
+use crate::command::watch::{Watched, watch};
 use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
-use crate::resp::{Args, ArgsBuffer, Reply, Size};
+use crate::resp::{Args, ArgsBuffer, Proto, Reply, Size};
 use crate::ring::Level;
-use crate::store::{Content, Store, Version};
+use crate::store::{Content, Store};
 use crate::time::WallTime;
 
 /// Bytes of the answers after which a transaction reads nothing more. Each replica keeps them until
@@ -81,6 +82,8 @@ const COMPARES: u8 = 1;
 const CLAIMS: u8 = 2;
 /// Set in the keyspace of a revised command that runs in its current edition.
 const CURRENT: u8 = 128;
+/// Set there if the command replies in the other protocol than EXEC, because it follows a HELLO.
+const SWITCHED: u8 = 64;
 
 /// Where the number of watched keys is in the encoded arguments: behind the name.
 const WATCHED_AT: usize = 4 + 4 + b"exec".len() + 4;
@@ -92,11 +95,14 @@ pub struct Collected {
     arguments: u32,
     watched: u32,
     commands: u32,
+    /// Whether the next commands are [`SWITCHED`]. Needs [`Level::RELEASE_0_5`].
+    pub(crate) is_switched: bool,
 }
 
 impl Default for Collected {
     fn default() -> Self {
-        let mut collected = Self { bytes: Vec::new(), arguments: 0, watched: 0, commands: 0 };
+        let mut collected =
+            Self { bytes: Vec::new(), arguments: 0, watched: 0, commands: 0, is_switched: false };
         put_u32(&mut collected.bytes, 0);
         collected.push(b"exec");
         collected.push(&[0; 4]);
@@ -153,7 +159,8 @@ impl Collected {
         self.commands += 1;
         let [a, b, c, d] = (args.len() as u32).to_le_bytes();
         let mark = mark(args);
-        let head = [keyspace.0 | edition, a, b, c, d, mark.unwrap_or(0)];
+        let switched = if self.is_switched { SWITCHED } else { 0 };
+        let head = [keyspace.0 | edition | switched, a, b, c, d, mark.unwrap_or(0)];
         self.push(&head[..5 + usize::from(mark.is_some())]);
         args.iter().for_each(|argument| self.push(argument));
     }
@@ -175,17 +182,19 @@ impl Collected {
         may
     }
 
-    /// Gives each script one more argument: its envelope.
-    pub(crate) fn add_envelopes(&mut self, envelope: impl Fn(&Spec, &Args<'_>) -> Vec<u8>) {
+    /// Gives each script one more argument: its envelope, which may depend on its place.
+    pub(crate) fn add_envelopes(&mut self, envelope: impl Fn(usize, &Spec, &Args<'_>) -> Vec<u8>) {
         let (bytes, mut buffer) = (core::mem::take(self).finish(), ArgsBuffer::default());
         let args = buffer.decode(&bytes).expect("it was encoded here");
-        let Transaction { watched, commands, .. } = Transaction::parse(&args).expect("it is whole");
+        let Transaction { watched, commands, protos, .. } =
+            Transaction::parse(&args).expect("it is whole");
         for at in 1..=watched.len() {
             self.watch(args.at(2 * at), args.at(2 * at + 1));
         }
         let (mut places, mut words) = (ArgsBuffer::default(), Vec::new());
-        for Queued { spec, keyspace, args } in commands {
-            let last = spec.runs_script().then(|| envelope(spec, &args));
+        for (place, Queued { spec, keyspace, args }) in commands.into_iter().enumerate() {
+            self.is_switched = protos.is_switched(place);
+            let last = spec.runs_script().then(|| envelope(place, spec, &args));
             let all: Vec<&[u8]> = args.iter().chain(last.as_deref()).collect();
             self.add_as(Some(spec), keyspace, &places.compose(&mut words, &all));
         }
@@ -193,12 +202,14 @@ impl Collected {
 
     /// The transaction in the arguments of EXEC, without its guard and its envelopes.
     pub(crate) fn reopen(args: &Args<'_>) -> Self {
-        let Transaction { watched, commands, .. } = Transaction::parse(args).expect("it is whole");
+        let Transaction { watched, commands, protos, .. } =
+            Transaction::parse(args).expect("it is whole");
         let mut collected = Self::default();
         for at in 1..=watched.len() {
             collected.watch(args.at(2 * at), args.at(2 * at + 1));
         }
-        for Queued { spec, keyspace, args } in commands {
+        for (place, Queued { spec, keyspace, args }) in commands.into_iter().enumerate() {
+            collected.is_switched = protos.is_switched(place);
             let own = args.part(0, args.len() - usize::from(spec.runs_script()));
             collected.add_as(Some(spec), keyspace, &own.expect("a script has an envelope"));
         }
@@ -256,49 +267,30 @@ fn mark(args: &Args<'_>) -> Option<u8> {
     if is_comparing_set(args) { Some(COMPARES) } else { claims_idle(args).then_some(CLAIMS) }
 }
 
-/// What WATCH has seen of a key.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Watched {
-    /// `version u64`. It is 0 for a missing key in a store that does not trace removals.
-    Version(Version),
-    /// `0 u64 | version u64`: the key was missing after this write to its partition.
-    MissingAfter(Version),
-}
-
-impl Watched {
-    /// Whether the key has not changed since. A key that has ended counts as missing.
-    pub(super) fn holds(self, key: Key<'_>, store: &Store, now: WallTime) -> bool {
-        let value = store.get(key).filter(|value| value.ends_at().is_none_or(|at| at > now));
-        match self {
-            Self::Version(version) => version == value.map_or(Version(0), |it| it.version),
-            Self::MissingAfter(since) => value.is_none() && !store.is_written_after(key, since),
-        }
-    }
-
-    pub(super) fn put(self, bytes: &mut Vec<u8>) {
-        let (Self::Version(version) | Self::MissingAfter(version)) = self;
-        if matches!(self, Self::MissingAfter(_)) {
-            put_u64(bytes, 0);
-        }
-        put_u64(bytes, version.0);
-    }
-
-    pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        Ok(match reader.u64()? {
-            0 if !reader.is_empty() => Self::MissingAfter(Version(reader.u64()?)),
-            version => Self::Version(Version(version)),
-        })
-    }
-}
-
 /// A transaction, read from the arguments of EXEC.
 #[derive(Debug)]
 pub(super) struct Transaction<'a> {
     /// Keys that must not have changed.
     pub(super) watched: Vec<(Key<'a>, Watched)>,
     pub(super) commands: Vec<Queued<'a>>,
+    pub(super) protos: Protos,
     /// See [`Guard::is_single`].
     is_single: bool,
+}
+
+/// The places of the commands that are [`SWITCHED`], in order.
+#[derive(Debug, Default)]
+pub(super) struct Protos(Vec<usize>);
+
+impl Protos {
+    /// The protocol of the reply at a place.
+    pub(super) fn at(&self, place: usize, of_exec: Proto) -> Proto {
+        if self.is_switched(place) { of_exec.other() } else { of_exec }
+    }
+
+    fn is_switched(&self, place: usize) -> bool {
+        self.0.binary_search(&place).is_ok()
+    }
 }
 
 /// A command of a transaction.
@@ -321,6 +313,7 @@ impl<'a> Transaction<'a> {
             state.end()?;
             at += 2;
         }
+        let mut protos = Protos::default();
         while let Some(head) = args.get(at) {
             let mut head = Reader::new(head);
             let (first, count) = (head.u8()?, head.u32()? as usize);
@@ -338,7 +331,8 @@ impl<'a> Transaction<'a> {
             }
             let is_earlier = first & CURRENT == 0 && spec.revision.is_some();
             let spec = if is_earlier { spec.at(Level::FIRST) } else { spec };
-            commands.push(Queued { spec, keyspace: Keyspace(first & !CURRENT), args });
+            protos.0.extend((first & SWITCHED != 0).then_some(commands.len()));
+            commands.push(Queued { spec, keyspace: Keyspace(first & !(CURRENT | SWITCHED)), args });
             at = end;
         }
         let watches = watched.iter().map(|(key, _)| key.keyspace);
@@ -347,7 +341,7 @@ impl<'a> Transaction<'a> {
             return Err(Malformed);
         }
         let is_single = guard_bytes(args).and_then(Guard::decode).is_some_and(|it| it.is_single);
-        Ok(Self { watched, commands, is_single })
+        Ok(Self { watched, commands, protos, is_single })
     }
 
     /// Whether one of its commands runs a script.
@@ -425,7 +419,11 @@ impl<'a> Transaction<'a> {
                 reply.spend();
                 answers_too_long(most, reply);
             } else if !(reads && reply.is_nowhere()) {
-                run(command, place, reply)?;
+                let proto = reply.proto();
+                reply.set_proto(self.protos.at(place, proto));
+                let done = run(command, place, reply);
+                reply.set_proto(proto);
+                done?;
             }
         }
         Ok(())
@@ -574,26 +572,4 @@ impl Queued<'_> {
 /// The random number of the read at a place of its transaction.
 pub(super) fn chance_at(seed: u64, place: usize) -> u64 {
     xxhash_rust::xxh3::xxh3_64([seed, place as u64].map(u64::to_le_bytes).as_flattened())
-}
-
-/// WATCH key [key ...]. The session gets the keys with their versions, and the client gets OK.
-fn watch<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let missing = if view.store.traces_removals() {
-        Watched::MissingAfter(view.store.changes().last())
-    } else {
-        Watched::Version(Version(0))
-    };
-    let (mut seen, mut state) = (Vec::new(), Vec::new());
-    for name in args.iter().skip(1) {
-        seen.push(view.peek(name)?.map_or(missing, |value| Watched::Version(value.version)));
-    }
-    reply.array(2 * (args.len() - 1));
-    for (watched, name) in seen.into_iter().zip(args.iter().skip(1)) {
-        state.clear();
-        put_u8(&mut state, view.keyspace.0);
-        watched.put(&mut state);
-        reply.bulk(&state);
-        reply.bulk(name);
-    }
-    Ok(())
 }

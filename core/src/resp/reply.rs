@@ -14,6 +14,15 @@ pub enum Proto {
     Resp3,
 }
 
+impl Proto {
+    pub(crate) fn other(self) -> Self {
+        match self {
+            Self::Resp2 => Self::Resp3,
+            Self::Resp3 => Self::Resp2,
+        }
+    }
+}
+
 /// Encodes an answer into a buffer, or discards it. All replicas apply the same entry, but only one
 /// has to answer the client.
 ///

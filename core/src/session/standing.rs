@@ -84,6 +84,11 @@ impl Sessions {
         if self.pause.lasts(now) { self.iter().filter(is_paused).count() } else { 0 }
     }
 
+    /// The client does not get the answer to a command.
+    pub(crate) fn mute(&mut self, ticket: Ticket) {
+        self.slot(ticket).expect("it was just opened").mute = true;
+    }
+
     /// The client gets the answer to a command even if it has turned replies off.
     pub(crate) fn unmute(&mut self, ticket: Ticket) {
         if let Some(slot) = self.slot(ticket) {

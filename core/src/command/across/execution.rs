@@ -17,7 +17,9 @@ use crate::command::closed::CLOSED;
 use crate::command::long::keys_of;
 use crate::command::operation::{SEALED, names_its_keys};
 use crate::command::scope::Scope;
-use crate::command::scripts::{Interpreter, Micros, Publication, ScriptAcross, Yield};
+use crate::command::scripts::{
+    Interpreter, Micros, Publication, ReturnedMessages, ScriptAcross, Yield,
+};
 use crate::command::transaction::{MALFORMED, Queued, Transaction, submitted_under};
 use crate::config::Flaw;
 use crate::ids::{Key, Keyspace, PartitionId};
@@ -97,12 +99,13 @@ struct Attempt {
     /// The command for which the script waits.
     call: Option<(Command, Option<Pending>)>,
     published: Vec<Publication>,
+    returned: ReturnedMessages,
 }
 
 impl Execution {
     /// The transaction in the arguments of EXEC. `seed` begins the random numbers of its scripts.
     pub(crate) fn new(args: &Args<'_>, proto: Proto, ring: &Ring, seed: u64) -> Self {
-        let Ok(Transaction { watched, commands, .. }) = Transaction::parse(args) else {
+        let Ok(Transaction { watched, commands, protos, .. }) = Transaction::parse(args) else {
             return Self::refused(MALFORMED);
         };
         let partitioning = ring.partitioning();
@@ -121,6 +124,7 @@ impl Execution {
             if !may_cross(spec, args, ring.level()) {
                 return Self::refused(UNNAMED);
             }
+            let proto = protos.at(new.commands.len(), proto);
             let (before, command) = (keys.len(), Command::new(command, proto));
             keys.extend(keys_of(spec, args, *keyspace));
             let is_split = matches!(spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
@@ -257,7 +261,7 @@ impl Execution {
             }
         }
         loop {
-            let Attempt { script, call, published, .. } = &mut self.attempt;
+            let Attempt { script, call, published, returned, .. } = &mut self.attempt;
             let running = script.as_mut().expect("it has begun");
             if let Some((command, pending)) = call {
                 *pending = pending.take().or_else(|| spread(command, probe, rounds));
@@ -270,12 +274,15 @@ impl Execution {
                 }
                 (*call, *probe) = (None, Probe::default());
             }
-            match running.resume(&mut host.steps, self.proto, host.audience, published) {
+            let proto = self.commands[place].proto;
+            match running.resume(&mut host.steps, proto, host.audience, published) {
                 Yield::Paused => return Ok(None),
                 Yield::Calls(command) => self.admit(command, rounds, host.suspects)?,
                 Yield::Ended(reply) => {
                     running.report_calls(host.interpreter);
                     *script = None;
+                    let mut buffer = ArgsBuffer::default();
+                    returned.collect(&self.commands[place].args(&mut buffer), place, published);
                     return Ok(Some(Pending::Ready(reply)));
                 }
                 Yield::Aborted(error) => {
@@ -367,10 +374,15 @@ impl Execution {
             None if self.attempt.is_outdated == Some(true) => reply.null_array(),
             None => reply.array(self.commands.len()),
         }
-        let mut all = self.attempt.replies.iter().flatten();
-        if all.any(|pending| pending.put(rounds, reply) != Some(Ok(()))) {
+        let mut all = self.attempt.replies.iter().flatten().zip(&self.commands);
+        let is_whole = all.all(|(pending, command)| {
+            reply.set_proto(command.proto);
+            pending.put(rounds, reply) == Some(Ok(()))
+        });
+        if !is_whole {
             return Err(self.fail(MALFORMED));
         }
+        self.attempt.returned.put(reply);
         published.append(&mut self.attempt.published);
         Ok(bytes)
     }

@@ -16,7 +16,8 @@ use crate::ids::{KEYSPACES, Keyspace};
 use crate::outputs::Given;
 use crate::resp::{Args, Proto, Reply};
 
-const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+pub(crate) const WRONG_LOGIN: &str =
+    "WRONGPASS invalid username-password pair or user is disabled.";
 
 const UNREADABLE: &str = "ERR Client names cannot contain spaces, newlines or special characters.";
 
@@ -161,7 +162,7 @@ fn turn_away(verdict: Verdict<'_>, user: &[u8], reply: &mut Reply<'_>) -> Effect
     if let Verdict::Unknown(login) = verdict {
         return Effect::CheckLogin(login);
     }
-    reply.error(WRONG);
+    reply.error(WRONG_LOGIN);
     Effect::LoginFailed(user.to_vec())
 }
 

@@ -45,6 +45,7 @@ pub use facts::{
     ClientCounts, Facts, KeyspaceFacts, Measured, Process, ReplicaFacts, TrackingCounts,
 };
 pub use figures::merge_info;
+pub(crate) use hello::WRONG_LOGIN;
 pub use hello::{Login, selected};
 pub(crate) use info::shows_keyspace;
 pub use multi::{MOST_BYTES, Other, TOO_LONG, Transaction};

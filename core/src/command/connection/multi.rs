@@ -56,8 +56,22 @@ pub struct Transaction {
     pub others: Vec<Other>,
     /// Their bytes.
     others_bytes: usize,
+    /// Whether one of them publishes.
+    pub(crate) publishes: bool,
+    /// The outcomes of the AUTH and HELLO among them, in order.
+    logins: Vec<QueuedLogin>,
     /// How far its writes can multiply data.
     pub(crate) growth: Copies,
+}
+
+/// What a queued AUTH or HELLO leaves to the commands behind it.
+#[derive(Clone, Debug)]
+struct QueuedLogin {
+    /// Its place among all commands, and the number of commands on keys before it.
+    place: usize,
+    collected: usize,
+    user: Vec<u8>,
+    is_refused: bool,
 }
 
 /// A command of a transaction that reads and changes no keys.
@@ -84,7 +98,10 @@ impl Transaction {
 
     /// The memory that it takes.
     pub(crate) fn memory(&self) -> usize {
-        self.collected.memory() + self.others_bytes + self.others.capacity() * size_of::<Other>()
+        self.collected.memory()
+            + self.others_bytes
+            + self.others.capacity() * size_of::<Other>()
+            + self.logins.capacity() * size_of::<QueuedLogin>()
     }
 
     /// Adds a command. `Err` is the error to reply with.
@@ -110,11 +127,35 @@ impl Transaction {
         if spec.name == "select" {
             self.keyspace = selected(args).unwrap_or(self.keyspace);
         }
+        self.publishes |= spec.scope == Scope::Publish;
         let mut bytes = Vec::new();
         args.put(&mut bytes);
         self.others_bytes += bytes.len();
         self.others.push(Other { place: self.commands(), spec: spec.id.spec(), args: bytes });
         Ok(())
+    }
+
+    /// The last command is an AUTH or HELLO, after which the connection will have this user.
+    pub(crate) fn note_login(&mut self, user: &[u8], is_refused: bool) {
+        let (place, collected) = (self.commands() - 1, self.collected.commands());
+        self.others_bytes += user.len();
+        self.logins.push(QueuedLogin { place, collected, user: user.to_vec(), is_refused });
+    }
+
+    pub(crate) fn has_logins(&self) -> bool {
+        !self.logins.is_empty()
+    }
+
+    /// The user for a place among the commands on keys, if a login comes before it.
+    pub(crate) fn user_at(&self, place: usize) -> Option<&[u8]> {
+        let earlier = self.logins.partition_point(|login| login.collected <= place);
+        self.logins[..earlier].last().map(|login| login.user.as_slice())
+    }
+
+    /// Whether a command is a login whose password was wrong when it was queued.
+    pub(crate) fn is_refused_login(&self, other: &Other) -> bool {
+        let found = self.logins.binary_search_by_key(&other.place, |login| login.place);
+        found.is_ok_and(|at| self.logins[at].is_refused)
     }
 
     /// Whether it can run as a read.

@@ -6,6 +6,7 @@
 //! | bytes | content |
 //! |---|---|
 //! | 1 | bit 0: a trial; 1: it may move; 2: a node is full; 3: it has a guard; 4: it may leave |
+//! | | 5: it returns its messages |
 //! | 1 | the level of the cluster |
 //! | 8 | the most steps |
 //! | 10 or more, 4 | the partitioning, and the partition |
@@ -24,6 +25,7 @@ use crate::ring::Level;
 
 const HAS_GUARD: u8 = 8;
 const MAY_LEAVE: u8 = 16;
+const RETURNS_MESSAGES: u8 = 32;
 
 /// The circumstances of a run.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +41,8 @@ pub(crate) struct Envelope<'a> {
     pub(crate) guard: Option<Guard>,
     /// Whether it is handed back if it needs another partition, too. Otherwise it fails.
     pub(crate) may_leave: bool,
+    /// Whether its messages go back with the reply to its transaction.
+    pub(crate) returns_messages: bool,
     /// Commands of higher levels are unknown to the script.
     pub(crate) level: Level,
     pub(crate) steps: u64,
@@ -66,8 +70,14 @@ impl<'a> Envelope<'a> {
 
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(128 + self.user.len() + self.rules.len());
-        let flags =
-            [self.may_leave, self.guard.is_some(), self.is_full, self.may_move, self.is_trial];
+        let flags = [
+            self.returns_messages,
+            self.may_leave,
+            self.guard.is_some(),
+            self.is_full,
+            self.may_move,
+            self.is_trial,
+        ];
         bytes.extend([flags.into_iter().fold(0, |all, it| all << 1 | u8::from(it)), self.level.0]);
         put_u64(&mut bytes, self.steps);
         self.partitioning.put(&mut bytes);
@@ -88,6 +98,7 @@ impl<'a> Envelope<'a> {
             may_move: flags & 2 != 0,
             is_full: flags & 4 != 0,
             may_leave: flags & MAY_LEAVE != 0,
+            returns_messages: flags & RETURNS_MESSAGES != 0,
             level: Level(reader.u8()?),
             steps: reader.u64()?,
             partitioning: Partitioning::take(&mut reader)?,

@@ -39,7 +39,7 @@ pub(super) use across::{ScriptAcross, Yield, export_texts};
 pub(crate) use clock::Micros;
 pub(crate) use envelope::{Envelope, Retry};
 pub(crate) use interpreter::Interpreter;
-pub(crate) use publish::Publication;
+pub(crate) use publish::{Publication, ReturnedMessages};
 pub(crate) use read::ScriptRead;
 pub(super) use repeats::is_via;
 pub(crate) use repeats::{FUNCTION_VIA, via_node};

@@ -1,19 +1,59 @@
 //! PUBLISH and SPUBLISH in a script. The message leaves once the script has ended.
+//!
+//! If its transaction has a PUBLISH of its own, all messages have to leave from one engine, or they
+//! could pass each other. So those of the scripts return to the engine of the client.
 
 use alloc::vec::Vec;
 
 use crate::command::audience::{Channel, stored};
 use crate::command::scripts::calls::{Access, Halt};
-use crate::command::scripts::envelope::Retry;
+use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::values::VALUE_BYTES;
 use crate::command::spec::Spec;
-use crate::resp::{Args, Reply};
+use crate::resp::{Args, Proto, Reply, Value, decode};
 
 /// A message that a script has published.
 #[derive(Debug)]
 pub(crate) struct Publication {
     /// PUBLISH or SPUBLISH, with its arguments: [`Args::put`].
     pub(crate) command: Vec<u8>,
+}
+
+/// The messages that follow the array in the reply to EXEC: for each, the place of its script in
+/// that array as an integer, and its command as a string.
+#[derive(Debug, Default)]
+pub(crate) struct ReturnedMessages(Vec<u8>);
+
+impl ReturnedMessages {
+    /// Takes the messages of a script that has ended, if its envelope asks for that.
+    pub(in crate::command) fn collect(
+        &mut self,
+        script: &Args<'_>,
+        place: usize,
+        published: &mut Vec<Publication>,
+    ) {
+        if !published.is_empty() && Envelope::of(script).is_ok_and(|it| it.returns_messages) {
+            let reply = &mut Reply::new(&mut self.0, Proto::Resp2);
+            for Publication { command } in published.drain(..) {
+                reply.count(place as u64);
+                reply.bulk(&command);
+            }
+        }
+    }
+
+    pub(in crate::command) fn put(&self, reply: &mut Reply<'_>) {
+        reply.raw(&self.0);
+    }
+
+    /// Reads the next command from `rest`, if it is from the script at this place.
+    pub(crate) fn take<'a>(rest: &mut &'a [u8], place: usize) -> Option<&'a [u8]> {
+        let (Value::Integer(of), start) = decode(rest).ok()?? else { return None };
+        let (Value::Bulk(command), length) = decode(&rest[start..]).ok()?? else { return None };
+        (usize::try_from(of) == Ok(place)).then(|| {
+            *rest = &rest[start + length..];
+            command
+        })
+    }
 }
 
 /// Keeps a message, and replies with the number of its receivers. Returns the visited items.

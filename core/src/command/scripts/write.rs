@@ -19,7 +19,7 @@ use crate::command::scripts::calls::Access;
 use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::interpreter::Interpreter;
-use crate::command::scripts::publish::Publication;
+use crate::command::scripts::publish::{Publication, ReturnedMessages};
 use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::{STEPS_AN_ITEM, steps_of_turn};
 use crate::command::transaction::{Queued, Transaction, answers_most, answers_too_long};
@@ -52,6 +52,7 @@ pub(crate) struct ScriptWrite {
     /// In a transaction: the commands that have ended, and their answers.
     place: usize,
     answers: Vec<u8>,
+    returned: ReturnedMessages,
     effects: Effects,
 }
 
@@ -140,12 +141,14 @@ impl ScriptWrite {
         let (mut answers, most) = (core::mem::take(&mut self.answers), answers_most(reply.most()));
         for command in &transaction.commands[self.place..] {
             let is_full = answers.len() > most;
-            let own = &mut Reply::new(&mut answers, reply.proto()).within(reply.most());
+            let proto = transaction.protos.at(self.place, reply.proto());
+            let own = &mut Reply::new(&mut answers, proto).within(reply.most());
             if command.spec.runs_script() {
                 if !self.is_unfinished() {
                     turn.store.set_savepoint();
                 }
                 self.run_script(command, turn, own)?;
+                self.returned.collect(&command.args, self.place, &mut self.effects.published);
             } else if is_full && matches!(command.spec.run, Run::Read(_)) {
                 answers_too_long(most, own);
             } else {
@@ -163,6 +166,7 @@ impl ScriptWrite {
         }
         reply.array(transaction.commands.len());
         reply.raw(&answers);
+        self.returned.put(reply);
         Ok(())
     }
 

@@ -24,6 +24,7 @@ pub(super) mod notices;
 mod observers;
 mod parked;
 mod queries;
+mod queued_logins;
 mod relogins;
 mod report;
 mod reshard;

@@ -31,6 +31,9 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let Asked { spec, ticket, proto, .. } = *asked;
+        if context.sessions.client(ticket.client).is_some_and(|it| it.connection.queues(spec)) {
+            return self.try_queued_login(asked, looked, partitions, context);
+        }
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
         if context.config.engine != KEEPER && needs_keeper(spec) {
@@ -121,7 +124,7 @@ impl Clients {
         *context.scratch = bytes;
     }
 
-    fn execute(
+    pub(super) fn execute(
         &self,
         asked: &Asked<'_>,
         connection: &mut Connection,
@@ -241,7 +244,12 @@ impl Clients {
     }
 
     /// Counts and logs a login with a wrong name or password.
-    fn note_failed_login(&mut self, own: Option<ClientId>, user: &[u8], context: &mut Context<'_>) {
+    pub(super) fn note_failed_login(
+        &mut self,
+        own: Option<ClientId>,
+        user: &[u8],
+        context: &mut Context<'_>,
+    ) {
         context.counts.logins_failed += 1;
         let Some(client) = own else { return };
         if let Some(state) = context.sessions.client(client) {

@@ -184,7 +184,7 @@ impl Clients {
         let is_trial = route.as_read && writes(spec);
         let guard = self.guards.next((ticket.client, route), true, context);
         let envelope =
-            envelope(&self.users, ticket.client, (route, guard), (sha, is_trial), context);
+            envelope(&self.users, (ticket.client, None), (route, guard), (sha, is_trial), context);
         if route.as_read || guard.is_some() {
             guards::keep(asked, guards::words_of(args), route, context);
         }
@@ -232,9 +232,15 @@ impl Clients {
                 .max_by_key(|id| is_full(*id, context))
         };
         let partition = home.or_else(fullest).unwrap_or(context.partitioning.first());
-        commands.add_envelopes(|spec, args| {
+        commands.add_envelopes(|place, spec, args| {
             let sha = has_text(spec).then(|| self.scripts.hashed.sha_of(args.at(1)));
-            envelope(&self.users, client, (Route::to(partition), guard), (sha, false), context)
+            envelope(
+                &self.users,
+                (client, Some(place)),
+                (Route::to(partition), guard),
+                (sha, false),
+                context,
+            )
         });
     }
 
@@ -315,17 +321,20 @@ impl Clients {
     }
 }
 
-/// The last argument of a script: all that its run depends on besides its keys.
+/// The last argument of a script: all that its run depends on besides its keys. In a transaction,
+/// it has a `place` among the commands on keys.
 fn envelope(
     users: &Users,
-    client: ClientId,
+    (client, place): (ClientId, Option<usize>),
     (Route { partition, may_move, .. }, guard): (Route, Option<Guard>),
     (sha, is_trial): (Option<Sha>, bool),
     context: &Context<'_>,
 ) -> Vec<u8> {
     let Context { ring, config, .. } = *context;
     let connection = &context.sessions.client(client).expect("its command is open").connection;
-    let account = connection.account.as_ref().unwrap_or(users.accounts.default_account());
+    let queued = connection.transaction.as_ref().filter(|it| it.awaits_reply()).zip(place);
+    let login = queued.and_then(|(it, place)| users.accounts.find(it.user_at(place)?));
+    let account = login.or(connection.account.as_ref()).unwrap_or(users.accounts.default_account());
     let is_free = account.user.may_do_all()
         || Flaw::ScriptIgnoresKeyPatterns.active(context.flaw)
             && account.user.root().commands().rules().eq(["+@all"]);
@@ -336,6 +345,8 @@ fn envelope(
         is_full: is_full(partition, context),
         guard,
         may_leave: guard.is_some() && may_leave(client, context),
+        returns_messages: queued.is_some_and(|(it, _)| it.publishes)
+            && ring.level() >= Level::RELEASE_0_5,
         level: ring.level().max(Level::SCRIPTS),
         steps: config.limits.script_steps,
         partitioning: *context.partitioning,

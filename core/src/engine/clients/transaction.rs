@@ -25,6 +25,7 @@ use crate::engine::clients::eventual::{FLUSHALL, level_of};
 use crate::engine::clients::parked::across;
 use crate::engine::clients::parked::blocking::put_nothing;
 use crate::engine::clients::parked::exec::join_others;
+use crate::engine::clients::parked::login::Looked;
 use crate::engine::clients::parked::spanning;
 use crate::engine::clients::router::{CROSS_SLOT, homes_of, partition_of};
 use crate::engine::clients::scripts::Scripts;
@@ -45,6 +46,8 @@ const BOTH_KINDS: &str =
 const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors.";
 const ABORTED_BY_RIGHTS: &str = "EXECABORT Transaction discarded because of: NOPERM the rules of the \
                                  user have changed, and no longer allow all of its commands";
+const ABORTED_BY_LOGIN: &str = "EXECABORT Transaction discarded because of: NOPERM it logs in as a \
+                                user who may not run all of its later commands";
 
 /// Bytes that the answer to a long read counts while it runs.
 const LONG_BYTES: usize = 128 << 10;
@@ -76,6 +79,9 @@ impl Clients {
         transaction.failed |= added.is_err();
         let (has_failed, grown) = (transaction.failed, transaction.memory() - before);
         context.sessions.room.take(grown);
+        if !has_failed && matches!(spec.name, "auth" | "hello") {
+            return self.try_queued_login(asked, &Looked::NotYet, partitions, context);
+        }
         if !has_failed {
             self.spread_queued(asked, partitions, context);
         }
@@ -146,9 +152,12 @@ impl Clients {
         if transaction.spread {
             transaction.spread_out();
         }
+        if transaction.has_logins() && !self.logins_allow(&transaction, ticket, context) {
+            return context.reply(ticket, proto, |reply| reply.error(ABORTED_BY_LOGIN));
+        }
         let first = transaction.has_script.then(|| context.partitioning.first());
         let Some(home) = transaction.partition.or(first) else {
-            join_others(ticket, transaction.others, b"*0\r\n", context);
+            join_others(ticket, &mut transaction, b"*0\r\n", context);
             return self.run_rest(ticket.client, partitions, context);
         };
         let client = context.sessions.client(ticket.client).expect("it has just asked");

@@ -1,17 +1,18 @@
 //! The replies to WATCH and EXEC that the engine takes. Their state is the transaction of their
 //! connection.
 
+use alloc::collections::VecDeque;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::command::answers_most;
-use crate::command::connection::{Connection, Other};
+use crate::command::connection::{Connection, Other, Transaction, WRONG_LOGIN};
+use crate::command::{self, ReturnedMessages, Scope, answers_most};
 use crate::context::Context;
 use crate::engine::clients::kind_of;
 use crate::engine::clients::transaction::{client, connection};
 use crate::ids::Key;
 use crate::message::Ticket;
-use crate::resp::{Proto, Reply, Value, decode};
+use crate::resp::{ArgsBuffer, Proto, Reply, Value, decode};
 use crate::session::{Kind, PARTIAL};
 
 /// The answer to WATCH: the keys with their versions, or an error.
@@ -46,45 +47,68 @@ pub(in crate::engine::clients) fn take_applied(
     context: &mut Context<'_>,
 ) {
     match connection(ticket, context).transaction.take_if(|it| it.awaits_reply()) {
-        Some(transaction) => join_others(ticket, transaction.others, answer, context),
+        Some(mut transaction) => join_others(ticket, &mut transaction, answer, context),
         None => context.reply_bytes(ticket, answer),
     }
 }
 
 /// Gives the commands of a transaction that use no keys their places in the reply to EXEC. `answer`
-/// has the replies to the rest.
+/// has the replies to the rest, and the messages that its scripts have returned.
 pub(in crate::engine::clients) fn join_others(
     ticket: Ticket,
-    others: Vec<Other>,
+    transaction: &mut Transaction,
     answer: &[u8],
     context: &mut Context<'_>,
 ) {
-    let Ok(Some((Value::Array(mut answers), _))) = decode(answer) else {
+    let Ok(Some((Value::Array(mut answers), length))) = decode(answer) else {
         // Nothing was done.
         return context.reply_bytes(ticket, answer);
     };
     // The array, cut where the answers of the other commands belong.
     let mut pieces = vec![(ticket, Vec::new())];
-    let mut tickets = Vec::new();
-    let mut place = 0;
-    Reply::new(&mut pieces[0].1, Proto::Resp2).array(others.len() + answers.len());
-    for other in &others {
+    let mut others = core::mem::take(&mut transaction.others).into_iter().peekable();
+    let (mut rest, mut messages) = (VecDeque::new(), &answer[length..]);
+    let (mut on_keys, commands) = (0..answers.len(), answers.len() + others.len());
+    Reply::new(&mut pieces[0].1, Proto::Resp2).array(commands);
+    for place in 0..commands {
         let piece = &mut pieces.last_mut().expect("there is a first one").1;
-        while place < other.place {
-            piece.extend_from_slice(answers.next_encoded().unwrap_or_default());
-            place += 1;
+        match others.next_if(|other| other.place == place || on_keys.is_empty()) {
+            // The commands behind it have run as if it failed, so it gets no second try.
+            Some(other) if !on_keys.is_empty() && transaction.is_refused_login(&other) => {
+                Reply::new(piece, Proto::Resp2).error(WRONG_LOGIN);
+            }
+            Some(other) => {
+                let (kind, id) = (kind_of(other.spec), Some(other.spec.id));
+                rest.push_back((other, context.sessions.begin_behind(ticket, kind, id)));
+                pieces.push((context.sessions.begin_behind(ticket, Kind::Other, None), Vec::new()));
+            }
+            None => {
+                piece.extend_from_slice(answers.next_encoded().unwrap_or_default());
+                let script = on_keys.next().expect("each place has a command");
+                while let Some(message) = ReturnedMessages::take(&mut messages, script) {
+                    rest.extend(begin_message(ticket, place, message, context));
+                }
+            }
         }
-        place += 1;
-        let (kind, id) = (kind_of(other.spec), Some(other.spec.id));
-        tickets.push(context.sessions.begin_behind(ticket, kind, id));
-        let next = context.sessions.begin_behind(ticket, Kind::Other, None);
-        pieces.push((next, Vec::new()));
     }
-    pieces.last_mut().expect("there is a first one").1.extend_from_slice(answers.encoded());
     for (ticket, bytes) in &pieces {
         context.reply_bytes(*ticket, bytes);
     }
     let most = answers_most(context.config.limits.result_bytes);
     client(ticket, context).joined.begin(most);
-    context.sessions.leave_rest(ticket.client, others.into_iter().zip(tickets).collect());
+    context.sessions.leave_rest(ticket.client, rest);
+}
+
+/// Makes the message of a script a command of its EXEC, whose reply the client does not get.
+fn begin_message(
+    exec: Ticket,
+    place: usize,
+    args: &[u8],
+    context: &mut Context<'_>,
+) -> Option<(Other, Ticket)> {
+    let spec = command::resolve(&ArgsBuffer::default().decode(args).ok()?).ok();
+    let spec = spec.filter(|spec| spec.scope == Scope::Publish)?;
+    let ticket = context.sessions.begin_behind(exec, Kind::Other, None);
+    context.sessions.mute(ticket);
+    Some((Other { place, spec, args: args.to_vec() }, ticket))
 }

@@ -13,6 +13,7 @@ use crate::context::Context;
 use crate::engine::clients::parked::password_rules::{
     PasswordRules, count_passwords, may_need_pin,
 };
+use crate::engine::clients::transaction::connection;
 use crate::engine::clients::users::Users;
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::ids::ClientId;
@@ -97,6 +98,7 @@ impl Held {
     }
 
     fn refuse(&self, text: &str, users: &mut Users, context: &mut Context<'_>) {
+        connection(self.command.ticket, context).fail_transaction();
         self.release(users, context);
         context.reply(self.command.ticket, self.command.proto, |reply| reply.error(text));
     }

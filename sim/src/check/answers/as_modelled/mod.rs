@@ -23,6 +23,7 @@ mod guards;
 mod judge;
 mod locks;
 mod log;
+mod logins;
 pub(crate) mod observers;
 mod request;
 mod scans;

@@ -357,8 +357,8 @@ impl Operation {
             watched.push(Watched { key, missing_after: state.u64().ok() });
         }
         while let Some(mut head) = words.split_off_first().map(|head| Reader::new(head)) {
-            // The highest bit marks a revised command.
-            let (keyspace, count) = (head.u8().ok()? & 127, head.u32().ok()? as usize);
+            // The two highest bits mark a revised command, and one behind HELLO.
+            let (keyspace, count) = (head.u8().ok()? & 63, head.u32().ok()? as usize);
             requests.push(
                 Request::new(keyspace, words.split_off(..count)?.to_vec())?
                     .without_envelope()

@@ -9,6 +9,7 @@ use driftless_core::resp::{Proto, Value, decode};
 use super::aborts::Abort;
 use super::fits::Way;
 use super::judge::{Floors, array_of};
+use super::logins;
 use super::request::{Limits, Request, Work};
 use super::scripts::TOO_MANY_STEPS;
 use super::texts::Texts;
@@ -141,6 +142,13 @@ impl Session {
                 answer.starts_with(b"-") && request.as_ref().is_none_or(|it| !ends_or_nests(it));
         }
         let Some(mut request) = request else { return self.expect(Answer::Error("ERR"), answer) };
+        let is_denied = request.spec.name == "exec" && is_error(&reason_of(answer), &["NOPERM"]);
+        if let Some(ended) =
+            self.transaction.take_if(|it| is_denied && logins::deny(&it.queued, users))
+        {
+            self.watched.clear();
+            return Due::Refused(ended.queued);
+        }
         if let Some(due) = self.authorize(&mut request, users, answer) {
             return due;
         }
@@ -226,11 +234,8 @@ impl Session {
 
     fn outside_of_transaction(&mut self, mut request: Request, answer: &[u8]) -> Due {
         let Request { spec, keyspace, .. } = request;
-        match (spec.name, request.args()) {
-            _ if answer.starts_with(b"-") => {}
-            ("auth", [name, _]) | ("hello", [_, _, name, _, ..]) => self.user.clone_from(name),
-            ("auth" | "reset", _) => self.user = "default".into(),
-            _ => {}
+        if let Some(user) = logins::user_of(&request).filter(|_| !answer.starts_with(b"-")) {
+            self.user = user.into();
         }
         if !may_join(spec) && !Texts::concern(&request) || spec.name == "config|setshared" {
             let right = match spec.name {
@@ -315,7 +320,8 @@ impl Session {
         (partitionings, users): (&[Partitioning], &Users),
         rows: &mut RowCounts,
     ) -> Due {
-        let Transaction { queued, has_failed } = self.transaction.take().unwrap_or_default();
+        let Transaction { mut queued, has_failed } = self.transaction.take().unwrap_or_default();
+        logins::follow(&mut queued, answer, users);
         let of_keys = queued.iter().filter(|it| may_join(it.spec));
         let may_roam = of_keys.clone().any(Request::may_roam)
             && partitionings.iter().any(|it| it.partitions() > 1);
@@ -354,6 +360,10 @@ impl Session {
                 return Due::Nothing;
             }
             Ok(Some((Value::Null, _))) if watches && is_across => return Due::Refused(queued),
+            // Nil does not show whether the login has counted for the scripts in the log.
+            Ok(Some((Value::Null, _))) if watches && logins::precede_script(&queued) => {
+                return Due::Nothing;
+            }
             // No log may have such a transaction, so only its [`Abort`] is judged.
             Ok(Some((Value::Null, _)))
                 if watches && (may_roam || work.is_reading_transaction()) =>
@@ -385,6 +395,9 @@ impl Session {
         for (mut request, answer) in answered {
             rows.answered(request.spec, answer);
             if may_join(request.spec) {
+                if request.denial().is_some() {
+                    return Err(Answer::Error("EXECABORT"));
+                }
                 of_keys.push(answer.to_vec());
                 continue;
             }

@@ -198,7 +198,10 @@ pub(super) const TYPE: Field = OneOf("type of value", &[([0, 4], 0, &[]), ([5, 5
 
 /// The word before each command of a transaction.
 pub(super) const QUEUED: Format = &[
-    OneOf("queued keyspace", &[([0, 15], 0, &[]), ([128, 143], 12, &[])]),
+    OneOf(
+        "queued keyspace",
+        &[([0, 15], 0, &[]), ([128, 143], 12, &[]), ([64, 79], 14, &[]), ([192, 207], 14, &[])],
+    ),
     Fixed(4),
     IfAny(&[OneOf("mark of an option", &[([1, 1], 7, &[]), ([2, 2], 14, &[])])]),
 ];
@@ -207,7 +210,7 @@ pub(super) const WATCHED: Format =
     &[Fixed(9), IfAny(&[OneOf("version of a missing key", &[([0, 255], 12, &[Fixed(7)])])])];
 /// The last argument of a script.
 pub(super) const ENVELOPE: Format = &[
-    OneOf("script flags", &[([0, 7], 9, &[]), ([8, 31], 13, &[])]),
+    OneOf("script flags", &[([0, 7], 9, &[]), ([8, 31], 13, &[]), ([32, 63], 14, &[])]),
     Field::Level,
     Fixed(8),
     Partitioning,
