@@ -63,8 +63,8 @@ impl Engine {
             self.ring.settle(partition, context);
             self.meter.note(partition);
             if let Some(eventual) = &mut partition.eventual {
-                if eventual.take_lost_writer() {
-                    clients.parked.waits.announce_lost_writer(partition.id, context);
+                for departure in eventual.take_departures() {
+                    clients.parked.waits.announce_lost_writer(partition.id, departure, context);
                 }
                 return;
             }

@@ -52,6 +52,9 @@ impl Turn<'_> {
                 Message::Eventual(id, Eventual::WriterLost) => {
                     clients.parked.waits.lose_writer(id, &mut shared.context(self.out));
                 }
+                Message::Eventual(id, Eventual::WriterLeft(last)) => {
+                    clients.parked.waits.add_former_writer(id, last, &mut shared.context(self.out));
+                }
                 Message::Departed(generation) => clients.departed.add(Some(from), generation),
                 Message::Memo(memo) => clients.on_memo(from, memo, &mut shared.context(self.out)),
                 Message::Crowded(bar) => {

@@ -35,6 +35,7 @@ pub(crate) use partition::EventualPartition;
 pub(crate) use recover::Restore;
 pub(crate) use replica::EventualReplica;
 pub(crate) use sweep::Relief;
+pub(crate) use writer::Departure;
 
 /// Whether nodes may act on the eventual rows of a ring. Before partition 0 has stored it, the ring
 /// is only what the settings of one node say.

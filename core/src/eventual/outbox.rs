@@ -293,6 +293,18 @@ impl Outbox {
         self.attempt.filter(|_| is_current).map(|attempt| attempt.node)
     }
 
+    /// Whether a command of the present attempt is a write that has no outcome yet.
+    pub(super) fn is_open_write(&self, attempt: u64, id: u64) -> bool {
+        let at = id.checked_sub(self.first).filter(|at| *at < self.sent as u64);
+        let item = at.map(|at| &self.items[at as usize]);
+        attempt == self.attempts && item.is_some_and(|it| !it.is_done && writes(it.spec))
+    }
+
+    /// The receiver of the commands on their way.
+    pub(super) fn awaited(&self) -> Option<(NodeId, Life)> {
+        self.attempt.filter(|_| self.flying > 0).map(|it| (it.node, it.life))
+    }
+
     /// A command has an outcome, with an answer of `length` bytes. Returns its origin unless it had
     /// one before. A long answer to a read may outlast its attempt, and still counts.
     pub(super) fn complete(

@@ -1,6 +1,8 @@
 //! An eventual partition at one node: its replica, if the node holds one, and the way of commands
 //! to a replica that serves.
 
+mod wait;
+
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
@@ -19,7 +21,7 @@ use crate::eventual::recover::{Recovered, Restore};
 use crate::eventual::writer::Writer;
 use crate::eventual::{EventualReplica, is_founded, stand_in};
 use crate::ids::{Key, Life, NodeId, PartitionId};
-use crate::message::{self, Answer, Command, Eventual, Fate, Message, Query};
+use crate::message::{Answer, Command, Eventual, Fate};
 use crate::resp::ArgsBuffer;
 use crate::ring::{Ack, Change};
 use crate::rng::Chance;
@@ -251,6 +253,7 @@ impl EventualPartition {
         match (answer.fate, self.outbox.sender_of(answer, context)) {
             (Fate::Done, _) => {
                 self.choice.note_service();
+                self.note_acknowledged(answer, context);
                 let length = long.as_ref().map_or(answer.bytes.len(), Vec::len);
                 let Some(origin) = self.outbox.complete(answer, length, context) else { return };
                 context.count_lookups(origin, answer.lookups());
@@ -304,43 +307,6 @@ impl EventualPartition {
     }
 }
 
-/// WAIT.
-impl EventualPartition {
-    /// Sends a query of this node to the replica that has run its writes.
-    pub(crate) fn ask(&mut self, query: &Query<'_>, context: &mut Context<'_>) {
-        self.writer.check(self.id, self.replica.is_some(), context);
-        match (self.writer.node(), &mut self.replica) {
-            (Some(node), Some(replica)) if node == context.config.node => {
-                replica.on_query(node, query, context);
-            }
-            (Some(node), _) => {
-                context.need(node);
-                let query = Query { life: context.life, ..*query };
-                message::send(&mut context.out.sends, node.0, &Message::Query(query));
-            }
-            (None, _) => self.writer.answer_without(query, context),
-        }
-    }
-
-    /// Takes the query of another node. Only the life that has run its writes can answer.
-    pub(crate) fn on_query(&mut self, from: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
-        if let Some(replica) = self.replica.as_mut().filter(|_| self.inbox.knows(from)) {
-            replica.on_query(from, query, context);
-        }
-    }
-
-    /// Whether its replica comes from damaged files, which no snapshot has replaced yet.
-    pub(crate) fn is_salvaged(&self) -> bool {
-        self.replica.as_ref().is_some_and(|replica| replica.snapshots.is_salvage())
-    }
-
-    /// Whether a replica has stopped running the writes of this node, since the last call. Then no
-    /// replica can count the copies of earlier writes.
-    pub(crate) fn take_lost_writer(&mut self) -> bool {
-        self.writer.take_loss()
-    }
-}
-
 /// The replica.
 impl EventualPartition {
     /// A partition without a replica.
@@ -375,6 +341,11 @@ impl EventualPartition {
         let is_decoded = read.is_decoded;
         self.replica = Some(EventualReplica::new(self.id, read));
         is_decoded
+    }
+
+    /// Whether its replica comes from damaged files, which no snapshot has replaced yet.
+    pub(crate) fn is_salvaged(&self) -> bool {
+        self.replica.as_ref().is_some_and(|replica| replica.snapshots.is_salvage())
     }
 
     pub(crate) fn replica(&self) -> Option<&EventualReplica> {
@@ -442,7 +413,8 @@ impl EventualPartition {
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         match (*message, &mut self.replica) {
-            (Eventual::WriterLost, _) => return Err(Malformed),
+            (Eventual::WriterLost | Eventual::WriterLeft(_), _) => return Err(Malformed),
+            (Eventual::Synced(synced), _) => self.on_synced(synced, context),
             (Eventual::Command(command), _) => self.on_command(from, &command, context)?,
             (Eventual::AskPiece { comparison, source, ask }, replica) => {
                 let crdt = replica.as_mut().map(|replica| replica.as_source(from, context));
@@ -541,10 +513,11 @@ impl EventualPartition {
         }
         let waits_here = self.has_commands() && self.serve_outbox(context);
         self.replica.iter_mut().for_each(|replica| replica.finish(context));
+        self.note_own_batches(context);
         self.delete_if_handed_over(context);
         let waiting = self.replica.iter().flat_map(EventualReplica::waiting);
         self.inbox.report_running(self.id, waiting.chain(self.long_reads.origins()), context);
-        self.writer.check(self.id, self.replica.is_some(), context);
+        self.check_writer(context);
         let (now, config) = (context.now.mono, context.config);
         if waits_here && self.has_time(config) || !self.deferred.is_empty() {
             return Some(Instant(now.0 + 1));

@@ -2,6 +2,7 @@
 //! commands that wait for them.
 
 mod memory;
+mod wait;
 mod write;
 
 use alloc::boxed::Box;
@@ -14,7 +15,7 @@ use crate::command::connection::{EventualFacts, EventualState};
 use crate::config::{EngineConfig, planted};
 use crate::context::{Context, Origin, Request, writes};
 use crate::crdt::{Crdt, Verified, actor_of_batch, batch_stores};
-use crate::dots::{Actor, Seen};
+use crate::dots::{Actor, Dot, Seen};
 use crate::event::Event;
 use crate::eventual::backlog::Backlog;
 use crate::eventual::eviction::{ACCESSES, Eviction};
@@ -27,15 +28,12 @@ use crate::eventual::rounds::{Outcome, Rounds};
 use crate::eventual::snapshot::Snapshots;
 use crate::eventual::standing::Standing;
 use crate::eventual::sweep::Sweeper;
-use crate::eventual::waiters::{Wait, Waiters};
+use crate::eventual::waiters::Waiters;
 use crate::ids::{Key, NodeId, PartitionId};
-use crate::message::{Eventual, Query, Question, Receipt, Summary, SummaryHead};
+use crate::message::{Eventual, Receipt, Summary, SummaryHead};
 use crate::ring::Ack;
 use crate::time::{Instant, Span};
 use crate::wal::Durable;
-
-/// The longest time that a query may wait here. Its sender repeats it anyway.
-const MOST_HOLD: Span = Span::millis(1_000);
 
 /// One replica.
 #[derive(Debug)]
@@ -184,16 +182,6 @@ impl EventualReplica {
         !self.standing.is_leaving()
     }
 
-    /// Counts the peers that have all writes of this replica, for WAIT.
-    pub(super) fn on_query(&mut self, from: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
-        let Question::Replicas { ticket, wanted, hold } = query.question else { return };
-        self.close_batch(context);
-        let query = Query { question: Question::Replicas { ticket, wanted, hold }, ..*query };
-        let (sequence, until) = (self.sequence(), context.now.mono.plus(hold.min(MOST_HOLD)));
-        let wait = Wait { from, query, ticket, wanted, sequence, until };
-        self.waiters.add_wait(wait, context.config.limits.waiting_reads);
-    }
-
     /// The last dot of its last batch.
     fn sequence(&self) -> u64 {
         self.crdt.seen().without_gap(self.crdt.actor())
@@ -209,7 +197,8 @@ impl EventualReplica {
             peers.send_batch(*id, batch, context);
         });
         if self.waiters.has_open() && !self.crdt.is_writing() {
-            self.waiters.close(self.log.last(), self.sequence());
+            let last = Dot { actor: self.crdt.actor(), sequence: self.sequence() };
+            self.waiters.close(self.log.last(), last);
         }
     }
 }

@@ -7,9 +7,10 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::context::{Context, Origin};
+use crate::dots::Dot;
 use crate::ids::{Index, NodeId, PartitionId, Term};
-use crate::message::{Fate, Finding, Query, Ticket};
-use crate::ring::Ack;
+use crate::message::{Eventual, Fate, Finding, Query, QueryReply, Synced, Ticket};
+use crate::ring::{Ack, Level};
 use crate::time::Instant;
 
 /// The buffer for the answers of a turn is kept up to this capacity.
@@ -26,6 +27,9 @@ pub(super) struct Waiters {
     /// Writes of the levels `majority` and `all` that are on the disk here, oldest first.
     copying: [VecDeque<Copying>; 2],
     waits: Vec<Wait>,
+    confirmations: VecDeque<Confirmation>,
+    /// The last dots of synced batches with writes of this node, until its writer knows them.
+    pub(super) own_batches: Vec<Dot>,
 }
 
 /// The writes of one batch.
@@ -33,8 +37,9 @@ pub(super) struct Waiters {
 struct BatchWrites {
     /// The last entry of the batch.
     index: Index,
-    /// Its last dot, unless the replica has another actor by now.
-    sequence: Option<u64>,
+    /// Its last dot, and whether the replica still has that actor.
+    last: Dot,
+    is_reported: bool,
     /// Each write with its level, and the end of its answer.
     writes: Vec<(Origin, Ack, usize)>,
     answers: Vec<u8>,
@@ -59,6 +64,14 @@ pub(super) struct Wait {
     pub(super) wanted: i64,
     pub(super) sequence: u64,
     pub(super) until: Instant,
+}
+
+/// An answer that is true once the log is on disk up to `index`.
+#[derive(Debug)]
+pub(super) struct Confirmation {
+    pub(super) index: Index,
+    pub(super) to: NodeId,
+    pub(super) reply: QueryReply<'static>,
 }
 
 impl Waiters {
@@ -86,9 +99,9 @@ impl Waiters {
     }
 
     /// The open batch has ended with this entry and dot.
-    pub(super) fn close(&mut self, index: Index, sequence: u64) {
+    pub(super) fn close(&mut self, index: Index, last: Dot) {
         let batch = core::mem::replace(&mut self.open, core::mem::take(&mut self.spare));
-        self.syncing.push_back(BatchWrites { index, sequence: Some(sequence), ..batch });
+        self.syncing.push_back(BatchWrites { index, last, is_reported: true, ..batch });
     }
 
     /// Answers the writes of level `local` up to the entry `durable`. The others wait for peers.
@@ -99,10 +112,11 @@ impl Waiters {
         context: &mut Context<'_>,
     ) {
         while let Some(mut batch) = self.syncing.pop_front_if(|batch| batch.index <= durable) {
+            self.tell_last_dot(id, &batch, context);
             let mut start = 0;
             for (origin, level, end) in batch.writes.drain(..) {
                 let answer = &batch.answers[core::mem::replace(&mut start, end)..end];
-                match (level, batch.sequence) {
+                match (level, batch.is_reported.then_some(batch.last.sequence)) {
                     (Ack::Local, _) => context.answer_bytes(id, origin, answer),
                     (_, None) => lose(id, origin, context),
                     (_, Some(sequence)) => {
@@ -115,6 +129,41 @@ impl Waiters {
             batch.answers.clear();
             batch.answers.shrink_to(KEPT_BYTES);
             self.spare = batch;
+        }
+        while context.begun
+            && let Some(Confirmation { to, reply, .. }) =
+                self.confirmations.pop_front_if(|it| it.index <= durable)
+        {
+            context.answer_query(to, &reply);
+        }
+    }
+
+    /// Tells each node with writes in a batch how it ends, so that WAIT outlasts this replica.
+    fn tell_last_dot(
+        &mut self,
+        partition: PartitionId,
+        batch: &BatchWrites,
+        context: &mut Context<'_>,
+    ) {
+        let (last, mut told, mut has_own) = (batch.last, Vec::new(), false);
+        for (origin, ..) in batch.writes.iter().rev() {
+            let Origin::Peer { node, life, attempt, id } = *origin else {
+                has_own = true;
+                continue;
+            };
+            if !told.contains(&node) && context.ring.level() >= Level::RELEASE_0_5 {
+                told.push(node);
+                let synced = Synced { life, attempt, id, last };
+                context.send_eventual(node, partition, Eventual::Synced(synced));
+            }
+        }
+        self.own_batches.extend(has_own.then_some(last));
+    }
+
+    /// Keeps an answer until it is true, unless too many are here. Its receiver asks again.
+    pub(super) fn confirm(&mut self, confirmation: Confirmation, most: usize) {
+        if self.confirmations.len() < most {
+            self.confirmations.push_back(confirmation);
         }
     }
 
@@ -166,7 +215,7 @@ impl Waiters {
     /// The replica has another actor, so no peer will report the dots of waiting writes.
     pub(super) fn lose_reports(&mut self, id: PartitionId, context: &mut Context<'_>) {
         assert!(!self.has_open(), "a batch has one actor");
-        self.syncing.iter_mut().for_each(|batch| batch.sequence = None);
+        self.syncing.iter_mut().for_each(|batch| batch.is_reported = false);
         self.waits.clear();
         for write in self.copying.iter_mut().flat_map(core::mem::take) {
             lose(id, write.origin, context);

@@ -1,15 +1,34 @@
-//! The replica that runs the writes of this node's clients. Only it can count their copies for
-//! WAIT, so the engine has to learn when another one takes over.
+//! The replica that runs the writes of this node's clients. It counts their copies for WAIT. When
+//! another one takes over, the engines learn the last dot of the former, and count by that.
+//!
+//! **Invariant: each acknowledged write is from the present writer, or a [`Departure`] covers it.**
+
+use alloc::vec::Vec;
 
 use crate::context::Context;
+use crate::dots::Dot;
 use crate::ids::{Life, NodeId, PartitionId};
-use crate::message::{Finding, Query, Question};
+use crate::message::{Answer, Finding, Query, Question, Synced};
 
 /// The writer of one partition, for one node.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
     present: Option<(NodeId, Life)>,
-    is_lost: bool,
+    /// The last dot of its last synced batch with writes of this node.
+    last: Option<Dot>,
+    /// The attempt and id of the last forwarded write up to that dot, and of the last one answered.
+    covered: (u64, u64),
+    answered: (u64, u64),
+    departures: Vec<Departure>,
+}
+
+/// A writer that has acknowledged writes runs no further ones.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Departure {
+    /// Its writes end with this dot.
+    After(Dot),
+    /// It has not told their dots.
+    Unknown,
 }
 
 impl Writer {
@@ -19,13 +38,59 @@ impl Writer {
 
     /// This life of this node gets a write.
     pub(super) fn note(&mut self, writer: (NodeId, Life)) {
-        self.is_lost |= self.present.replace(writer).is_some_and(|before| before != writer);
+        if self.present != Some(writer) {
+            self.depart();
+            self.present = Some(writer);
+        }
+    }
+
+    /// The writer on another node has acknowledged a write.
+    pub(super) fn note_answer(&mut self, answer: &Answer<'_>) {
+        self.answered = self.answered.max((answer.attempt, answer.id));
+    }
+
+    /// The writer on another node has synced a batch.
+    pub(super) fn note_synced(&mut self, Synced { attempt, id, last, .. }: Synced) {
+        if self.covered < (attempt, id) {
+            self.covered = (attempt, id);
+            self.advance(last);
+        }
+    }
+
+    /// The replica here has synced a batch. Another replica or actor may have taken over meanwhile.
+    pub(super) fn note_own(&mut self, last: Dot, is_present: bool) {
+        if is_present { self.advance(last) } else { self.leave(Some(last)) }
+    }
+
+    fn advance(&mut self, last: Dot) {
+        let before = self.last.replace(last);
+        self.leave(before.filter(|before| before.actor != last.actor));
+    }
+
+    fn leave(&mut self, last: Option<Dot>) {
+        self.departures.extend(last.filter(|last| last.sequence > 0).map(Departure::After));
+    }
+
+    #[cold]
+    fn depart(&mut self) {
+        if self.covered < self.answered {
+            self.departures.push(Departure::Unknown);
+        } else {
+            self.leave(self.last);
+        }
+        *self = Self { departures: self.take_departures(), ..Self::default() };
     }
 
     /// Forgets a writer that is gone, before the next write does. So the loss concerns no client
-    /// that begins to write later.
-    pub(super) fn check(&mut self, id: PartitionId, has_replica: bool, context: &Context<'_>) {
-        let is_gone = |&mut (node, life): &mut (NodeId, Life)| {
+    /// that begins to write later. It stays while its answers are `awaited`.
+    pub(super) fn check(
+        &mut self,
+        id: PartitionId,
+        has_replica: bool,
+        awaited: Option<(NodeId, Life)>,
+        context: &Context<'_>,
+    ) {
+        let is_gone = |(node, life): (NodeId, Life)| {
             if node == context.config.node {
                 return !has_replica || life != context.life;
             }
@@ -33,25 +98,25 @@ impl Writer {
                 || !context.seems_alive(node)
                 || context.peers.peer(node).is_none_or(|it| it.life != life)
         };
-        self.is_lost |= self.present.take_if(is_gone).is_some();
+        if self.present != awaited && self.present.is_some_and(is_gone) {
+            self.depart();
+        }
     }
 
-    /// Answers a query while there is no writer. Clients of a lost one ask no more, so all writes
-    /// of this client were refused, and no replica lacks any.
+    /// Answers a query while there is no writer. Only the writes of former ones can lack copies.
     pub(super) fn answer_without(&self, query: &Query<'_>, context: &mut Context<'_>) {
         let others = context.ring.row(query.partition).target.len().saturating_sub(1);
         let reached = i64::from(others as u32);
-        if let Question::Replicas { ticket, wanted, .. } = query.question
-            && wanted <= reached
-            && !self.is_lost
+        if let Question::Replicas { ticket, .. } = query.question
+            && self.departures.is_empty()
         {
             let reply = query.reply(Finding::Replicas { ticket, reached });
             context.answer_query(context.config.node, &reply);
         }
     }
 
-    /// Whether a writer was lost since the last call.
-    pub(super) fn take_loss(&mut self) -> bool {
-        core::mem::take(&mut self.is_lost)
+    /// The departures since the last call.
+    pub(super) fn take_departures(&mut self) -> Vec<Departure> {
+        core::mem::take(&mut self.departures)
     }
 }

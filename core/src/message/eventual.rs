@@ -7,7 +7,7 @@ use super::decode::{flag, take_keyspace, take_proto};
 use super::encode::{begin, put_proto};
 use super::{EVENTUAL, Message};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
-use crate::dots::Actor;
+use crate::dots::{Actor, Dot};
 use crate::ids::{Epoch, Index, Keyspace, Life, PartitionId};
 use crate::resp::Proto;
 use crate::ring::Ack;
@@ -46,6 +46,20 @@ pub(crate) enum Eventual<'a> {
     Receipt(Receipt),
     /// From another engine of this node: the replica that ran its writes runs them no longer.
     WriterLost,
+    /// The same, if this dot is known to end the writes that it has acknowledged.
+    WriterLeft(Dot),
+    Synced(Synced),
+}
+
+/// Precedes the replies to forwarded writes. Needs [`crate::ring::Level::RELEASE_0_5`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Synced {
+    /// The last write of the receiver in a batch, as in its [`Command`].
+    pub(crate) life: Life,
+    pub(crate) attempt: u64,
+    pub(crate) id: u64,
+    /// The last dot of that batch.
+    pub(crate) last: Dot,
 }
 
 /// A command for a replica of an eventual partition. See [`super::Forward`] for its numbers.
@@ -105,6 +119,8 @@ const PIECE_OF_RANGE: u8 = 6;
 const NO_PIECE: u8 = 7;
 const RECEIPT: u8 = 8;
 const WRITER_LOST: u8 = 9;
+const WRITER_LEFT: u8 = 10;
+const SYNCED: u8 = 11;
 
 impl Eventual<'_> {
     /// The length of the part that may make the message long.
@@ -118,7 +134,9 @@ impl Eventual<'_> {
             Self::BatchReply { .. }
             | Self::NoPiece { .. }
             | Self::Receipt(_)
-            | Self::WriterLost => 0,
+            | Self::WriterLost
+            | Self::WriterLeft(_)
+            | Self::Synced(_) => 0,
         }
     }
 }
@@ -157,6 +175,14 @@ pub(super) fn put(buffer: &mut Vec<u8>, partition: PartitionId, message: &Eventu
             put_numbers(buffer, RECEIPT, &[epoch.0, actor.0, last.0]);
         }
         Eventual::WriterLost => put_u8(buffer, WRITER_LOST),
+        Eventual::WriterLeft(last) => {
+            put_u8(buffer, WRITER_LEFT);
+            last.put(buffer);
+        }
+        Eventual::Synced(Synced { life, attempt, id, last }) => {
+            put_numbers(buffer, SYNCED, &[life.0, attempt, id]);
+            last.put(buffer);
+        }
     }
     start
 }
@@ -202,6 +228,14 @@ pub(super) fn take<'a>(reader: &mut Reader<'a>) -> Result<Message<'a>, Malformed
             last: Index(reader.u64()?),
         }),
         WRITER_LOST => Eventual::WriterLost,
+        WRITER_LEFT => Eventual::WriterLeft(Dot::take(reader)?),
+        SYNCED => Eventual::Synced(Synced {
+            life: Life(reader.u64()?),
+            attempt: reader.u64()?,
+            id: reader.u64()?,
+            // The sequence is 0 while no write has changed anything.
+            last: Dot { actor: Actor(reader.u64()?), sequence: reader.u64()? },
+        }),
         _ => return Err(Malformed),
     };
     Ok(Message::Eventual(partition, message))

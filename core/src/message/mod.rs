@@ -42,7 +42,7 @@ pub(crate) use decode::{
 pub(crate) use encode::{
     begin_append, finish, frame_answer, push_entry, put, put_proto, put_sequence, send,
 };
-pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead};
+pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead, Synced};
 pub(crate) use memo::Memo;
 pub(crate) use pieces::Lines;
 pub(crate) use query::{ChangedKeys, Finding, Query, QueryReply, Question, Rank, UserList};

@@ -11,6 +11,7 @@ use super::{
     BackupAnswer, BackupQuestion, Order, QUERY, QUERY_REPLY, Report, Ticket, encode::begin,
 };
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64, put_u128};
+use crate::dots::Dot;
 use crate::ids::{EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::time::{Instant, Span};
 
@@ -87,6 +88,9 @@ pub(crate) enum Question<'a> {
     /// How far the entries of a term are committed, once the fate of this one is decided. Needs
     /// [`crate::ring::Level::RELEASE_0_4`].
     Kept { term: Term, index: Index },
+    /// To all replicas of an eventual partition: which of them have the dots of an actor on disk,
+    /// up to this one. Needs [`crate::ring::Level::RELEASE_0_5`].
+    Holds(Dot),
     /// A step of a backup.
     Backup(BackupQuestion),
     /// A step of transactions across partitions.
@@ -170,6 +174,8 @@ pub(crate) enum Finding<'a> {
     Early { ticket: Ticket, term: Term, index: Index },
     /// Answers [`Question::Kept`], with 0 if no entry of the term is known to be committed.
     Kept { term: Term, index: Index, kept: Index },
+    /// Answers [`Question::Holds`]. A replica that lacks a dot stays silent.
+    Holds { node: NodeId, last: Dot },
     /// Answers [`Question::Backup`].
     Backup(BackupAnswer<'a>),
     /// Answers [`Question::Transaction`].
@@ -286,6 +292,7 @@ fn put_question(buffer: &mut Vec<u8>, question: &Question<'_>) {
             put_u8(buffer, u8::from(wants_authors));
         }
         Question::Kept { term, index } => put_numbers(buffer, 10, &[term.0, index.0]),
+        Question::Holds(last) => put_numbers(buffer, 12, &[last.actor.0, last.sequence]),
         Question::Backup(question) => {
             put_u8(buffer, 8);
             question.put(buffer);
@@ -327,6 +334,7 @@ fn take_question<'a>(reader: &mut Reader<'a>) -> Result<Question<'a>, Malformed>
         8 => Question::Backup(BackupQuestion::take(reader)?),
         9 => Question::Transaction(Order::take(reader)?),
         10 => Question::Kept { term: Term(reader.u64()?), index: Index(reader.u64()?) },
+        12 => Question::Holds(Dot::take(reader)?),
         _ => return Err(Malformed),
     })
 }
@@ -391,6 +399,10 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_ticket(buffer, ticket);
         }
         Finding::Kept { term, index, kept } => put_numbers(buffer, 13, &[term.0, index.0, kept.0]),
+        Finding::Holds { node, last } => {
+            put_numbers(buffer, 15, &[last.actor.0, last.sequence]);
+            put_u32(buffer, node.0);
+        }
         Finding::Backup(answer) => {
             put_u8(buffer, 9);
             answer.put(buffer);
@@ -486,6 +498,7 @@ fn take_finding<'a>(reader: &mut Reader<'a>) -> Result<Finding<'a>, Malformed> {
             kept: Index(reader.u64()?),
         },
         14 => Finding::Queued { number: reader.u64()?, rank: Rank::take(reader)? },
+        15 => Finding::Holds { last: Dot::take(reader)?, node: NodeId(reader.u32()?) },
         _ => return Err(Malformed),
     })
 }

@@ -13,11 +13,13 @@ use super::{
     BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead, PageRange,
 };
 use crate::bytes::Malformed;
+use crate::dots::Dot;
 use crate::ids::{ClientId, EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::resp::Proto;
 use crate::room::{Occupancy, Policy, Serial, Usage};
 use crate::time::{Instant, Span, WallTime};
 
+const DOT: Dot = Dot { actor: crate::ids::Actor(6), sequence: 7 };
 const PARTITION: PartitionId = PartitionId(7);
 const TERM: Term = Term(3);
 const TICKET: Ticket = Ticket { client: ClientId(4), generation: 2, sequence: 9, part: 1 };
@@ -115,6 +117,8 @@ fn messages_of_eventual_partitions_come_back() {
         Eventual::NoPiece { comparison: 1, ever: true },
         Eventual::Receipt(Receipt { epoch: crate::ids::Epoch(3), actor, last }),
         Eventual::WriterLost,
+        Eventual::WriterLeft(DOT),
+        Eventual::Synced(super::Synced { life: Life(1), attempt: 2, id: 3, last: DOT }),
     ] {
         check(&Message::Eventual(PARTITION, message));
         let mut frame = Vec::new();
@@ -227,6 +231,7 @@ fn queries_and_their_answers_come_back() {
         term,
         leader: None,
     });
+    check_reply(Finding::Holds { node: NodeId(2), last: DOT });
     check_reply(Finding::Queued { number, rank });
     check_reply(Finding::Elements { series, place, number });
     check_reply(Finding::Received { series, sent: 7, received: 6, answered: 5 });

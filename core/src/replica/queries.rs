@@ -90,6 +90,8 @@ impl Replica {
             Question::LastChange { asked } => (Question::LastChange { asked }, MOST_HOLD),
             Question::Kept { term, index } => (Question::Kept { term, index }, MOST_HOLD),
             Question::Users { known } => (Question::Users { known }, MOST_HOLD),
+            // Only eventual replicas have dots.
+            Question::Holds(_) => return,
             Question::Backup(_) | Question::Transaction(_) => unreachable!("others answer it"),
             Question::Changes { asked, after, wants_authors } => {
                 if wants_authors {
@@ -195,6 +197,7 @@ impl Replica {
             }
             Question::Elements { .. }
             | Question::Received { .. }
+            | Question::Holds(_)
             | Question::Backup(_)
             | Question::Transaction(_) => {
                 unreachable!("others answer it")

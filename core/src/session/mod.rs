@@ -138,7 +138,7 @@ pub(crate) struct Client {
     pub(crate) joined: Joined,
     pub(crate) written: WrittenPartitions,
     /// No replica can count some of its writes: a leader has lost one of level `local`, or an
-    /// eventual replica runs them no longer.
+    /// eventual replica has left without telling their dots.
     pub(crate) has_lost_writer: bool,
     parking: Parking,
     pub(crate) keeping: Keeping,

@@ -159,6 +159,9 @@ impl Clients {
                 Finding::Replicas { ticket, reached } => {
                     self.parked.waits.take(ticket, reply.partition, reached, context);
                 }
+                Finding::Holds { node, last } => {
+                    self.parked.waits.note_holder(reply.partition, last, node, context);
+                }
                 Finding::Kept { term, index, kept } => {
                     self.parked.waits.settle(reply.partition, (term, index), kept, context);
                 }

@@ -8,6 +8,7 @@ pub(super) mod across;
 pub(super) mod blocking;
 pub(super) mod census;
 pub(super) mod exec;
+mod former_writers;
 pub(super) mod login;
 mod password_rules;
 pub(super) mod questions;

@@ -7,13 +7,17 @@ use core::hint::cold_path;
 
 use crate::config::Flaw;
 use crate::context::Context;
+use crate::dots::Dot;
 use crate::engine::clients::Asked;
 use crate::engine::clients::parked::blocking::put_unblocked;
+use crate::engine::clients::parked::former_writers::FormerWriters;
 use crate::engine::partitions::Partitions;
+use crate::eventual::Departure;
 use crate::ids::{ClientId, Index, NodeId, PartitionId, Term};
 use crate::message::{self, Eventual, Message, Query, Question, Ticket};
 use crate::peers::Peers;
 use crate::resp::Proto;
+use crate::ring::Level;
 use crate::session::Parked;
 use crate::time::{Instant, Span};
 
@@ -34,6 +38,8 @@ struct Wait {
     proto: Proto,
     wanted: i64,
     written: Vec<Written>,
+    /// The number of other replicas with the writes that former writers have run.
+    of_former: i64,
     /// `None`: no timeout.
     until: Option<Instant>,
     /// Whether earlier commands of its client may have no reply yet.
@@ -63,6 +69,7 @@ pub(in crate::engine) struct Waits {
     counting: Vec<Wait>,
     /// Those for writes of level `all` that have no answer yet.
     unanswered: Vec<Wait>,
+    former: FormerWriters,
     /// When one of them needs a turn.
     due: Option<Instant>,
 }
@@ -101,13 +108,52 @@ impl Waits {
     pub(in crate::engine) fn announce_lost_writer(
         &mut self,
         id: PartitionId,
+        departure: Departure,
         context: &mut Context<'_>,
     ) {
+        let last = match departure {
+            Departure::After(last) if context.ring.level() >= Level::RELEASE_0_5 => Some(last),
+            Departure::After(_) | Departure::Unknown => None,
+        };
+        let message =
+            Message::Eventual(id, last.map_or(Eventual::WriterLost, Eventual::WriterLeft));
         for engine in (0..context.config.engines).filter(|it| *it != context.config.engine.0) {
-            let message = Message::Eventual(id, Eventual::WriterLost);
             message::send(&mut context.out.handoffs, engine.into(), &message);
         }
-        self.lose_writer(id, context);
+        match last {
+            Some(last) => self.add_former_writer(id, last, context),
+            None => self.lose_writer(id, context),
+        }
+    }
+
+    /// The earlier writes to an eventual partition end with this dot.
+    pub(in crate::engine) fn add_former_writer(
+        &mut self,
+        id: PartitionId,
+        last: Dot,
+        context: &mut Context<'_>,
+    ) {
+        if !self.former.add(id, last, context) {
+            return self.lose_writer(id, context);
+        }
+        let now = context.now.mono;
+        for wait in self.counting.iter_mut().filter(|wait| !wait.is_for_all()) {
+            if let Some(written) = wait.written.iter_mut().find(|it| it.partition == id) {
+                (written.ask_at, wait.of_former, self.due) = (now, 0, Some(now));
+            }
+        }
+    }
+
+    /// Takes a [`message::Finding::Holds`].
+    pub(in crate::engine::clients) fn note_holder(
+        &mut self,
+        id: PartitionId,
+        last: Dot,
+        node: NodeId,
+        context: &Context<'_>,
+    ) {
+        self.former.note_holder(id, last, node, context);
+        self.due = Some(context.now.mono);
     }
 
     /// No replica can count the copies of earlier writes to an eventual partition any more.
@@ -135,6 +181,7 @@ impl Waits {
             proto: Proto::Resp2,
             wanted: Question::ALL_VOTERS,
             written: written.iter().map(part).collect(),
+            of_former: i64::MAX,
             until: None,
             is_behind: false,
         });
@@ -191,7 +238,8 @@ impl Waits {
         let written: Vec<Written> = state.written.iter().map(part).collect();
         let until = (timeout > 0).then(|| now.plus(Span::millis(timeout)));
         let aof = spec.name == "waitaof";
-        let wait = Wait { ticket, aof, proto, wanted, written, until, is_behind: true };
+        let wait =
+            Wait { ticket, aof, proto, wanted, written, of_former: 0, until, is_behind: true };
         if wait.written.is_empty() {
             let ring = context.ring;
             let is_eventual = ring.eventual_keyspaces().has(state.connection.keyspace);
@@ -243,9 +291,14 @@ impl Waits {
     ) {
         let Some(at) = self.counting.iter().position(|wait| wait.ticket == ticket) else { return };
         let wait = &mut self.counting[at];
+        // Without a writer, an eventual partition gives this answer at once, and would again.
+        let is_whole = context.ring.is_eventual(partition)
+            && reached >= i64::from(context.ring.row(partition).target.len() as u32) - 1;
         for written in wait.written.iter_mut().filter(|written| written.partition == partition) {
             written.reached = written.reached.max(reached);
-            written.ask_at = context.now.mono;
+            if !is_whole {
+                written.ask_at = context.now.mono;
+            }
         }
         self.due = Some(context.now.mono);
         if wait.reached() >= wait.wanted {
@@ -336,9 +389,17 @@ impl Waits {
             let closing = client.is_none_or(|client| client.closing);
             let is_in_vain =
                 if wait.is_for_all() { wait.silent_voter(context).is_some() } else { closing };
-            if is_in_vain || wait.until.is_some_and(|until| until <= now) {
+            wait.of_former = wait.of_former.max(self.former.reached(wait.ticket.client, context));
+            if is_in_vain
+                || wait.reached() >= wait.wanted
+                || wait.until.is_some_and(|until| until <= now)
+            {
                 wait.end_with_count(context);
                 continue;
+            }
+            if wait.of_former < wait.wanted {
+                let next = self.former.ask(wait.ticket.client, partitions, context);
+                self.due = self.due.into_iter().chain(next).min();
             }
             let next = wait.ask(partitions, context);
             self.due = self.due.into_iter().chain(next).chain(wait.until).min();
@@ -384,7 +445,12 @@ impl Wait {
 
     /// The number of other replicas with all writes of the client.
     fn reached(&self) -> i64 {
-        self.written.iter().map(|written| written.reached).min().unwrap_or_default()
+        self.written
+            .iter()
+            .map(|written| written.reached)
+            .min()
+            .unwrap_or_default()
+            .min(self.of_former)
     }
 
     /// A silent voter of a partition whose leader has not counted enough replicas.

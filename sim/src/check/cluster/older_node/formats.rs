@@ -114,6 +114,7 @@ const QUESTION: Field = OneOf(
         ([7, 7], 10, &[Fixed(18)]),                                 // Changes
         ([10, 10], 13, &[Fixed(16)]),                               // Kept
         ([11, 11], 14, &[Fixed(53), Within(&[IfAny(&[Command])])]), // Elements, with a rank
+        ([12, 12], 14, &[Fixed(16)]),                               // Holds
         ([8, 8], 11, &[Fixed(20), OneOf("backup step", BACKUP_STEPS)]),
     ],
 );
@@ -133,6 +134,7 @@ const FINDINGS: &[Variant] = &[
     ([11, 11], 12, &[Fixed(21), Bytes, Bytes]), // Transaction
     ([13, 13], 13, &[Fixed(24)]),        // Kept
     ([14, 14], 14, &[Fixed(28)]),        // Queued
+    ([15, 15], 14, &[Fixed(20)]),        // Holds
 ];
 
 const CHANGED_KEYS: &[Variant] = &[
@@ -163,6 +165,8 @@ const EVENTUAL: &[Variant] = &[
     ([7, 7], 1, &[Fixed(9)]),                            // NoPiece
     ([8, 8], 1, &[Fixed(24)]),                           // Receipt
     ([9, 9], 1, &[]),                                    // WriterLost
+    ([10, 10], 14, &[Fixed(16)]),                        // WriterLeft
+    ([11, 11], 14, &[Fixed(40)]),                        // Synced
 ];
 
 const BATCH: Format = &[Fixed(25), Each(&[Fixed(1), OneOf("cell", CELLS), Short, Short])];
