@@ -198,6 +198,7 @@ fn queries_and_their_answers_come_back() {
         elements(None),
         elements(Some(rank)),
         received,
+        Question::Holds(DOT),
     ] {
         check(&Message::Query(Query {
             partition: PARTITION,

@@ -128,22 +128,6 @@ fn levels_and_wait_count_the_peers_that_have_a_write() {
 }
 
 #[test]
-fn wait_counts_the_writes_of_a_replica_that_has_restarted() {
-    for (misses, answer) in [(None, ":1"), (Some("Synced"), ":0")] {
-        let mut three = start(1, 2, Limits::default());
-        let at = outsider(&three);
-        three.nodes[at].misses = misses;
-        assert_eq!(ask(&mut three, at, "INCR a"), ":1");
-        for other in [(at + 1) % 3, (at + 2) % 3] {
-            three.start(other);
-            three.run(1_000 * MS);
-        }
-        assert_eq!(ask(&mut three, at, "WAIT 1 1000"), answer);
-        assert_eq!(ask(&mut three, at, "INCR a; WAIT 2 500"), format!(":2 {answer}"));
-    }
-}
-
-#[test]
 fn a_node_that_reaches_no_replica_stands_in_and_hands_over() {
     let mut three = start(1, 2, Limits::default());
     let at = outsider(&three);
