@@ -1,8 +1,9 @@
 //! The replicas that ran eventual writes of this engine's clients, and have restarted, moved or
 //! become unreachable since. WAIT counts the copies of their writes by their last dots.
 //!
-//! **Invariant: a former writer is forgotten only once the whole target of its partition has had
-//! its dots on disk, or its clients have left.**
+//! **Invariant: a former writer with clients is forgotten only for a later one that vouches for
+//! it.** That one has the same actor, or the whole target has had the dots of both. Then new
+//! replicas get both from one comparison.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -35,6 +36,8 @@ struct Former {
     /// The nodes that have confirmed its dots in the present round, and the end of that round.
     holders: BTreeSet<NodeId>,
     until: Instant,
+    /// Whether the whole target has confirmed them in some round.
+    is_settled: bool,
 }
 
 impl FormerWriters {
@@ -54,7 +57,14 @@ impl FormerWriters {
         let has_room = self.list.len() < MOST;
         if has_room {
             let (holders, until) = (BTreeSet::new(), Instant(0));
-            self.list.push(Former { number, partition: id, last, holders, until });
+            self.list.push(Former {
+                number,
+                partition: id,
+                last,
+                holders,
+                until,
+                is_settled: false,
+            });
         }
         has_room
     }
@@ -98,7 +108,10 @@ impl FormerWriters {
         let holders = &mut self.list[at].holders;
         holders.insert(node);
         if context.ring.row(id).target.iter().all(|node| holders.contains(node)) {
-            self.list.remove(at);
+            self.list[at].is_settled = true;
+            let is_settled = |it: &Former| it.partition == id && it.is_settled;
+            let latest = self.list.iter().rfind(|it| is_settled(it)).map(|it| it.number);
+            self.list.retain(|it| !is_settled(it) || Some(it.number) == latest);
         }
     }
 }
