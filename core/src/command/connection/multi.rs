@@ -72,6 +72,8 @@ struct QueuedLogin {
     collected: usize,
     user: Vec<u8>,
     is_refused: bool,
+    /// Whether its password may no longer admit it as that user.
+    is_revoked: bool,
 }
 
 /// A command of a transaction that reads and changes no keys.
@@ -139,7 +141,20 @@ impl Transaction {
     pub(crate) fn note_login(&mut self, user: &[u8], is_refused: bool) {
         let (place, collected) = (self.commands() - 1, self.collected.commands());
         self.others_bytes += user.len();
-        self.logins.push(QueuedLogin { place, collected, user: user.to_vec(), is_refused });
+        let user = user.to_vec();
+        self.logins.push(QueuedLogin { place, collected, user, is_refused, is_revoked: false });
+    }
+
+    /// Revokes the logins as users whose credentials have changed.
+    pub(crate) fn revoke_logins(&mut self, has_changed: impl Fn(&[u8]) -> bool) {
+        for login in &mut self.logins {
+            login.is_revoked |= has_changed(&login.user);
+        }
+    }
+
+    /// Whether a command on keys follows a revoked login.
+    pub(crate) fn relies_on_revoked_login(&self) -> bool {
+        self.logins.iter().any(|it| it.is_revoked && it.collected < self.collected.commands())
     }
 
     pub(crate) fn has_logins(&self) -> bool {

@@ -80,6 +80,6 @@ impl Clients {
                 self.refusals.note_within("multi", spec, args, denied, &caller, context.now);
             }
         });
-        allows
+        allows && !transaction.relies_on_revoked_login()
     }
 }

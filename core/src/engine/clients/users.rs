@@ -538,6 +538,11 @@ impl Users {
             connection.account = connection.account.as_ref().map(|_| account.clone());
             if let Some(transaction) = &mut connection.transaction {
                 transaction.has_new_rights = true;
+                transaction.revoke_logins(|name| {
+                    let both = before.find(name).zip(self.accounts.find(name));
+                    name != account.name.as_slice()
+                        && both.is_none_or(|(old, new)| !has_same_login(&old.user, &new.user))
+                });
             }
         }
         self.relogins.begin(&doubted, context);
