@@ -74,6 +74,7 @@ mod texts;
 mod transaction;
 mod users;
 mod uses;
+mod watch;
 
 pub(crate) use across::{
     Batch, BatchLimits, Draft, DraftLimits, Execution, Host, LOCKED, LongPiece, Next, Pass, Piece,
@@ -127,7 +128,8 @@ pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};
 pub use scope::{Merge, Scope};
 pub(crate) use scripts::{
     Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Retry,
-    ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts, steps_of_turn,
+    ReturnedMessages, ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts,
+    steps_of_turn,
 };
 pub(crate) use scripts::{FUNCTION_VIA, ITEMS_OF_CALLS, has_script, is_confined, via_node};
 pub use sort::{patterns, strays};

@@ -11,6 +11,7 @@ use super::{
     BackupAnswer, BackupQuestion, Order, QUERY, QUERY_REPLY, Report, Ticket, encode::begin,
 };
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64, put_u128};
+use crate::dots::Dot;
 use crate::ids::{EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::time::{Instant, Span};
 
@@ -63,6 +64,8 @@ pub(crate) enum Question<'a> {
         number: u64,
         /// How long the client has waited.
         waited: Span,
+        /// Its rank, if a leader has queued it before.
+        rank: Option<Rank>,
         keyspace: Keyspace,
         /// The command, or nothing if it waits no longer.
         args: &'a [u8],
@@ -85,6 +88,9 @@ pub(crate) enum Question<'a> {
     /// How far the entries of a term are committed, once the fate of this one is decided. Needs
     /// [`crate::ring::Level::RELEASE_0_4`].
     Kept { term: Term, index: Index },
+    /// To all replicas of an eventual partition: which of them have the dots of an actor on disk,
+    /// up to this one. Needs [`crate::ring::Level::RELEASE_0_5`].
+    Holds(Dot),
     /// A step of a backup.
     Backup(BackupQuestion),
     /// A step of transactions across partitions.
@@ -103,6 +109,30 @@ impl Question<'_> {
     /// Whether only the leader can answer.
     pub(crate) fn needs_leader(&self) -> bool {
         !matches!(self, Self::Users { known: Some(_) })
+    }
+}
+
+/// The place of a blocked client in the queues of a partition. Its engine keeps it for later
+/// leaders. Needs [`crate::ring::Level::RELEASE_0_5`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rank {
+    pub(crate) partition: PartitionId,
+    /// The leader that has first queued the client.
+    pub(crate) term: Term,
+    /// When the client began to wait, by the clock of that leader.
+    pub(crate) since: Instant,
+}
+
+impl Rank {
+    fn put(self, buffer: &mut Vec<u8>) {
+        put_u32(buffer, self.partition.0);
+        put_u64(buffer, self.term.0);
+        put_u64(buffer, self.since.0);
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let partition = PartitionId(reader.u32()?);
+        Ok(Self { partition, term: Term(reader.u64()?), since: Instant(reader.u64()?) })
     }
 }
 
@@ -130,6 +160,8 @@ pub(crate) enum Finding<'a> {
     Replicas { ticket: Ticket, reached: i64 },
     /// Answers [`Question::Elements`]: there is an element. Answers have places too.
     Elements { series: u64, place: u64, number: u64 },
+    /// The command of a [`Question::Elements`] has joined the queues of its keys.
+    Queued { number: u64, rank: Rank },
     /// Answers [`Question::Received`], with the questions received and answered in this series.
     Received { series: u64, sent: u64, received: u64, answered: u64 },
     /// Answers [`Question::Changes`].
@@ -142,6 +174,8 @@ pub(crate) enum Finding<'a> {
     Early { ticket: Ticket, term: Term, index: Index },
     /// Answers [`Question::Kept`], with 0 if no entry of the term is known to be committed.
     Kept { term: Term, index: Index, kept: Index },
+    /// Answers [`Question::Holds`]. A replica that lacks a dot stays silent.
+    Holds { node: NodeId, last: Dot },
     /// Answers [`Question::Backup`].
     Backup(BackupAnswer<'a>),
     /// Answers [`Question::Transaction`].
@@ -237,8 +271,9 @@ fn put_question(buffer: &mut Vec<u8>, question: &Question<'_>) {
             put_u64(buffer, wanted.cast_unsigned());
             put_u64(buffer, hold.0);
         }
-        Question::Elements { series, place, number, waited, keyspace, args } => {
-            put_u8(buffer, 5);
+        Question::Elements { series, place, number, waited, rank, keyspace, args } => {
+            put_u8(buffer, if rank.is_some() { 11 } else { 5 });
+            rank.inspect(|rank| rank.put(buffer));
             put_u64(buffer, series);
             put_u64(buffer, place);
             put_u64(buffer, number);
@@ -257,6 +292,7 @@ fn put_question(buffer: &mut Vec<u8>, question: &Question<'_>) {
             put_u8(buffer, u8::from(wants_authors));
         }
         Question::Kept { term, index } => put_numbers(buffer, 10, &[term.0, index.0]),
+        Question::Holds(last) => put_numbers(buffer, 12, &[last.actor.0, last.sequence]),
         Question::Backup(question) => {
             put_u8(buffer, 8);
             question.put(buffer);
@@ -281,7 +317,8 @@ fn take_question<'a>(reader: &mut Reader<'a>) -> Result<Question<'a>, Malformed>
             wanted: reader.u64()?.cast_signed(),
             hold: Span(reader.u64()?),
         },
-        5 => Question::Elements {
+        kind @ (5 | 11) => Question::Elements {
+            rank: (kind == 11).then(|| Rank::take(reader)).transpose()?,
             series: reader.u64()?,
             place: reader.u64()?,
             number: reader.u64()?,
@@ -297,6 +334,7 @@ fn take_question<'a>(reader: &mut Reader<'a>) -> Result<Question<'a>, Malformed>
         8 => Question::Backup(BackupQuestion::take(reader)?),
         9 => Question::Transaction(Order::take(reader)?),
         10 => Question::Kept { term: Term(reader.u64()?), index: Index(reader.u64()?) },
+        12 => Question::Holds(Dot::take(reader)?),
         _ => return Err(Malformed),
     })
 }
@@ -330,10 +368,11 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_u64(buffer, reached.cast_unsigned());
         }
         Finding::Elements { series, place, number } => {
-            put_u8(buffer, 4);
-            put_u64(buffer, series);
-            put_u64(buffer, place);
-            put_u64(buffer, number);
+            put_numbers(buffer, 4, &[series, place, number]);
+        }
+        Finding::Queued { number, rank } => {
+            put_numbers(buffer, 14, &[number]);
+            rank.put(buffer);
         }
         Finding::Received { series, sent, received, answered } => {
             put_numbers(buffer, 5, &[series, sent, received, answered]);
@@ -360,6 +399,10 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_ticket(buffer, ticket);
         }
         Finding::Kept { term, index, kept } => put_numbers(buffer, 13, &[term.0, index.0, kept.0]),
+        Finding::Holds { node, last } => {
+            put_numbers(buffer, 15, &[last.actor.0, last.sequence]);
+            put_u32(buffer, node.0);
+        }
         Finding::Backup(answer) => {
             put_u8(buffer, 9);
             answer.put(buffer);
@@ -394,7 +437,11 @@ fn put_users(buffer: &mut Vec<u8>, list: UserList<'_>) {
 pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply<'a>, Malformed> {
     let (partition, engine) = (PartitionId(reader.u32()?), EngineId(reader.u8()?));
     let life = Life(reader.u64()?);
-    let finding = match reader.u8()? {
+    Ok(QueryReply { partition, engine, life, finding: take_finding(reader)? })
+}
+
+fn take_finding<'a>(reader: &mut Reader<'a>) -> Result<Finding<'a>, Malformed> {
+    Ok(match reader.u8()? {
         0 => Finding::NotLeader {
             question: take_question(reader)?,
             term: Term(reader.u64()?),
@@ -450,7 +497,8 @@ pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply
             index: Index(reader.u64()?),
             kept: Index(reader.u64()?),
         },
+        14 => Finding::Queued { number: reader.u64()?, rank: Rank::take(reader)? },
+        15 => Finding::Holds { last: Dot::take(reader)?, node: NodeId(reader.u32()?) },
         _ => return Err(Malformed),
-    };
-    Ok(QueryReply { partition, engine, life, finding })
+    })
 }

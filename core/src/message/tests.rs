@@ -13,11 +13,13 @@ use super::{
     BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead, PageRange,
 };
 use crate::bytes::Malformed;
+use crate::dots::Dot;
 use crate::ids::{ClientId, EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::resp::Proto;
 use crate::room::{Occupancy, Policy, Serial, Usage};
 use crate::time::{Instant, Span, WallTime};
 
+const DOT: Dot = Dot { actor: crate::ids::Actor(6), sequence: 7 };
 const PARTITION: PartitionId = PartitionId(7);
 const TERM: Term = Term(3);
 const TICKET: Ticket = Ticket { client: ClientId(4), generation: 2, sequence: 9, part: 1 };
@@ -115,6 +117,8 @@ fn messages_of_eventual_partitions_come_back() {
         Eventual::NoPiece { comparison: 1, ever: true },
         Eventual::Receipt(Receipt { epoch: crate::ids::Epoch(3), actor, last }),
         Eventual::WriterLost,
+        Eventual::WriterLeft(DOT),
+        Eventual::Synced(super::Synced { life: Life(1), attempt: 2, id: 3, last: DOT }),
     ] {
         check(&Message::Eventual(PARTITION, message));
         let mut frame = Vec::new();
@@ -181,10 +185,21 @@ fn queries_and_their_answers_come_back() {
     let users = |known| Question::Users { known };
     let replicas = Question::Replicas { ticket: TICKET, wanted: -3, hold: Span(9) };
     let (series, place, number, waited, keyspace) = (4, 3, 5, Span(6), Keyspace(8));
-    let elements = Question::Elements { series, place, number, waited, keyspace, args: b"BLPOP" };
+    let rank = super::Rank { partition: PARTITION, term: Term(2), since: asked };
+    let elements =
+        |rank| Question::Elements { series, place, number, waited, rank, keyspace, args: b"BLPOP" };
     let received = Question::Received { series, sent: 7 };
     let last = Question::LastChange { asked };
-    for question in [last, users(None), users(Some(5)), replicas, elements, received] {
+    for question in [
+        last,
+        users(None),
+        users(Some(5)),
+        replicas,
+        elements(None),
+        elements(Some(rank)),
+        received,
+        Question::Holds(DOT),
+    ] {
         check(&Message::Query(Query {
             partition: PARTITION,
             engine: EngineId(2),
@@ -217,6 +232,8 @@ fn queries_and_their_answers_come_back() {
         term,
         leader: None,
     });
+    check_reply(Finding::Holds { node: NodeId(2), last: DOT });
+    check_reply(Finding::Queued { number, rank });
     check_reply(Finding::Elements { series, place, number });
     check_reply(Finding::Received { series, sent: 7, received: 6, answered: 5 });
     for users in [None, Some(b"".as_slice()), Some(b"names and rules")] {

@@ -59,6 +59,7 @@ pub use content::{Content, Kind, WrongType};
 pub(crate) use defrag::Pass;
 pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};
 pub(crate) use eviction::Candidate;
+pub(crate) use journal::Rollback;
 pub(crate) use keyspace_snapshot::Owner;
 pub(crate) use locks::{LockSet, Locks};
 pub(crate) use offset::Offset;
@@ -313,10 +314,11 @@ impl Store {
         version: Version,
         edit: &mut dyn FnMut(&mut Edit<'_>),
     ) -> Edited {
-        if self.has_open_journal() {
-            return self.edit_in_journal(key, kind, now, version, edit);
-        }
-        let edited = self.table_mut(key.keyspace).edit_items(key.name, kind, now, version, edit);
+        let edited = if self.has_open_journal() {
+            self.edit_in_journal(key, kind, now, version, edit)
+        } else {
+            self.table_mut(key.keyspace).edit_items(key.name, kind, now, version, edit)
+        };
         match edited {
             Edited::WrongType | Edited::Ended | Edited::Unchanged => {}
             Edited::Removed => {

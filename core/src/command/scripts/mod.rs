@@ -42,7 +42,7 @@ pub(crate) use clock::Micros;
 pub(crate) use confined::is_confined;
 pub(crate) use envelope::{Envelope, Retry};
 pub(crate) use interpreter::Interpreter;
-pub(crate) use publish::Publication;
+pub(crate) use publish::{Publication, ReturnedMessages};
 pub(crate) use read::ScriptRead;
 pub(super) use repeats::is_via;
 pub(crate) use repeats::{FUNCTION_VIA, via_node};

@@ -159,6 +159,9 @@ impl Clients {
                 Finding::Replicas { ticket, reached } => {
                     self.parked.waits.take(ticket, reply.partition, reached, context);
                 }
+                Finding::Holds { node, last } => {
+                    self.parked.waits.note_holder(reply.partition, last, node, context);
+                }
                 Finding::Kept { term, index, kept } => {
                     self.parked.waits.settle(reply.partition, (term, index), kept, context);
                 }
@@ -166,6 +169,7 @@ impl Clients {
                     let answer = Place { series, place };
                     self.parked.blocked.take(reply.partition, answer, number, context.now.mono);
                 }
+                Finding::Queued { number, rank } => self.parked.blocked.note_rank(number, rank),
                 Finding::Received { series, sent, received, answered } => {
                     let (id, numbers) = (reply.partition, [sent, received, answered]);
                     let bug = context.config.bug;

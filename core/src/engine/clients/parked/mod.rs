@@ -8,6 +8,7 @@ pub(super) mod across;
 pub(super) mod blocking;
 pub(super) mod census;
 pub(super) mod exec;
+mod former_writers;
 pub(super) mod login;
 mod password_rules;
 pub(super) mod questions;
@@ -72,7 +73,7 @@ impl ParkedCommands {
         let reason = context.sessions.parked(ticket.client).expect("only then is a reply caught");
         context.sessions.resume(ticket, reason);
         match reason {
-            Parked::Users => context.reply_bytes(ticket, reply),
+            Parked::Users => self.logins.take_change(ticket, reply, context),
             Parked::Watch => exec::take_watched(ticket, reply, context),
             Parked::Exec => exec::take_applied(ticket, reply, context),
             Parked::Across => self.submitter.take(ticket, reply, parts.router, partitions, context),

@@ -105,14 +105,16 @@ const FATES: &[Variant] = &[([0, 6], 0, &[]), ([7, 7], 13, &[])];
 const QUESTION: Field = OneOf(
     "question",
     &[
-        ([1, 1], 0, &[Fixed(8)]),                                // LastChange
-        ([2, 3], 0, &[Fixed(16)]),                               // Users
-        ([4, 4], 0, &[Fixed(34)]),                               // Replicas
-        ([5, 5], 0, &[Fixed(33), Within(&[IfAny(&[Command])])]), // Elements
-        ([6, 6], 0, &[Fixed(16)]),                               // Received
-        ([9, 9], 12, &[Fixed(21), Bytes, Bytes]),                // Transaction
-        ([7, 7], 10, &[Fixed(18)]),                              // Changes
-        ([10, 10], 13, &[Fixed(16)]),                            // Kept
+        ([1, 1], 0, &[Fixed(8)]),                                   // LastChange
+        ([2, 3], 0, &[Fixed(16)]),                                  // Users
+        ([4, 4], 0, &[Fixed(34)]),                                  // Replicas
+        ([5, 5], 0, &[Fixed(33), Within(&[IfAny(&[Command])])]),    // Elements
+        ([6, 6], 0, &[Fixed(16)]),                                  // Received
+        ([9, 9], 12, &[Fixed(21), Bytes, Bytes]),                   // Transaction
+        ([7, 7], 10, &[Fixed(18)]),                                 // Changes
+        ([10, 10], 13, &[Fixed(16)]),                               // Kept
+        ([11, 11], 14, &[Fixed(53), Within(&[IfAny(&[Command])])]), // Elements, with a rank
+        ([12, 12], 14, &[Fixed(16)]),                               // Holds
         ([8, 8], 11, &[Fixed(20), OneOf("backup step", BACKUP_STEPS)]),
     ],
 );
@@ -131,6 +133,8 @@ const FINDINGS: &[Variant] = &[
     ([10, 10], 12, &[Fixed(34), Bytes]), // Users, with a term
     ([11, 11], 12, &[Fixed(21), Bytes, Bytes]), // Transaction
     ([13, 13], 13, &[Fixed(24)]),        // Kept
+    ([14, 14], 14, &[Fixed(28)]),        // Queued
+    ([15, 15], 14, &[Fixed(20)]),        // Holds
 ];
 
 const CHANGED_KEYS: &[Variant] = &[
@@ -161,6 +165,8 @@ const EVENTUAL: &[Variant] = &[
     ([7, 7], 1, &[Fixed(9)]),                            // NoPiece
     ([8, 8], 1, &[Fixed(24)]),                           // Receipt
     ([9, 9], 1, &[]),                                    // WriterLost
+    ([10, 10], 14, &[Fixed(16)]),                        // WriterLeft
+    ([11, 11], 14, &[Fixed(40)]),                        // Synced
 ];
 
 const BATCH: Format = &[Fixed(25), Each(&[Fixed(1), OneOf("cell", CELLS), Short, Short])];
@@ -196,7 +202,10 @@ pub(super) const TYPE: Field = OneOf("type of value", &[([0, 4], 0, &[]), ([5, 5
 
 /// The word before each command of a transaction.
 pub(super) const QUEUED: Format = &[
-    OneOf("queued keyspace", &[([0, 15], 0, &[]), ([128, 143], 12, &[])]),
+    OneOf(
+        "queued keyspace",
+        &[([0, 15], 0, &[]), ([128, 143], 12, &[]), ([64, 79], 14, &[]), ([192, 207], 14, &[])],
+    ),
     Fixed(4),
     IfAny(&[OneOf("mark of an option", &[([1, 1], 7, &[]), ([2, 2], 14, &[])])]),
 ];
@@ -205,7 +214,7 @@ pub(super) const WATCHED: Format =
     &[Fixed(9), IfAny(&[OneOf("version of a missing key", &[([0, 255], 12, &[Fixed(7)])])])];
 /// The last argument of a script.
 pub(super) const ENVELOPE: Format = &[
-    OneOf("script flags", &[([0, 7], 9, &[]), ([8, 31], 13, &[])]),
+    OneOf("script flags", &[([0, 7], 9, &[]), ([8, 31], 13, &[]), ([32, 63], 14, &[])]),
     Field::Level,
     Fixed(8),
     Partitioning,
