@@ -13,6 +13,7 @@ pub mod config;
 mod context;
 pub mod crdt;
 pub mod dots;
+pub mod effort;
 pub mod engine;
 mod entry;
 pub mod event;

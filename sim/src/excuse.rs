@@ -90,5 +90,13 @@ crate::tally::counted! {
         LossWithoutTrace,
         /// A failover or a clock step has shifted the time of a log.
         LogTimeLagged,
+        /// A step of SCAN has visited as many keys as its client has asked for.
+        LongScan,
+        /// A transaction that writes to an eventual keyspace cannot pause.
+        LongEventualTransaction,
+/// A range of an eventual sorted set leaves the view at once.
+LongEventualRemoval,
+        /// A transaction across partitions has a flush, so its piece cannot run on copies.
+        LongFlushingPiece,
     }
 }

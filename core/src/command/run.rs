@@ -10,6 +10,7 @@ use crate::command::spec::Spec;
 use crate::command::texts;
 use crate::command::transaction::Queued;
 use crate::config::{Bug, planted};
+use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Bounded, Reply, Size};
 use crate::store::{
@@ -526,6 +527,10 @@ pub(crate) fn read_within(
 
 /// The only callers of the functions on keys.
 impl<'a> Queued<'a> {
+    pub(super) fn task(&self) -> Task {
+        Task::Command { name: self.spec.name, bytes: self.args.bytes_len() }
+    }
+
     #[inline]
     pub(super) fn read(
         &self,
@@ -535,6 +540,7 @@ impl<'a> Queued<'a> {
     ) -> Outcome {
         let Self { spec, keyspace, ref args } = *self;
         let Run::Read(run) = spec.run else { panic!("{} reads no keys of a partition", spec.name) };
+        let _task = effort::begin(|| self.task());
         let view = &View { store, keyspace, reading, skew, edition: spec.edition };
         match reply.bounded(|reply| run(args, view, reply).err()) {
             None => Outcome::Done,
@@ -558,6 +564,7 @@ impl<'a> Queued<'a> {
     ) -> Done<'a> {
         let Self { spec, keyspace, ref args } = *self;
         let Run::Write(run) = spec.run else { unreachable!("{} is no write", spec.name) };
+        let _task = effort::begin(|| self.task());
         run(args, Apply(Some(Keys { store, keyspace, applying, spec, budget, notes })), reply)
     }
 }

@@ -4,6 +4,7 @@
 use alloc::vec::Vec;
 
 use crate::command::{self, Outcome, PLACE_BITS, Reading, ScanOptions, parse_integer, scan_cursor};
+use crate::effort::{self, Task};
 use crate::ids::{Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::{Args, Bounded, Reply, put_decimal};
@@ -45,6 +46,7 @@ pub(crate) fn scan(
     partitioning: &Partitioning,
     reply: &mut Bounded<'_>,
 ) -> Outcome {
+    let _task = effort::begin(|| Task::Command { name: "scan", bytes: args.bytes_len() });
     let next = |place| match place {
         Some(place) => u64::from(id.0) << PLACE_BITS | place,
         None if id.0 + 1 < partitioning.end().0 => u64::from(id.0 + 1) << PLACE_BITS,

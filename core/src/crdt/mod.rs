@@ -87,7 +87,7 @@ pub(crate) use sweep::Keeps;
 pub use sweep::{Sweep, Swept};
 
 use crate::bytes::Malformed;
-use crate::command::{Applying, Budget, Grant, Merging, Notes, Queued, Spec, items_for};
+use crate::command::{Applying, Budget, EXEC, Grant, Merging, Notes, Queued, Spec, items_for};
 use crate::config::{EngineConfig, Flaw};
 use crate::crdt::entry::OpenBatch;
 use crate::crdt::history::History;
@@ -95,6 +95,7 @@ use crate::crdt::rules::State;
 use crate::crdt::sweep::Sweeper;
 use crate::crdt::write::Writer;
 use crate::dots::{Actor, Dot, Seen};
+use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Bounded, Reply};
 use crate::ring::Level;
@@ -324,6 +325,10 @@ impl Crdt {
         reply: &mut Reply<'_>,
     ) {
         self.finish_change();
+        let _task = effort::begin(|| match write.spec.id {
+            EXEC => Task::EventualTransaction,
+            _ => Task::EventualWrite,
+        });
         let (Writing { now, keyspaces, .. }, mut cells) = (at, 0);
         // Peers get the result and not the command, so the bound of this node holds.
         let budget = &Budget::new(reply.most(), room);

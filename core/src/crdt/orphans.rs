@@ -16,6 +16,7 @@ use crate::crdt::record::{Cell, Form, Record, Records};
 use crate::crdt::rules::State;
 use crate::crdt::write::Writer;
 use crate::dots::{Actor, Dot, Seen};
+use crate::effort::{self, Task};
 use crate::time::{Stamp, WallTime};
 
 /// Deltas of a peer that are about to be applied.
@@ -208,6 +209,7 @@ impl<'a> Search<'a> {
         if fate.ended_before.is_none() {
             return;
         }
+        let _task = effort::begin(|| Task::Orphans);
         let shelf = &self.state.shelf;
         let key = cell.key().filter(|key| cell == Cell::Key(*key) && self.state.keeps_ends);
         let elements = key.into_iter().flat_map(|key| {

@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::effort;
 use crate::ids::{Key, Keyspace};
 use crate::store::deadline::Deadline;
 use crate::store::hash::Hasher;
@@ -48,6 +49,7 @@ impl Store {
         });
         segments.flat_map(move |segment| {
             segment.slots().starting_at(start.max(segment.first)).map(move |slot| {
+                effort::visit();
                 let entry = segment.entry(slot.offset);
                 (prefix_number(slot.hash), entry.key, entry.to_value())
             })

@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::effort;
 use crate::ids::{Key, Keyspace};
 use crate::store::segment::Segment;
 use crate::store::slots::{Slot, from_prefix_number, prefix_number};
@@ -47,6 +48,7 @@ impl Store {
                     return Some(prefix_number(slot.hash));
                 }
                 let entry = segment.entry(slot.offset);
+                effort::visit();
                 visit(entry.key, entry.to_value());
                 visited += 1;
                 last = Some(slot.hash);

@@ -69,7 +69,7 @@ pub use answers::{
 pub(crate) use answers::{
     guarded, retry_is_safe, sizes, stays_connected, strictly_serializable, ttl_kept, victims,
 };
-pub(crate) use cluster::{catches_up, older_node, within_budget};
+pub(crate) use cluster::{catches_up, older_node, short_turns, within_budget};
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,
     one_owner, restraint, rings,

@@ -12,7 +12,7 @@ use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, NodeId, Outputs
 use crate::check::message_loop::{self, Chain};
 use crate::check::older_node::OlderEngine;
 use crate::check::planted::MESSAGE_SIZE;
-use crate::check::{Moment, committed_immutable, state_equal, within_budget};
+use crate::check::{Moment, committed_immutable, short_turns, state_equal, within_budget};
 use crate::coverage::Situation;
 use crate::hash::ByteHash;
 use crate::machines::chances::Actor;
@@ -74,6 +74,7 @@ impl World {
         let caused = !state.inbox.is_empty() || !state.stalled.is_empty();
         self.checkers.clock_shows(Moment(now), id_of(node), time.wall);
         let taken: usize = state.inbox.iter().map(Input::bytes).sum();
+        short_turns::begin_turn(&self.options.limits);
         let mut turn = engine.turn(time, &mut out);
         capacity.inspect(|capacity| turn.capacity(*capacity));
         state.shared_sent.drain(..).for_each(|(client, count)| turn.shared_sent(client, count));
@@ -96,8 +97,15 @@ impl World {
             player.play(input);
         }
         turn.finish();
+        let too_long = short_turns::end_turn(engine, taken);
         let busy = caused || !out.is_empty() || works_on(engine);
         self.check_idle(node, thread, busy, &out);
+        if let Some(what) = too_long {
+            self.report_violation(
+                short_turns::NAME,
+                format!("in a turn of node {}, {what}", node + 1),
+            );
+        }
         let moved = (taken + self.weigh(node, &out)) as Time;
         self.machines.leaves_at = now + moved * MS / self.options.turn_bytes;
         self.machines.nodes[node].threads[thread].busy_until = self.machines.leaves_at + cost;

@@ -17,6 +17,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
             "budget",
             "bytes",
             "config",
+            "effort",
             "event",
             "ids",
             "latency",

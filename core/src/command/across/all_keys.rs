@@ -8,6 +8,7 @@ use crate::command::run::{Done, Refusal};
 use crate::command::scan::{PLACE_BITS, ScanOptions, scan_cursor};
 use crate::command::spec::Spec;
 use crate::command::transaction::Queued;
+use crate::effort;
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Proto, Reply, put_decimal};
 use crate::store::{KeySet, Store, Value};
@@ -33,7 +34,9 @@ pub(super) struct AllKeys<'a> {
 
 impl AllKeys<'_> {
     /// Runs one of the reads.
-    pub(super) fn read(self, &Queued { spec, args, .. }: &Queued<'_>, reply: &mut Reply<'_>) {
+    pub(super) fn read(self, command: &Queued<'_>, reply: &mut Reply<'_>) {
+        let Queued { spec, args, .. } = *command;
+        let _task = effort::begin(|| command.task());
         match spec.name {
             "dbsize" => reply.count(self.len()),
             "keys" => {

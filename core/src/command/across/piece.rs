@@ -14,6 +14,7 @@ use crate::command::operation::Applied;
 use crate::command::quota::Grant;
 use crate::command::run::Applying;
 use crate::config::Bug;
+use crate::effort::{self, Task};
 use crate::ids::{BatchId, Key, Keyspace, PartitionId};
 use crate::resp::{ArgsBuffer, Reply};
 use crate::store::{Content, KeySet, Store, Text, Version};
@@ -100,6 +101,7 @@ impl<'a> Piece<'a> {
             }
             store.rejoin(&mut part, applying.version, borrowed(&keys));
         } else {
+            let _task = may_take_long.then(|| effort::begin(|| Task::FlushingPiece));
             _ = self.run(locked, Applying { steps: usize::MAX, ..applying }, store);
         }
         store.unlock();

@@ -2,6 +2,7 @@
 
 use core::ops::Range;
 
+use crate::effort;
 use crate::store::tree::Tree;
 use crate::store::tree::leaf::{Leaf, Slot};
 
@@ -58,6 +59,7 @@ fn item<'a, S: Slot>(
     place: &mut Option<Place<'a, S>>,
     rank: usize,
 ) -> (u64, &'a [u8]) {
+    effort::visit();
     let known = place.filter(|&(leaf, first)| first <= rank && rank < first + leaf.len());
     let (leaf, first) = known.unwrap_or_else(|| tree.leaf_at(rank));
     *place = Some((leaf, first));

@@ -11,4 +11,5 @@ pub(crate) mod older_node;
 pub mod one_owner;
 pub mod restraint;
 pub mod rings;
+pub(crate) mod short_turns;
 pub(crate) mod within_budget;

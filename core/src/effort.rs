@@ -1,0 +1,83 @@
+//! Tells a simulation how much work the core really does, whatever its commands declare.
+//!
+//! The store reports each key and each item of a large collection that a walk visits. Lookups by
+//! name do not count, because arguments or a walk supply their names. Nothing flows back into the
+//! core, and without the feature `planted` all of this compiles to nothing.
+
+/// One report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Effort {
+    /// A task begins. Tasks nest, as the commands of a transaction do.
+    Begin(Task),
+    /// A walk visits a key or an item.
+    Visit,
+    /// The innermost task ends.
+    End,
+}
+
+/// Work that nothing interrupts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Task {
+    /// The function of a command.
+    Command {
+        /// Its name, in lower case.
+        name: &'static str,
+        /// The bytes of its arguments.
+        bytes: usize,
+    },
+    /// A write at an eventual replica.
+    EventualWrite,
+    /// A transaction that writes there.
+    EventualTransaction,
+    /// The piece of a transaction across partitions, if it flushes a keyspace.
+    FlushingPiece,
+    /// A search for the orphans of one eventual key.
+    Orphans,
+}
+
+#[cfg(feature = "planted")]
+static OBSERVER: once_cell::race::OnceRef<'static, fn(Effort)> = once_cell::race::OnceRef::new();
+
+/// Sends all reports to `observer`, on the thread that does the work. The first observer stays.
+#[cfg(feature = "planted")]
+pub fn observe(observer: &'static fn(Effort)) {
+    OBSERVER.get_or_init(|| observer);
+}
+
+/// Reports the visit of a key or an item.
+#[inline(always)]
+pub(crate) fn visit() {
+    report(|| Effort::Visit);
+}
+
+/// Reports a task, which lasts until the result is dropped.
+#[inline(always)]
+pub(crate) fn begin(task: impl FnOnce() -> Task) -> Running {
+    report(|| Effort::Begin(task()));
+    Running
+}
+
+/// A task that has begun.
+#[must_use]
+pub(crate) struct Running;
+
+#[cfg(feature = "planted")]
+impl Drop for Running {
+    fn drop(&mut self) {
+        report(|| Effort::End);
+    }
+}
+
+#[cfg(feature = "planted")]
+#[inline]
+fn report(effort: impl FnOnce() -> Effort) {
+    if let Some(observer) = OBSERVER.get() {
+        observer(effort());
+    }
+}
+
+#[cfg(not(feature = "planted"))]
+#[inline(always)]
+fn report(_: impl FnOnce() -> Effort) {}

@@ -1,0 +1,136 @@
+//! **`ShortTurns`**: the work of a turn follows from its inputs and the limits, never from the
+//! size of a keyspace or a collection.
+//!
+//! The store reports each key and item that a walk really visits. A turn takes any number of
+//! commands, so each of its tasks has a bound of its own. All other visits are background work,
+//! which has a bound for each partition.
+//!
+//! Finds: `LongCallStays`.
+
+use std::cell::RefCell;
+
+use driftless_core::Engine;
+use driftless_core::config::Limits;
+use driftless_core::effort::{self, Effort, Task};
+use driftless_core::ids::KEYSPACES;
+
+use crate::excuse::Excuse;
+
+/// The name in violations.
+pub(crate) const NAME: &str = "ShortTurns";
+
+/// The call of a script may always visit this many items.
+const LEAST_STEPS: usize = 64;
+/// A script rounds the limit up to a power of two. A command may then walk its items four times:
+/// to find, to claim, to return and to remove them.
+const VISITS_A_STEP: usize = 2 * 4;
+/// A flush leaves traces for WATCH of up to 1,024 keys in each keyspace.
+const FLUSH_VISITS: usize = 1_024 * KEYSPACES as usize;
+/// Background jobs that no limit sizes, such as the check of memory, visit fewer items than this.
+const FIXED_VISITS: usize = 16 << 10;
+
+thread_local! {
+    /// `None` between turns, where checkers and long commands walk stores too.
+    static TURN: RefCell<Option<TurnWork>> = const { RefCell::new(None) };
+}
+
+/// Begins to count the work of this thread.
+pub(crate) fn begin_turn(limits: &Limits) {
+    static OBSERVER: fn(Effort) = |effort| {
+        TURN.with_borrow_mut(|turn| turn.iter_mut().for_each(|turn| turn.note(effort)));
+    };
+    effort::observe(&OBSERVER);
+    TURN.set(Some(TurnWork::new(limits)));
+}
+
+/// What has taken too long in the turn, whose inputs had `input_bytes`.
+pub(crate) fn end_turn(engine: &Engine, input_bytes: usize) -> Option<String> {
+    TURN.take().expect("the turn has begun").judge(engine.finished().len(), input_bytes)
+}
+
+/// The work of one turn so far.
+#[derive(Debug, Default)]
+struct TurnWork {
+    most_of_task: usize,
+    most_of_partition: usize,
+    /// The tasks that have not ended, outermost first.
+    open: Vec<OpenTask>,
+    background: usize,
+    too_long: Option<String>,
+}
+
+#[derive(Debug)]
+struct OpenTask {
+    task: Task,
+    visits: usize,
+}
+
+impl TurnWork {
+    fn new(limits: &Limits) -> Self {
+        let steps = limits.steps.max(limits.write_steps).max(LEAST_STEPS);
+        let most_of_task = steps.saturating_mul(VISITS_A_STEP);
+        // An item takes at least one byte of a chunk.
+        let most_of_partition = most_of_task.saturating_add(limits.chunk_bytes + FIXED_VISITS);
+        Self { most_of_task, most_of_partition, ..Self::default() }
+    }
+
+    fn note(&mut self, effort: Effort) {
+        match effort {
+            Effort::Begin(task) => self.open.push(OpenTask { task, visits: 0 }),
+            Effort::End => self.end_task(),
+            _ => *self.open.last_mut().map_or(&mut self.background, |it| &mut it.visits) += 1,
+        }
+    }
+
+    fn end_task(&mut self) {
+        let OpenTask { task, visits } = self.open.pop().expect("a task ends within its turn");
+        let most = self.most_of_task.saturating_add(match task {
+            Task::Command { name: "flushall" | "flushdb", .. } => FLUSH_VISITS,
+            Task::Command { bytes, .. } => bytes,
+            _ => 0,
+        });
+        if visits <= most {
+            return;
+        }
+        let removes_range =
+            matches!(task, Task::Command { name, .. } if name.starts_with("zremrange"));
+        match self.open.first().map_or(task, |outermost| outermost.task) {
+            Task::Command { name: "scan", .. } => Excuse::LongScan.count(),
+            Task::EventualTransaction => Excuse::LongEventualTransaction.count(),
+            Task::EventualWrite if removes_range => Excuse::LongEventualRemoval.count(),
+            Task::FlushingPiece => Excuse::LongFlushingPiece.count(),
+            _ => self.too_long = Some(format!("{task:?} visits {visits} items of {most} allowed")),
+        }
+    }
+
+    fn judge(self, partitions: usize, input_bytes: usize) -> Option<String> {
+        let most =
+            self.most_of_partition.saturating_mul(partitions + 1).saturating_add(input_bytes);
+        let visits = self.background;
+        let what = || format!("background work visits {visits} items of {most} allowed");
+        self.too_long.or_else(|| (visits > most).then(what))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a turn passes in which the innermost of some tasks makes all visits.
+    fn passes(tasks: &[Task], visits: usize) -> bool {
+        let mut turn = TurnWork::new(&Limits { steps: 100, write_steps: 4, ..Limits::default() });
+        let begins = tasks.iter().map(|task| Effort::Begin(*task));
+        let efforts =
+            begins.chain(vec![Effort::Visit; visits]).chain(vec![Effort::End; tasks.len()]);
+        efforts.for_each(|effort| turn.note(effort));
+        turn.judge(0, 0).is_none()
+    }
+
+    #[test]
+    fn long_work_is_found_unless_it_has_an_excuse() {
+        let [exec, keys] = ["exec", "keys"].map(|name| Task::Command { name, bytes: 0 });
+        assert!(passes(&[exec, keys], 800) && !passes(&[exec, keys], 801));
+        assert!(passes(&[Task::EventualTransaction, keys], 801));
+        assert!(passes(&[], 801) && !passes(&[], 100_000));
+    }
+}
