@@ -27,7 +27,7 @@ use crate::time::WallTime;
 pub(super) const ELEMENT_BYTES: usize = 16;
 
 /// The bytes that a write may still build.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Budget {
     most: usize,
     claimed: Cell<usize>,
@@ -62,6 +62,13 @@ impl Budget {
     pub(super) fn of_write(spec: &Spec, most: usize, room: Grant) -> Self {
         let stores = room.bytes < usize::MAX && spec.stores_its_claims();
         Self { stores: Cell::new(stores), ..Self::new(most, room) }
+    }
+
+    /// Takes over the claims of a clone.
+    pub(super) fn follow(&self, clone: &Self) {
+        self.claimed.set(clone.claimed.get());
+        self.room.set(clone.room.get());
+        self.has_refused.set(clone.has_refused.get());
     }
 
     pub(super) fn has_quota(&self) -> bool {

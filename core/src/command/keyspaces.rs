@@ -2,12 +2,12 @@
 //!
 //! **Invariant: each takes effect in one partition, at once.** Engines refuse the others.
 
-use crate::command::budget::ELEMENT_BYTES;
+use crate::command::budget::{Budget, ELEMENT_BYTES};
 use crate::command::eventual::{Merging, Reason};
 use crate::command::keys::{duplicate, generic};
 use crate::command::long::keys_of;
 use crate::command::numbers::{integer, parse_integer};
-use crate::command::run::{Apply, Done, Run};
+use crate::command::run::{Apply, Done, Run, Stop};
 use crate::command::scope::{Merge, Scope};
 use crate::command::spec::access::{ACCESS, RW, TWO_KEYSPACES, UPDATE};
 use crate::command::spec::category::DANGEROUS;
@@ -19,7 +19,7 @@ use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::placement::Partitioning;
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::EventClass;
+use crate::store::{EventClass, Store, Swap};
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
@@ -50,7 +50,7 @@ pub(crate) const MOVE: CommandId = CommandId::named("move");
 pub(crate) const SWAPDB: CommandId = CommandId::named("swapdb");
 
 /// The most keys that SWAPDB moves. Each keyspace hashes its keys in its own way, so all of them
-/// move, within one turn. Heartbeats must not wait too long for that.
+/// move, while their partition waits. Logs replay by this number.
 const SWAP_MOST: u64 = 100_000;
 const TOO_MANY: &str = "ERR SWAPDB moves at most 100000 keys; nothing was changed";
 
@@ -94,12 +94,31 @@ fn swapdb<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
         if count > SWAP_MOST {
             return Err(TOO_MANY.into());
         }
-        // A transaction may swap again and again, so its budget has to end that.
-        keys.budget.claim(count as usize * ELEMENT_BYTES)?;
+        if keys.store.has_open_journal() {
+            // Its operation can pause, and calls `begin_swap`.
+            return Err(Stop::Long);
+        }
+        keys.afford(count as usize)?;
+        claim_swap([first, second], keys.store, keys.budget)?;
         keys.store.swap(first, second, keys.applying.version);
     }
     reply.ok();
     Ok(())
+}
+
+/// Begins a SWAPDB that has stopped because it is long.
+pub(super) fn begin_swap(
+    args: &Args<'_>,
+    store: &Store,
+    budget: &Budget,
+) -> Result<Swap, Stop<'static>> {
+    let keyspaces = swapped(args).expect("its arguments were read before it stopped");
+    claim_swap(keyspaces, store, budget).map(|()| Swap::new(keyspaces))
+}
+
+/// A transaction may swap again and again, so its budget has to end that.
+fn claim_swap([first, second]: [Keyspace; 2], store: &Store, budget: &Budget) -> Done<'static> {
+    budget.claim((store.len(first) + store.len(second)) as usize * ELEMENT_BYTES)
 }
 
 /// The keyspace that an argument names, if clients can select it.

@@ -17,9 +17,7 @@ use crate::command::operation::{Command, command_of, names_its_keys};
 use crate::command::quota::Grant;
 use crate::command::run::{Applying, Found, Outcome, Reading, Refusal};
 use crate::command::scope::Scope;
-use crate::command::sort::patterns;
 use crate::command::spec::Spec;
-use crate::command::table::CommandId;
 use crate::command::transaction::{Queued, Transaction};
 use crate::config::Bug;
 use crate::ids::{Key, Keyspace};
@@ -84,7 +82,6 @@ const FRAMING_BYTES: usize = 32;
 /// Bytes of a store with few keys, and of the places of its command in queues.
 const PART_BYTES: usize = 2 << 10;
 
-const KEYS: CommandId = CommandId::named("keys");
 const STOPPED: &str = "the write was read before it stopped";
 
 /// The state of the partition that the command sees, besides its keys.
@@ -200,9 +197,8 @@ impl LongCommand {
         let mut buffer = ArgsBuffer::default();
         let words = args.decode(&mut buffer);
         let mut part = store.part(needed_by(spec, &words, keyspace).into_iter());
-        if spec.id == KEYS || !patterns(spec, &words).is_empty() {
-            store.lend(keyspace, &mut part);
-        }
+        let (State::Read { clock: now, .. } | State::Write { now, .. }) = state;
+        Queued { spec, keyspace, args: words }.borrow_tables(store, now, &mut part);
         Self { spec, keyspace, proto, args, store: part, state, most: usize::MAX, skew: 0 }
     }
 
@@ -303,7 +299,7 @@ impl LongCommand {
             State::Read { log, clock, chance, bug } => {
                 let steps = usize::MAX;
                 let reading = Reading { log, clock, chance, found: &found, steps, bug };
-                command.read(store.whole(), (reading, skew), reply)
+                command.read(command.source(&store), (reading, skew), reply)
             }
             State::Write { now, version, budget, room, bug } => {
                 let steps = usize::MAX;
@@ -371,29 +367,11 @@ pub(crate) fn can_run_later(spec: &Spec, args: &Args<'_>) -> bool {
         && needs_only_its_keys(spec, args)
 }
 
-fn needs_only_its_keys(spec: &Spec, args: &Args<'_>) -> bool {
+pub(super) fn needs_only_its_keys(spec: &Spec, args: &Args<'_>) -> bool {
     if spec.scope == Scope::Exec {
         Transaction::parse(args).is_ok_and(|it| it.names_its_keys())
     } else {
         names_its_keys(spec, args)
-    }
-}
-
-/// About how many keys a read visits that it does not name.
-pub(crate) fn unnamed_keys(
-    spec: &Spec,
-    keyspace: Keyspace,
-    args: &Args<'_>,
-    store: &Store,
-) -> usize {
-    if spec.id == KEYS {
-        return store.len(keyspace) as usize;
-    }
-    let count = patterns(spec, args).len();
-    let source = (count > 0).then(|| store.get(Key { keyspace, name: args.at(1) })).flatten();
-    match source {
-        Some(Value { content: Content::Items(items), .. }) => count * items.len(),
-        _ => 0,
     }
 }
 
@@ -407,8 +385,7 @@ fn needed_by<'a>(spec: &Spec, args: &Args<'a>, keyspace: Keyspace) -> Vec<Key<'a
     if spec.scope != Scope::Exec {
         return keys_of(spec, args, keyspace).collect();
     }
-    let transaction = Transaction::parse(args).expect("it has begun to run");
-    transaction.keys().expect("only a transaction that names its keys takes long")
+    Transaction::parse(args).expect("it has begun to run").named_keys()
 }
 
 /// The keys that a command names. The second one of COPY and MOVE may be in another keyspace.

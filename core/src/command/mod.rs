@@ -40,6 +40,7 @@ mod keys;
 mod keyspaces;
 mod lists;
 mod long;
+mod long_call;
 mod merge;
 mod moments;
 mod named_keys;
@@ -67,6 +68,7 @@ mod streams;
 mod strings;
 mod substrings;
 mod table;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod texts;
@@ -101,8 +103,9 @@ pub(crate) use key_range::{KEYRANGE, KEYRANGE_STEP, RangeQuery};
 pub(crate) use keyspaces::{
     MOVE, MOVE_APART, SWAP_APART, SWAPDB, crosses_keyspaces, keyspaces_of, swaps_apart,
 };
-pub(crate) use long::{Identity, can_run_later, unnamed_keys};
+pub(crate) use long::{Identity, can_run_later};
 pub use long::{LongCommand, LongResult, keys_of};
+pub(crate) use long_call::{Detour, LongCall};
 pub use merge::merge;
 pub(crate) use moments::{may_name_moment, shift_moments, shows_moment};
 pub(crate) use notes::{Note, Notes};
@@ -128,6 +131,7 @@ pub(crate) use scripts::{
     ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts, steps_of_turn,
 };
 pub(crate) use scripts::{FUNCTION_VIA, has_script, via_node};
+pub(crate) use sort::sort_as_read;
 pub use sort::{patterns, strays};
 pub(crate) use spanning::{Spanning, Stage, each_reply, may_span};
 pub use spec::Spec;

@@ -30,10 +30,10 @@ use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::evict;
 use crate::command::guard::broken_guard;
+use crate::command::long_call::runs_in_place;
 use crate::command::quota::{Grant, Quota};
 use crate::command::run::{Apply, Applying, Refusal, Run, Stop};
 use crate::command::scope::Scope;
-use crate::command::scripts::has_script;
 use crate::command::sort::patterns;
 use crate::command::spec::access::RO;
 use crate::command::spec::{Spec, flag};
@@ -339,7 +339,12 @@ pub fn apply(
     buffer: &mut ArgsBuffer,
     reply: &mut Reply<'_>,
 ) -> Result<Applied, Malformed> {
-    apply_to(op, applying, (store, buffer), reply, &mut |_, _| ())
+    let mut apply = |applying| apply_to(op, applying, (store, buffer), reply, &mut |_, _| ());
+    match apply(applying)? {
+        // Only an engine can pause an operation, and only scripts insist on that.
+        Applied::Script => apply(Applying { steps: usize::MAX, ..applying }),
+        applied => Ok(applied),
+    }
 }
 
 /// Sees a write whose reply may hold values of its keys, and the store just before that write.
@@ -396,7 +401,7 @@ fn apply_to(
     let long = affords.is_err() && names_its_keys(spec, args);
     match if long { affords } else { write.write(store, (applying, budget), None, reply) } {
         Ok(()) => budget.settle(applying.now, applying.version, store),
-        Err(Stop::Long) if has_script(spec, args) => {
+        Err(Stop::Long) if runs_in_place(spec, args) => {
             applying.visited.set(before);
             return Ok(Applied::Script);
         }

@@ -5,12 +5,13 @@
 
 use crate::command::across::CALLS_RO;
 use crate::command::key_range::KEYRANGE_STEP;
+use crate::command::operation::names_its_keys;
 use crate::command::run::{Done, Reading, Run, Stop, View};
 use crate::command::scripts::{FUNCTION_VIA, is_via};
 use crate::command::spec::Spec;
 use crate::command::spec::flag::READONLY;
 use crate::command::table::{Unresolved, resolve};
-use crate::command::transaction::{EXEC, MALFORMED, Transaction, chance_at};
+use crate::command::transaction::{EXEC, MALFORMED, Queued, Transaction, chance_at};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
 
@@ -46,11 +47,9 @@ pub(crate) fn resolve_sent(args: &Args<'_>) -> Result<&'static Spec, Unresolved>
 fn exec_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let transaction = Transaction::parse(args).map_err(|_| MALFORMED)?;
     let View { store, reading, skew, .. } = *view;
-    let watched = || transaction.watched.iter().map(|(key, _)| *key).collect();
-    let keys = transaction.keys();
-    // Only a transaction that names its keys can run on another thread.
-    let may_leave = keys.is_some() && reading.steps < usize::MAX;
-    reading.settle(keys.unwrap_or_else(watched), store)?;
+    let can_leave = |it: &Queued<'_>| names_its_keys(it.spec, &it.args) || it.reads_table();
+    let may_leave = reading.steps < usize::MAX && transaction.commands.iter().all(can_leave);
+    reading.settle(transaction.named_keys(), store)?;
     let steps = if may_leave {
         view.afford(args.len())?;
         reading.steps / transaction.commands.len().max(1)
@@ -64,6 +63,10 @@ fn exec_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
     let start = reply.bytes_len();
     let done = transaction.each(reply, |command, place, reply| {
         let reading = Reading { chance: chance_at(reading.chance, place), steps, ..reading };
+        let store = command.source(store);
+        if command.undeclared_items(store) > steps {
+            return Err(Stop::Long);
+        }
         command.read(store, (reading, skew), reply).into_done()
     });
     done.inspect_err(|_: &Stop<'_>| reply.truncate(start))

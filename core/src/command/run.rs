@@ -8,7 +8,7 @@ use crate::command::edition::Edition;
 use crate::command::notes::Notes;
 use crate::command::spec::Spec;
 use crate::command::texts;
-use crate::command::transaction::Queued;
+use crate::command::transaction::{Queued, chance_at};
 use crate::config::{Bug, planted};
 use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
@@ -130,6 +130,12 @@ pub struct Applying<'a> {
 }
 
 impl Applying<'_> {
+    /// The circumstances of the read at a place of its transaction.
+    pub(super) fn reading<'f>(&self, place: usize, found: &'f Cell<Found>) -> Reading<'f> {
+        let Self { now, version, steps, bug, .. } = *self;
+        Reading { log: now, clock: now, chance: chance_at(version.0, place), found, steps, bug }
+    }
+
     /// See [`Keys::afford`].
     #[inline]
     pub(super) fn afford(&self, items: usize) -> Result<(), Stop<'static>> {

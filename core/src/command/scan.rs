@@ -296,14 +296,8 @@ pub(super) fn scan_items<'a>(
     Ok(())
 }
 
-/// The work of KEYS, SCAN or one of its relatives: one for each key or item that it visits, and
-/// more for the worst case of its pattern. 0 for other commands, and for malformed ones.
-pub(super) fn work_of_scan(
-    spec: &Spec,
-    args: &Args<'_>,
-    store: &Store,
-    keyspace: Keyspace,
-) -> usize {
+/// The cursor and the options of KEYS, SCAN or one of its relatives.
+fn step_of<'a>(spec: &Spec, args: &Args<'a>) -> Option<(u64, Filter<'a>)> {
     let mut filter = Filter { pattern: None, count: SCAN_COUNT };
     let mut parse = |at: usize| {
         let skip = |option: &[u8], _| Ok(if option.eq_ignore_ascii_case(b"TYPE") { 2 } else { 1 });
@@ -318,7 +312,23 @@ pub(super) fn work_of_scan(
         }
         _ => None,
     };
-    let Some(cursor) = cursor else { return 0 };
+    cursor.map(|cursor| (cursor, filter))
+}
+
+/// The most keys or items that such a command wants to visit.
+pub(super) fn count_of_scan(spec: &Spec, args: &Args<'_>) -> usize {
+    step_of(spec, args).map_or(0, |(_, filter)| filter.count)
+}
+
+/// The work of KEYS, SCAN or one of its relatives: one for each key or item that it visits, and
+/// more for the worst case of its pattern. 0 for other commands, and for malformed ones.
+pub(super) fn work_of_scan(
+    spec: &Spec,
+    args: &Args<'_>,
+    store: &Store,
+    keyspace: Keyspace,
+) -> usize {
+    let Some((cursor, filter)) = step_of(spec, args) else { return 0 };
     let (pattern, mut work) = (filter.pattern.map_or(0, <[u8]>::len), 0_usize);
     let mut visit = |name: &[u8]| {
         work = work.saturating_add(1 + pattern.saturating_mul(name.len()) / COMPARISONS_OF_AN_ITEM);

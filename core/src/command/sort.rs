@@ -18,6 +18,7 @@ use crate::command::texts;
 use crate::ids::PartitionId;
 use crate::placement::{Partitioning, tag_of};
 use crate::resp::{Args, Reply};
+use crate::ring::Level;
 use crate::store::{Content, Field, Kind, Score, Text, Value, score_of};
 
 /// SORT and `SORT_RO`.
@@ -27,8 +28,8 @@ const fn row(name: &'static str, run: Run, flags: u32) -> Spec {
         .revised(|_| false)
 }
 
-const SORT: CommandId = CommandId::named("sort");
-const SORT_RO: CommandId = CommandId::named("sort_ro");
+pub(super) const SORT: CommandId = CommandId::named("sort");
+pub(super) const SORT_RO: CommandId = CommandId::named("sort_ro");
 
 const SOURCE: KeySpec = KeySpec::one(1, RO | ACCESS);
 const FORMED: KeySpec = KeySpec::new(Places::Found(|_| None), RO | ACCESS)
@@ -388,6 +389,15 @@ fn sort<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
 /// `SORT_RO` key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA].
 fn sort_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     Options::parse(args, false)?.put(args.at(1), view, reply)
+}
+
+/// The row of `SORT_RO`, if a command is a SORT that stores nothing.
+#[inline]
+pub(crate) fn sort_as_read(spec: &Spec, args: &Args<'_>) -> Option<&'static Spec> {
+    (spec.id == SORT && stored(args).is_none()).then(|| {
+        let row = SORT_RO.spec();
+        if spec.edition == Edition::Current { row } else { row.at(Level::FIRST) }
+    })
 }
 
 /// Whether SORT stores values that its patterns find. One element may then store many.

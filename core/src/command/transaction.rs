@@ -25,7 +25,7 @@ use crate::command::notes::Notes;
 use crate::command::operation::names_its_keys;
 use crate::command::quota::EXEC_OOM;
 use crate::command::reading_transaction;
-use crate::command::run::{Apply, Applying, Done, Found, Keys, Reading, Refusal, Run, Stop, View};
+use crate::command::run::{Apply, Applying, Done, Found, Keys, Refusal, Run, Stop, View};
 use crate::command::scope::Scope;
 use crate::command::spec::access::RO;
 use crate::command::spec::category::TRANSACTION;
@@ -298,7 +298,7 @@ pub(super) struct Transaction<'a> {
     pub(super) watched: Vec<(Key<'a>, Watched)>,
     pub(super) commands: Vec<Queued<'a>>,
     /// See [`Guard::is_single`].
-    is_single: bool,
+    pub(super) is_single: bool,
 }
 
 /// A command of a transaction.
@@ -372,16 +372,15 @@ impl<'a> Transaction<'a> {
 
     /// All keys that it needs. `None` if one of its commands needs others than it names.
     pub(super) fn keys(&self) -> Option<Vec<Key<'a>>> {
+        self.names_its_keys().then(|| self.named_keys())
+    }
+
+    pub(super) fn named_keys(&self) -> Vec<Key<'a>> {
         let mut keys: Vec<Key<'a>> = self.watched.iter().map(|(key, _)| *key).collect();
-        for Queued { spec, keyspace, args } in &self.commands {
-            if !names_its_keys(spec, args) {
-                return None;
-            }
-            keys.extend(keys_of(spec, args, *keyspace));
-        }
+        keys.extend(self.commands.iter().flat_map(|it| keys_of(it.spec, &it.args, it.keyspace)));
         keys.sort_unstable();
         keys.dedup();
-        Some(keys)
+        keys
     }
 
     /// The number of items in the collections of its commands.
@@ -489,7 +488,7 @@ pub fn may_join(spec: &Spec) -> bool {
 fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let transaction = Transaction::parse(args).map_err(|_| MALFORMED)?;
     let Keys { store, applying, budget, .. } = apply.keys()?;
-    if transaction.has_script() {
+    if transaction.has_script() || (applying.steps < usize::MAX && !transaction.names_its_keys()) {
         return Err(Stop::Long);
     }
     if !transaction.is_current(store, applying.now) {
@@ -562,12 +561,9 @@ impl Queued<'_> {
             }
             return Ok(());
         }
-        let Applying { now, version, steps, bug, .. } = applying;
-        let (chance, found) = (chance_at(version.0, place), &Cell::new(Found::default()));
-        let reading = Reading { log: now, clock: now, chance, found, steps, bug };
+        let found = &Cell::new(Found::default());
         // All replicas must give the same answer, so no clock can tell the skew.
-        let skew = store.offset().map_or(0, |offset| offset.millis);
-        self.read(store, (reading, skew), reply).into_done()
+        self.read(store, (applying.reading(place, found), store.skew()), reply).into_done()
     }
 }
 

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u16, put_u32, put_u64};
-use crate::command::{Draft, LongCommand, LongPiece, LongResult};
+use crate::command::{Draft, LongCall, LongCommand, LongPiece, LongResult};
 use crate::context::{Context, Origin, read_queue};
 use crate::ids::{ClientId, NodeId, PartitionId};
 use crate::message::{Answer, Piece, Ticket, open_answer};
@@ -21,6 +21,8 @@ pub(crate) enum Done {
     Command { partition: PartitionId, number: u64, result: Box<LongResult> },
     /// A piece of a transaction across partitions has run, and has visited this many items.
     Piece { partition: PartitionId, number: u64, piece: Box<LongPiece>, visited: usize },
+    /// A long call of a script or transaction has run.
+    Call { partition: PartitionId, number: u64, call: Box<LongCall> },
     /// Calls of a draft have run.
     Draft { partition: PartitionId, number: u64, draft: Box<Draft> },
     /// The twin of a write has built its reply.

@@ -29,7 +29,7 @@ use crate::crdt::entry::{Entry, VERSION};
 use crate::crdt::orphans::deciding;
 use crate::crdt::position::{ALL_RANGES, Position};
 use crate::crdt::record::{Cell, Form, Record, Records};
-use crate::crdt::rules::{Source, State};
+use crate::crdt::rules::{Effect, Source, State};
 use crate::crdt::shelf::Shelf;
 use crate::dots::{Dot, Seen};
 use crate::ids::Key;
@@ -264,14 +264,14 @@ impl<'a> Piece<'a> {
     }
 
     /// Applies it. If it changes anything, appends the entry that does the same. `prepare` gets
-    /// its deltas first.
+    /// that entry and its deltas first. If it returns false, it will apply them later.
     pub(super) fn apply(
         &self,
         state: &mut State,
         summary: &Seen,
         most_unlisted: usize,
         entry: &mut Vec<u8>,
-        prepare: impl FnOnce(&mut State, Deltas<'_>),
+        prepare: impl FnOnce(&mut State, &[u8], Deltas<'_>) -> bool,
     ) -> Taken {
         let start = entry.len();
         Entry::begin_repair(entry);
@@ -294,8 +294,14 @@ impl<'a> Piece<'a> {
                 }
             }
         }
-        prepare(state, Deltas::trusted(&entry[deltas..]));
-        let effect = state.apply(Deltas::trusted(&entry[deltas..]), Source::Piece);
+        let deltas = Deltas::trusted(&entry[deltas..]);
+        let effect = if prepare(state, &entry[start..], deltas) {
+            state.apply(deltas, Source::Piece)
+        } else {
+            let dots = deltas.flat_map(|delta| delta.added).map(Record::dot);
+            let news = dots.filter(|dot| !state.history.seen().contains(*dot));
+            Effect { changed: false, added: news.count() as u64 }
+        };
         if !effect.changed {
             entry.truncate(start);
         }

@@ -28,6 +28,26 @@ pub(crate) struct Receiving {
     pub(crate) is_full: bool,
 }
 
+/// A batch or piece that waits until its orphans are gone. Nothing else changes records meanwhile.
+#[derive(Debug)]
+pub(super) struct LongMerge {
+    orphans: Orphans,
+    /// Its entry for the log.
+    entry: Vec<u8>,
+    now: WallTime,
+}
+
+impl LongMerge {
+    /// Removes few orphans at once. For many, the `entry` has to wait.
+    fn begin(orphans: Orphans, entry: &[u8], writer: &mut Writer<'_>) -> Option<Self> {
+        if orphans.are_many() {
+            return Some(Self { orphans, entry: entry.to_vec(), now: writer.now });
+        }
+        orphans.remove(writer);
+        None
+    }
+}
+
 impl Crdt {
     /// Takes a batch of a peer, unless one of its records has a dot in `unless` (R13). Returns
     /// whether anything has changed; then the batch belongs into the log. An error changes nothing.
@@ -35,24 +55,27 @@ impl Crdt {
         self.receive_batch(batch, unless, Receiving::default())
     }
 
-    /// The same, but first removes orphans, into the open batch.
+    /// The same, but first removes orphans, into the open batch. If they are many, nothing changes
+    /// before [`Crdt::resume_merge`].
     pub(crate) fn receive_batch(
         &mut self,
-        batch: &[u8],
+        entry: &[u8],
         unless: Option<&Seen>,
         receiving: Receiving,
     ) -> Result<bool, Malformed> {
-        let batch = Batch::decode(batch)?;
+        assert!(!self.is_merging(), "one merge ends before the next begins");
+        let batch = Batch::decode(entry)?;
         let mut records = batch.deltas.flat_map(|delta| delta.added);
         let is_late = unless.is_some_and(|seen| records.any(|record| seen.contains(record.dot())));
-        Ok(!is_late && self.prepare_for(batch, receiving) && self.apply_batch(batch))
+        Ok(!is_late && self.prepare_for(batch, entry, receiving) && self.apply_batch(batch))
     }
 
-    /// Removes the orphans of a batch. Returns false if only a comparison can tell whether the
-    /// batch extends an expired key, or belongs to a new one.
+    /// Removes the orphans of a batch. Returns false if that takes longer, or if only a comparison
+    /// can tell whether the batch extends an expired key, or belongs to a new one.
     fn prepare_for(
         &mut self,
         Batch { first, deltas, .. }: Batch<'_>,
+        entry: &[u8],
         receiving: Receiving,
     ) -> bool {
         let Some(now) = receiving.now else { return true };
@@ -63,21 +86,44 @@ impl Crdt {
         if orphans.revives && state.keeps_ends && (receiving.lags || has_gap()) {
             return false;
         }
-        orphans.remove(&mut Writer { state, batch, removed, now, steps: 0 });
-        true
+        let writer = &mut Writer { state, batch, removed, now, steps: 0 };
+        self.merge = LongMerge::begin(orphans, entry, writer);
+        !self.is_merging()
+    }
+
+    /// Whether a batch or piece waits for [`Crdt::resume_merge`].
+    pub(crate) fn is_merging(&self) -> bool {
+        self.merge.is_some()
+    }
+
+    /// Removes the next orphans of that batch or piece, into the open batch. After the last one, it
+    /// applies the entry, and returns it if it belongs into the log.
+    pub(crate) fn resume_merge(&mut self) -> Option<Vec<u8>> {
+        let Self { state, batch, removed, merge, .. } = self;
+        let LongMerge { orphans, now, .. } = merge.as_mut()?;
+        let writer = &mut Writer { state, batch, removed, now: *now, steps: 0 };
+        orphans.walk(writer);
+        let LongMerge { orphans, entry, .. } = merge.take_if(|it| !it.orphans.are_many())?;
+        orphans.remove(writer);
+        self.apply_entry(Entry::decode(&entry).expect("it was read on arrival")).then_some(entry)
     }
 
     /// Applies an entry of its own log. An error changes nothing.
     pub fn replay(&mut self, entry: &[u8]) -> Result<(), Malformed> {
         let entry = Entry::decode(entry)?;
         self.finish_change();
-        match entry {
-            Entry::Batch(batch) => _ = self.apply_batch(batch),
-            Entry::Repair(deltas) => _ = self.state.apply(deltas, Source::Piece),
-            Entry::Merged(seen) => _ = self.state.history.add(&seen),
-        }
+        self.apply_entry(entry);
         self.finish_work();
         Ok(())
+    }
+
+    /// Returns whether anything has changed.
+    fn apply_entry(&mut self, entry: Entry<'_>) -> bool {
+        match entry {
+            Entry::Batch(batch) => self.apply_batch(batch),
+            Entry::Repair(deltas) => self.state.apply(deltas, Source::Piece).changed,
+            Entry::Merged(seen) => self.state.history.add(&seen),
+        }
     }
 
     fn apply_batch(&mut self, Batch { first, last, deltas }: Batch<'_>) -> bool {
@@ -130,14 +176,16 @@ impl Crdt {
             return Ok(None);
         }
         self.finish_change();
+        assert!(!self.is_merging(), "one merge ends before the next begins");
         let has_skipped = receiving.is_full && piece.skip_data();
-        let Self { state, batch, removed, .. } = self;
-        let taken = piece.apply(state, summary, self.most_unlisted, entry, |state, deltas| {
-            if let Some(now) = receiving.now {
-                let arrival = Arrival { deltas, summary: Some(summary), now };
-                let orphans = Orphans::find(state, batch.actor(), arrival);
-                orphans.remove(&mut Writer { state, batch, removed, now, steps: 0 });
-            }
+        let Self { state, batch, removed, merge, most_unlisted, .. } = self;
+        let taken = piece.apply(state, summary, *most_unlisted, entry, |state, entry, deltas| {
+            let Some(now) = receiving.now else { return true };
+            let arrival = Arrival { deltas, summary: Some(summary), now };
+            let orphans = Orphans::find(state, batch.actor(), arrival);
+            let writer = &mut Writer { state, batch, removed, now, steps: 0 };
+            *merge = LongMerge::begin(orphans, entry, writer);
+            merge.is_none()
         });
         Ok(Some((taken, has_skipped)))
     }

@@ -91,6 +91,7 @@ use crate::command::{Applying, Budget, EXEC, Grant, Merging, Notes, Queued, Spec
 use crate::config::{EngineConfig, Flaw};
 use crate::crdt::entry::OpenBatch;
 use crate::crdt::history::History;
+use crate::crdt::merge::LongMerge;
 use crate::crdt::rules::State;
 use crate::crdt::sweep::Sweeper;
 use crate::crdt::write::Writer;
@@ -144,6 +145,7 @@ pub struct Crdt {
     batch: OpenBatch,
     notes: Notes,
     noted: Noted,
+    merge: Option<LongMerge>,
     /// Memory for the dots that a delta removes.
     removed: Vec<u8>,
     /// The store that [`Crdt::verify`] is reading: one of the shelf, or else the view.
@@ -196,6 +198,7 @@ impl Crdt {
             batch,
             notes,
             noted,
+            merge: None,
             removed,
             verifying: 0,
             freed_pages,
@@ -457,13 +460,17 @@ impl Crdt {
     /// batches and pieces, because each of them would finish it first. It must send no summary and
     /// no piece, because the records lag behind `seen` or the view.
     pub fn is_busy(&self) -> bool {
-        self.is_writing() || !self.state.purges.is_empty()
+        self.is_writing() || !self.state.purges.is_empty() || self.is_merging()
     }
 
     /// Whether [`Crdt::work`] has something to do.
     pub fn has_work(&self) -> bool {
+        self.is_busy() || self.has_waste()
+    }
+
+    fn has_waste(&self) -> bool {
         let mut stores = self.state.shelf.stores().into_iter();
-        self.is_busy() || self.view().has_waste() || stores.any(Store::has_waste)
+        self.view().has_waste() || stores.any(Store::has_waste)
     }
 
     /// Takes a large change `steps` cells further, and frees some memory.
@@ -476,7 +483,7 @@ impl Crdt {
     /// Does all work at once.
     pub fn finish_work(&mut self) {
         self.finish_change();
-        while self.has_work() {
+        while self.has_waste() {
             self.free(usize::MAX);
         }
     }

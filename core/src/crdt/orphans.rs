@@ -5,18 +5,21 @@
 //! the end. Or this replica knows the end, and a piece brings the deadline with the orphans.
 //!
 //! **Invariant: orphans are removed before the deltas that would reveal them are applied**, in the
-//! log too. So no read and no crash comes between the two.
+//! log too. So no read and no crash finds them revealed. Those of a large key go over several
+//! turns, while the deltas wait.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::config::Flaw;
 use crate::crdt::delta::{Delta, Deltas, Dots};
+use crate::crdt::purge::first_names;
 use crate::crdt::record::{Cell, Form, Record, Records};
 use crate::crdt::rules::State;
 use crate::crdt::write::Writer;
 use crate::dots::{Actor, Dot, Seen};
 use crate::effort::{self, Task};
+use crate::ids::{Key, Keyspace};
 use crate::time::{Stamp, WallTime};
 
 /// Deltas of a peer that are about to be applied.
@@ -36,6 +39,20 @@ pub(super) struct Orphans {
     /// Whether the arrival overrides a deadline that has run out, without removing it. That is an
     /// extension, unless a missing batch has ended the key.
     pub(super) revives: bool,
+    /// The large keys whose elements are still to be searched.
+    walks: Vec<Walk>,
+    /// The dots that the arrival removes, and those in `removals`.
+    removed: BTreeSet<Dot>,
+}
+
+/// The search among the elements of a key that has ended.
+#[derive(Debug)]
+struct Walk {
+    keyspace: Keyspace,
+    name: Vec<u8>,
+    cursor: u64,
+    ended_before: Stamp,
+    spared: Seen,
 }
 
 /// The deadline of a cell, and the record that gives it.
@@ -62,8 +79,8 @@ struct Search<'a> {
     actor: Actor,
     arrival: Arrival<'a>,
     added: BTreeMap<Cell<'a>, Vec<Record<'a>>>,
-    /// The dots that the arrival removes, and those of the orphans so far.
-    removed: BTreeSet<Dot>,
+    /// The records of elements that it may still visit at once.
+    steps: u64,
     found: Orphans,
 }
 
@@ -92,11 +109,48 @@ impl Orphans {
         search.found
     }
 
-    /// Removes them, into the open batch.
+    /// Whether [`Self::walk`] has more to do.
+    pub(super) fn are_many(&self) -> bool {
+        !self.walks.is_empty()
+    }
+
+    /// Removes those among the next elements of large keys, into the open batch.
+    pub(super) fn walk(&mut self, writer: &mut Writer<'_>) {
+        let _task = effort::begin(|| Task::Orphans);
+        let (mut steps, mut dots) = (writer.state.steps, Vec::new());
+        while let Some(walk) = self.walks.pop_if(|_| steps > 0) {
+            let key = Key { keyspace: walk.keyspace, name: &walk.name };
+            let elements = writer.state.shelf.elements_from(key, walk.cursor);
+            let (names, next) = first_names(elements.map(|(at, name, _)| (at, name, 1)), steps);
+            for cell in names.iter().map(|name| Cell::Element(key, name)) {
+                let ended = writer.state.shelf.cell(cell).filter(|record| walk.takes(*record));
+                for dot in ended.map(Record::dot).filter(|dot| !self.removed.contains(dot)) {
+                    dot.put(&mut dots);
+                }
+                if !dots.is_empty() {
+                    writer.retract(cell, Dots(&dots), None);
+                    dots.clear();
+                }
+            }
+            steps = steps.saturating_sub(names.len());
+            self.walks.extend(next.map(|cursor| Walk { cursor, ..walk }));
+        }
+    }
+
+    /// Removes all others, into the open batch.
     pub(super) fn remove(&self, writer: &mut Writer<'_>) {
+        assert!(!self.are_many(), "a deadline goes after the elements that it hides");
         for Delta { cell, removed, mut added } in Deltas::trusted(&self.removals) {
             writer.retract(cell, removed, added.next().map(|string| string.rank().time));
         }
+    }
+}
+
+impl Walk {
+    fn takes(&self, record: Record<'_>) -> bool {
+        record.kind().is_some()
+            && record.rank().time < self.ended_before
+            && !self.spared.contains(record.dot())
     }
 }
 
@@ -133,7 +187,8 @@ impl<'a> Search<'a> {
             added.entry(delta.cell).or_default().extend(delta.added);
         }
         let removed = arrival.deltas.flat_map(|delta| delta.removed).collect();
-        Self { state, actor, arrival, added, removed, found: Orphans::default() }
+        let found = Orphans { removed, ..Orphans::default() };
+        Self { state, actor, arrival, added, steps: state.steps as u64, found }
     }
 
     /// Looks under a deadline that this replica holds.
@@ -206,12 +261,17 @@ impl<'a> Search<'a> {
 
     /// Takes the orphans that this replica holds under the deadline of a cell, except `spared`.
     fn take_held(&mut self, cell: Cell<'a>, fate: Fate, spared: Option<&Seen>) {
-        if fate.ended_before.is_none() {
-            return;
-        }
+        let Some(ended_before) = fate.ended_before else { return };
         let _task = effort::begin(|| Task::Orphans);
         let shelf = &self.state.shelf;
-        let key = cell.key().filter(|key| cell == Cell::Key(*key) && self.state.keeps_ends);
+        let mut key = cell.key().filter(|key| cell == Cell::Key(*key) && self.takes_all());
+        let records = key.map_or(0, |key| shelf.head(key).elements.tally.records);
+        if let Some(Key { keyspace, name }) = key.take_if(|_| records > self.steps) {
+            let (name, spared) = (name.to_vec(), spared.cloned().unwrap_or_default());
+            self.found.walks.push(Walk { keyspace, name, cursor: 0, ended_before, spared });
+        } else {
+            self.steps -= records;
+        }
         let elements = key.into_iter().flat_map(|key| {
             shelf.elements_from(key, 0).map(move |(_, name, held)| (Cell::Element(key, name), held))
         });
@@ -225,7 +285,7 @@ impl<'a> Search<'a> {
 
     /// Takes a record if it is an orphan. `is_beside_deadline`: its cell has the deadline.
     fn take(&mut self, cell: Cell<'_>, record: Record<'_>, fate: Fate, is_beside_deadline: bool) {
-        let may_go = if self.state.keeps_ends && !Flaw::OrphansLiveOn.active(self.state.flaw) {
+        let may_go = if self.takes_all() {
             // A deadline of the old key would hide the new one.
             let hides = is_beside_deadline && fate.is_outlived && record.decides_deadline();
             record.kind().is_some() || hides
@@ -234,7 +294,7 @@ impl<'a> Search<'a> {
                 && record.dot().actor == self.actor
         };
         let has_ended = Some(record.rank().time) < fate.ended_before;
-        if may_go && has_ended && self.removed.insert(record.dot()) {
+        if may_go && has_ended && self.found.removed.insert(record.dot()) {
             let (mut dot, mut string) = (Vec::new(), Vec::new());
             record.dot().put(&mut dot);
             if record.is_string() {
@@ -243,6 +303,11 @@ impl<'a> Search<'a> {
             Delta { cell, removed: Dots(&dot), added: Records(&string) }
                 .put(&mut self.found.removals);
         }
+    }
+
+    /// Below the level of R21, a replica removes only its own slots.
+    fn takes_all(&self) -> bool {
+        self.state.keeps_ends && !Flaw::OrphansLiveOn.active(self.state.flaw)
     }
 
     fn arriving(&self, cell: Cell<'a>) -> impl Iterator<Item = Record<'a>> {

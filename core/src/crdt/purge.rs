@@ -215,7 +215,7 @@ impl State {
 
 /// Copies the first names of a walk, until their costs reach `steps`. Returns the next cursor too.
 /// Names with the same cursor stay together.
-fn first_names<'a>(
+pub(super) fn first_names<'a>(
     walk: impl Iterator<Item = (u64, &'a [u8], usize)>,
     mut steps: usize,
 ) -> (Vec<Vec<u8>>, Option<u64>) {

@@ -352,6 +352,12 @@ impl Turn<'_> {
                     partitions.touch(partition);
                 }
             }
+            Done::Call { partition, number, call } => {
+                if let Some(replica) = partitions.replica_mut(partition) {
+                    replica.on_call_done(number, call);
+                    partitions.touch(partition);
+                }
+            }
             Done::Draft { partition, number, draft } => {
                 if let Some(replica) = partitions.replica_mut(partition) {
                     replica.on_draft_done(number, draft);

@@ -122,6 +122,9 @@ impl EventualPartition {
     /// A read has run outside of turns.
     pub(crate) fn on_done(&mut self, number: u64, result: LongResult, context: &mut Context<'_>) {
         self.long_reads.end(number, result, context);
+        if self.long_reads.is_borrower(number) {
+            self.replica.as_mut().expect("a replica outlasts its loan").loan.end(context);
+        }
     }
 
     fn way(&mut self, context: &mut Context<'_>) -> Way {

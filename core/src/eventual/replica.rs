@@ -2,6 +2,7 @@
 //! commands that wait for them.
 
 mod memory;
+mod merge;
 mod write;
 
 use alloc::boxed::Box;
@@ -13,15 +14,15 @@ use crate::command::LongCommand;
 use crate::command::connection::{EventualFacts, EventualState};
 use crate::config::{EngineConfig, planted};
 use crate::context::{Context, Origin, Request, writes};
-use crate::crdt::{Crdt, Verified, actor_of_batch, batch_stores};
+use crate::crdt::{Crdt, Verified};
 use crate::dots::{Actor, Seen};
 use crate::event::Event;
 use crate::eventual::backlog::Backlog;
 use crate::eventual::eviction::{ACCESSES, Eviction};
-use crate::eventual::lag::{Hold, lags, receiving};
+use crate::eventual::lag::{Hold, lags};
 use crate::eventual::log::Log;
 use crate::eventual::peers::{Merged, RowPeers};
-use crate::eventual::reads;
+use crate::eventual::reads::{self, Loan};
 use crate::eventual::recover::{Recovered, new_actor};
 use crate::eventual::rounds::{Outcome, Rounds};
 use crate::eventual::snapshot::Snapshots;
@@ -57,6 +58,7 @@ pub(crate) struct EventualReplica {
     sweeper: Sweeper,
     eviction: Eviction,
     hold: Hold,
+    pub(super) loan: Loan,
     standing: Standing,
 }
 
@@ -81,6 +83,7 @@ impl EventualReplica {
             sweeper: Sweeper::default(),
             eviction: Eviction::default(),
             hold: Hold::default(),
+            loan: Loan::default(),
             standing: Standing::new(id, is_filled),
         }
     }
@@ -123,9 +126,10 @@ impl EventualReplica {
         (!self.standing.is_corrupt()).then_some(&self.crdt)
     }
 
-    /// Whether it takes a command or a batch now. Otherwise a large change or the disk is behind.
+    /// Whether it takes a command or a batch now. Otherwise long work or the disk is behind.
     pub(super) fn has_room(&self, config: &EngineConfig) -> bool {
         !self.crdt.is_busy()
+            && !self.loan.is_out()
             && !self.snapshots.is_salvage()
             && self.log.has_room(config.limits.uncommitted_bytes.min(self.open_log))
     }
@@ -156,7 +160,7 @@ impl EventualReplica {
         if holds {
             self.rounds.hurry(context.now.mono);
         }
-        holds || self.awaits_room(request, context)
+        holds || self.awaits_room(request, context) || self.loan.holds(request, context)
     }
 
     /// Runs a command whose arguments are checked. Returns a read that is too long for a turn.
@@ -167,9 +171,15 @@ impl EventualReplica {
         context: &mut Context<'_>,
     ) -> Option<Box<LongCommand>> {
         assert!(self.has_room(context.config), "commands wait behind a large change");
+        let sort = reads::long_sort(request, self.crdt.view(), context);
+        let request = sort.as_ref().unwrap_or(request);
         if !writes(request.spec) {
             self.eviction.note(request, &self.crdt, context);
-            return reads::read(self.id, self.crdt.view(), request, context);
+            let long = reads::read(self.id, self.crdt.view(), request, context)?;
+            if long.borrows() {
+                self.loan = Loan::Since(context.now.mono);
+            }
+            return Some(long);
         }
         if level == Ack::Local
             || self.peers.reaches(self.id, level, self.is_copy(), request, context)
@@ -235,41 +245,6 @@ impl EventualReplica {
         Ok(())
     }
 
-    fn take_batch(
-        &mut self,
-        from: NodeId,
-        batch: &[u8],
-        context: &mut Context<'_>,
-    ) -> Result<(), Malformed> {
-        if context.peers.rooms.is_overfull() && batch_stores(batch)? {
-            // R19: anti-entropy brings its removals, and its data once there is memory.
-            return Ok(());
-        }
-        // The log has the changes in the order in which the records got them.
-        self.close_batch(context);
-        let compared = self.rounds.compared().map(|offer| &offer.seen);
-        let compared = planted!(compared, context.config.bug, LateBatchTaken => None);
-        if self.crdt.receive_batch(
-            batch,
-            compared,
-            receiving(&self.peers, &self.rounds, context),
-        )? {
-            self.log_merge(batch, context);
-            context.peers.rooms.note_stored(batch.len());
-        }
-        self.backlog.report(from, actor_of_batch(batch)?);
-        Ok(())
-    }
-
-    /// Logs the entry of a batch or piece, if any, between the writes that it has caused.
-    fn log_merge(&mut self, entry: &[u8], context: &mut Context<'_>) {
-        self.close_batch(context);
-        if !entry.is_empty() {
-            self.log.append(entry, context);
-        }
-        self.crdt.restore_floors(context.now.wall);
-    }
-
     pub(super) fn on_batch_reply(&mut self, from: NodeId, actor: Actor, through: u64) {
         if actor == self.crdt.actor() {
             self.peers.note_report(from, through);
@@ -304,19 +279,6 @@ impl EventualReplica {
             self.send_summary(to, context);
         }
         &self.crdt
-    }
-
-    pub(super) fn on_piece(
-        &mut self,
-        comparison: (NodeId, u64),
-        piece: &[u8],
-        context: &mut Context<'_>,
-    ) -> Result<(), Malformed> {
-        self.close_batch(context);
-        let target = (&mut self.crdt, receiving(&self.peers, &self.rounds, context));
-        let entry = self.rounds.on_piece(comparison, piece, target, context)?;
-        self.log_merge(&entry, context);
-        Ok(())
     }
 
     pub(super) fn on_no_piece(
@@ -407,6 +369,7 @@ impl EventualReplica {
     pub(super) fn is_handed_over(&self, context: &Context<'_>) -> bool {
         self.standing.is_leaving()
             && self.waiting().next().is_none()
+            && !self.loan.is_out()
             && self.standing.is_released(&self.peers, self.receipt(context), context)
     }
 
@@ -516,7 +479,8 @@ impl EventualReplica {
             self.hold = Hold::default();
         }
         self.crdt.work(config.limits.write_steps);
-        if !self.snapshots.is_salvage() {
+        self.resume_merge(context);
+        if !self.snapshots.is_salvage() && !self.loan.is_out() {
             self.crdt.restore_floors(context.now.wall);
         }
         self.close_batch(context);
@@ -532,10 +496,7 @@ impl EventualReplica {
             );
             self.close_batch(context);
         }
-        for (to, actor) in self.backlog.reports() {
-            let through = self.crdt.seen().without_gap(actor);
-            self.log.promise(to, Eventual::BatchReply { actor, through });
-        }
+        self.report_batches();
         self.log.keep_promises(context);
         self.answer(context);
         self.send_summaries(context);

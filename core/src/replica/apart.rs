@@ -5,7 +5,8 @@
 //! keys of the write do not change meanwhile, and all replicas have the same result. Reads of other
 //! keys go on, and so do heartbeats and the log.
 //!
-//! Nor does it apply anything while a read borrows a whole keyspace.
+//! Nor does it apply anything while a read or a draft borrows a whole keyspace, or while a long
+//! call of a script or transaction is away.
 //!
 //! Long answers are not copied within a turn either. The other thread also encodes them for the
 //! node that forwarded the command, and that node decodes them on another thread.
@@ -14,10 +15,10 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::{self, LongCommand, LongPiece, LongResult, Reading};
+use crate::command::{self, Detour, LongCall, LongCommand, LongPiece, LongResult, Reading};
 use crate::context::{Context, Done, Origin, Request, command_apart};
 use crate::entry::Forwarded;
-use crate::ids::Term;
+use crate::ids::{PartitionId, Term};
 use crate::message::Fate;
 use crate::outputs::Work;
 use crate::replica::apply::Place;
@@ -34,6 +35,8 @@ pub(super) struct LongCommands {
     running: Option<Running>,
     /// The number of the command that borrows a keyspace.
     borrower: Option<u64>,
+    /// The number of the long call that is away.
+    call: Option<u64>,
     /// The number of the last command that began.
     number: u64,
     /// When to tell other nodes that their commands still run.
@@ -48,7 +51,40 @@ impl LongCommands {
 
     /// Whether nothing may be applied.
     pub(super) fn holds_store(&self) -> bool {
-        self.has_write() || self.borrower.is_some()
+        self.holds_scripts() || self.borrower.is_some()
+    }
+
+    /// Whether no script may go on.
+    pub(super) fn holds_scripts(&self) -> bool {
+        self.has_write() || self.call.is_some()
+    }
+
+    /// The work with this number borrows keyspaces.
+    pub(super) fn begin_loan(&mut self, number: u64) {
+        assert!(!self.holds_store(), "one command at a time borrows the keys");
+        self.borrower = Some(number);
+    }
+
+    /// The work with this number is done. Returns whether it has borrowed keyspaces.
+    pub(super) fn end_loan(&mut self, number: u64) -> bool {
+        self.borrower.take_if(|borrower| *borrower == number).is_some()
+    }
+
+    /// Lets another thread run the call at which a script or transaction has paused, if any.
+    pub(super) fn call_apart(
+        &mut self,
+        partition: PartitionId,
+        detour: &mut Detour,
+        context: &mut Context<'_>,
+    ) {
+        let Some(mut call) = detour.depart() else { return };
+        assert!(!self.holds_scripts(), "one call at a time is away");
+        let number = self.begin(context);
+        self.call = Some(number);
+        context.out.work.push(Work::new(move || {
+            call.run();
+            Done::Call { partition, number, call }
+        }));
     }
 
     /// A command begins that takes longer than a turn may. Returns its number.
@@ -121,8 +157,7 @@ impl Replica {
     ) -> u64 {
         let (partition, number) = (self.id, self.long_commands.begin(context));
         if command.borrows() {
-            assert!(!self.long_commands.holds_store(), "one command at a time borrows the keys");
-            self.long_commands.borrower = Some(number);
+            self.long_commands.begin_loan(number);
         }
         command_apart(command, origin, (partition, number), context);
         number
@@ -168,6 +203,13 @@ impl Replica {
         }
     }
 
+    /// A long call has run.
+    pub(crate) fn on_call_done(&mut self, number: u64, call: Box<LongCall>) {
+        if self.long_commands.call.take_if(|away| *away == number).is_some() {
+            self.scripts.take_back(call);
+        }
+    }
+
     /// A command has run outside of turns.
     pub(crate) fn on_done(
         &mut self,
@@ -176,8 +218,7 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        let has_borrowed =
-            self.long_commands.borrower.take_if(|borrower| *borrower == number).is_some();
+        let has_borrowed = self.long_commands.end_loan(number);
         let Some(running) = self.long_commands.running.take_if(|running| running.number == number)
         else {
             self.reads.on_done(number, *result, context);

@@ -78,6 +78,10 @@ impl Drafting {
         if matches!(self.last, Ran::Long) {
             draft.prepare(store);
             let number = long.begin(context);
+            // Beside another borrower, the draft comes back without progress, and tries again.
+            if !long.holds_store() && draft.borrow_table(store) {
+                long.begin_loan(number);
+            }
             if let Place::Here(mut draft) =
                 core::mem::replace(&mut self.draft, Place::Apart(number))
             {

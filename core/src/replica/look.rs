@@ -108,13 +108,19 @@ impl Replica {
             let partitioning = context.ring.partitioning_of(self.id);
             return scan(self.id, store, keyspace, args, reading, partitioning, reply);
         }
-        if !spec.is_plain && command::unnamed_keys(spec, keyspace, args, store) > reading.steps {
-            return if self.long_commands.holds_store() { Outcome::Overdue } else { Outcome::Long };
-        }
-        let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
-        match command::read_within(&request.command(), store, (reading, skew), reply) {
+        let command = &request.command();
+        let outcome = if command.undeclared_items(store) > reading.steps {
+            Outcome::Long
+        } else {
+            let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
+            command::read_within(command, store, (reading, skew), reply)
+        };
+        match outcome {
             Outcome::Long if spec.runs_script() => {
                 self.try_script(request, reading, reply, context)
+            }
+            Outcome::Long if self.long_commands.holds_store() && command.borrows() => {
+                Outcome::Overdue
             }
             outcome => outcome,
         }

@@ -447,7 +447,7 @@ impl Replica {
         if let Some(repair) = self.scrub.repair_deadline(now.mono, config) {
             sooner(repair);
         }
-        let runs_script = self.scripts.has_reads() && !self.long_commands.has_write();
+        let runs_script = self.scripts.has_reads() && !self.long_commands.holds_scripts();
         let has_work = runs_script || self.recalled.is_due() || self.is_behind();
         if has_work || self.has_part_due(config) || self.store.has_waste() {
             sooner(Instant(now.mono.0 + 1));

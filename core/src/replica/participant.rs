@@ -360,6 +360,7 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
 impl Replica {
     /// Another thread has run calls of a draft.
     pub(crate) fn on_draft_done(&mut self, number: u64, draft: Box<Draft>) {
+        self.long_commands.end_loan(number);
         if let Some(Locked { drafting: Some(drafting), .. }) = &mut self.participant.locked {
             drafting.take_back(number, draft);
         }

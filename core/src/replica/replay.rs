@@ -80,8 +80,14 @@ fn apply_batch(
         assert!(!matches!(applied, Applied::Later | Applied::Long), "there is no limit of steps");
         if matches!(applied, Applied::Script) {
             let state = (&mut *store, &mut *interpreter);
-            let effects =
-                ScriptWrite::default().resume(bytes, (applying, *stamp), state, &mut buffer, reply);
+            let effects = ScriptWrite::default().resume(
+                bytes,
+                (applying, *stamp),
+                usize::MAX,
+                state,
+                &mut buffer,
+                reply,
+            );
             assert!(effects.is_some(), "there is no limit of steps");
         }
         if let Some(forwarded) = forwarded {

@@ -7,6 +7,7 @@
 //! * While a script that only reads is unfinished, nothing is applied. Such reads run one by one.
 //!   Their clients send nothing meanwhile, so each may see a later state than the one it asked for.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -14,10 +15,10 @@ use core::hint::cold_path;
 
 use crate::budget::Holder;
 use crate::command::{
-    self, Applied, Applying, CommandId, Effects, Micros, NOT_BUSY, Outcome, Queued, Reading,
-    ScriptRead, ScriptWrite, UNKILLABLE,
+    self, Applied, Applying, CommandId, Effects, LongCall, Micros, NOT_BUSY, Outcome, Queued,
+    Reading, ScriptRead, ScriptWrite, UNKILLABLE,
 };
-use crate::config::{Size, planted};
+use crate::config::{Flaw, Size, planted};
 use crate::context::{Context, Request};
 use crate::ids::Index;
 use crate::replica::Replica;
@@ -66,6 +67,12 @@ impl Scripts {
         }
     }
 
+    /// A long call has run.
+    pub(super) fn take_back(&mut self, call: Box<LongCall>) {
+        let of_read = self.running.as_mut().and_then(ScriptRead::detour);
+        of_read.unwrap_or(self.write.detour()).arrive(call);
+    }
+
     /// A snapshot replaces the store. A read begins anew, and a write is part of the snapshot.
     pub(super) fn forget_store(&mut self) {
         (self.write, self.running) = (ScriptWrite::default(), None);
@@ -99,12 +106,15 @@ impl Replica {
         context.interpreter.calls.is_muted = !proposed;
         let (state, buffer) =
             ((&mut self.store, &mut *context.interpreter), &mut self.applying.arguments);
-        let effects =
-            self.scripts.write.resume(op, (applying, self.applied_stamp), state, buffer, reply);
+        let stays = Flaw::LongCallStays.active(context.flaw);
+        let steps = if stays { usize::MAX } else { context.config.limits.steps };
+        let when = (applying, self.applied_stamp);
+        let effects = self.scripts.write.resume(op, when, steps, state, buffer, reply);
         context.interpreter.calls.is_muted = false;
         self.note_heap(self.scripts.write.heap(), context);
         if self.scripts.write.is_unfinished() {
             self.note_work(applying.steps);
+            self.long_commands.call_apart(self.id, self.scripts.write.detour(), context);
         }
         let Some(Effects { changed, mut published }) = effects else { return Applied::Later };
         let index = index_of(applying.version);
@@ -133,8 +143,8 @@ impl Replica {
         }
         let (mut run, command) =
             (ScriptRead::new(reading, self.scripts.earliest), &Queued { spec, keyspace, args });
-        let items = context.config.limits.write_steps;
-        let outcome = run.resume(command, items, &self.store, context.interpreter, reply);
+        let limits = &context.config.limits;
+        let outcome = run.resume(command, limits, &self.store, context.interpreter, reply);
         self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
         reading.found.set(run.found.get());
         outcome
@@ -153,7 +163,7 @@ impl Replica {
         let Some(&number) = self.scripts.reads.front() else { return };
         cold_path();
         if self.store.has_open_journal()
-            || self.long_commands.has_write()
+            || self.long_commands.holds_scripts()
             || (self.is_behind() && self.applied < self.scripts.held_up)
             || !self.admits_script(self.scripts.holds_store(), context)
         {
@@ -174,12 +184,13 @@ impl Replica {
             let (command, limits) =
                 (Queued { spec: read.spec, keyspace: read.keyspace, args }, &context.config.limits);
             let reply = &mut Bounded::new(&mut bytes, read.proto, limits.result_bytes);
-            let outcome =
-                run.resume(&command, limits.write_steps, &self.store, context.interpreter, reply);
+            let outcome = run.resume(&command, limits, &self.store, context.interpreter, reply);
             self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
             match outcome {
                 Outcome::Long => {
                     self.note_heap(run.heap(), context);
+                    let detour = run.detour().expect("it has had a turn");
+                    self.long_commands.call_apart(self.id, detour, context);
                     return self.scripts.running = Some(run);
                 }
                 Outcome::Done => self.reads.end_script(number, Some(bytes), run.found.get()),
@@ -232,7 +243,7 @@ impl Replica {
             }
             self.reads.end_script(*number, Some(bytes), command::Found::default());
         }
-        let is_writing = self.scripts.write.is_unfinished();
+        let is_writing = self.scripts.write.is_within_script();
         context.answer(self.id, request.origin, request.proto, |reply| match numbers.len() {
             0 if is_writing => reply.error(UNKILLABLE),
             0 => reply.error(NOT_BUSY),

@@ -14,5 +14,5 @@ pub use parse::{
     MOST_ARGUMENTS, ParseError, Parsed, STRANGER_ARGUMENTS, STRANGER_BULK, check_stranger, parse,
     parse_more,
 };
-pub(crate) use reply::Bounded;
+pub(crate) use reply::{Bound, Bounded};
 pub use reply::{Proto, Reply, Size, put_decimal};

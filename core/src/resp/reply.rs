@@ -32,6 +32,28 @@ pub struct Reply<'a> {
     outgrown: Option<&'a mut Vec<u8>>,
 }
 
+/// What is left of the bound of a reply, so that another buffer can take the next part.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Bound {
+    proto: Proto,
+    most: usize,
+    /// 0 if the bound is used up, and `None` if the answer is discarded.
+    left: Option<usize>,
+}
+
+impl Bound {
+    /// A reply that goes on at the end of `out`.
+    pub(crate) fn resume(self, out: &mut Vec<u8>) -> Reply<'_> {
+        let Some(left) = self.left else { return Reply::nowhere() };
+        let end = if left == 0 { 0 } else { out.len().saturating_add(left) };
+        Reply { most: self.most, end, ..Reply::new(out, self.proto) }
+    }
+
+    pub(crate) fn is_spent(self) -> bool {
+        self.left == Some(0)
+    }
+}
+
 /// A reply that has a bound. The engine can run a command on keys only with such a reply.
 #[derive(Debug)]
 pub(crate) struct Bounded<'a>(Reply<'a>);
@@ -90,6 +112,12 @@ impl<'a> Reply<'a> {
     /// The bound in bytes.
     pub fn most(&self) -> usize {
         self.most
+    }
+
+    /// What is left of the bound.
+    pub(crate) fn bound(&self) -> Bound {
+        let left = self.end.saturating_sub(self.bytes_len()).max(usize::from(!self.is_spent()));
+        Bound { proto: self.proto, most: self.most, left: self.out.is_some().then_some(left) }
     }
 
     /// Lets `write` give an answer. If that outgrows the bound, an error takes its place. So

@@ -155,7 +155,7 @@ impl Changes {
 
     /// Adds the changes of another history, which began where this one ends.
     pub(super) fn append(&mut self, other: &Self) {
-        match other.since(self.last) {
+        match other.since(self.last()) {
             Some(changes) => {
                 changes.for_each(|change| self.put(change, change.value.map(Text::Whole)));
             }

@@ -70,6 +70,7 @@ pub(crate) use shadow::ChunkEnd;
 pub use stream::{
     Consumer, ConsumerGroup, Pending, Stream, StreamEdit, StreamEntry, StreamHead, StreamId, Word,
 };
+pub(crate) use swap::Swap;
 pub use table::Edited;
 pub use text::{Blocks, Text};
 pub use transfer::{Exported, ITEM_COST, KeySet};

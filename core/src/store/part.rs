@@ -5,6 +5,7 @@ use alloc::collections::BTreeSet;
 use crate::ids::{Key, Keyspace};
 use crate::store::changes::Changes;
 use crate::store::content::{Body, Content};
+use crate::store::deadline::Deadline;
 use crate::store::events::EVENTS_SETTING;
 use crate::store::offset::OFFSET;
 use crate::store::record::INLINE_MOST;
@@ -43,12 +44,22 @@ impl Store {
     /// Lets a part read all keys of a keyspace. Until [`Store::end_loan`], a write here would have
     /// to copy them all.
     pub(crate) fn lend(&self, keyspace: Keyspace, part: &mut Self) {
-        let mut borrowed = Self::sized(self.tables[0].segment_entries, self.tables[0].layout);
-        if let Some(table) = self.table(keyspace) {
+        let empty = || Self::sized(self.tables[0].segment_entries, self.tables[0].layout).into();
+        let borrowed = part.borrowed.get_or_insert_with(empty);
+        if let Some(table) = self.table(keyspace).filter(|_| borrowed.len(keyspace) == 0) {
             let copy = borrowed.table_mut(keyspace);
             (copy.directory, copy.len) = (table.directory.clone(), table.len);
         }
-        part.borrowed = Some(borrowed.into());
+    }
+
+    /// Lets the borrower of a keyspace use [`Store::len_ended`] up to `now`. This takes as long as
+    /// that function.
+    pub(crate) fn lend_deadlines(&self, keyspace: Keyspace, now: WallTime, part: &mut Self) {
+        let Some(table) = self.table(keyspace) else { return };
+        let copy = part.borrowed.as_mut().expect("the keyspace is lent").table_mut(keyspace);
+        let ended = ..=(Deadline::new(Some(now)), u64::MAX);
+        copy.deadlines = table.deadlines.each_ref().map(|all| all.range(ended).copied().collect());
+        copy.len_expiring = table.len_expiring;
     }
 
     /// The store in which a command finds keys that it has not named.

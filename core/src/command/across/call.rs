@@ -236,6 +236,9 @@ impl Runner {
         let (next, command) =
             (Self { seed, place: self.place + 1 }, Queued { spec, keyspace, args });
         let mut run_in = |store: &mut Store| {
+            if command.undeclared_items(store) > applying.steps {
+                return Err(Stop::Long);
+            }
             store.pin_chance(Some(seed));
             let done = command.run(next.place, store, applying, budget, None, reply);
             store.pin_chance(None);

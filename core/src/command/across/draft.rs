@@ -166,11 +166,25 @@ impl Draft {
         self.calls = calls;
     }
 
+    /// Borrows the table that the next call reads, if any, and says so. The store must then stay as
+    /// it is until [`Draft::run_apart`] has ended.
+    pub(crate) fn borrow_table(&mut self, store: &Store) -> bool {
+        let (next, mut buffer) =
+            (Call::each(&self.calls[self.next..]).next(), ArgsBuffer::default());
+        if let Some(call) = next.filter(needs_store)
+            && let Ok(command) = call.command(&mut buffer)
+        {
+            command.borrow_tables(store, self.now, &mut self.keys);
+        }
+        self.keys.has_loan()
+    }
+
     /// Runs calls outside of turns, up to one that needs the store. [`Draft::run`] ends the round.
     pub(crate) fn run_apart(&mut self) {
         if let Err(Unrun::Failed(error)) = self.run_calls(None, usize::MAX, &Cell::new(0)) {
             self.error = Some(error);
         }
+        self.keys.end_loan();
     }
 
     /// Updates its share in the bytes of all drafts of its engine.
@@ -211,6 +225,10 @@ impl Draft {
             } else {
                 results.truncate(start);
             }
+            if self.keys.has_loan() {
+                // The keys of later calls are not fetched yet.
+                break;
+            }
         }
         (self.calls, self.results) = (calls, results);
         done
@@ -226,7 +244,7 @@ impl Draft {
     ) -> Result<(), Unrun> {
         match store {
             Some(store) => self.fetch_for(call, store, buffer)?,
-            None if needs_store(call) => return Err(Unrun::Long),
+            None if needs_store(call) && !self.keys.has_loan() => return Err(Unrun::Long),
             None => {}
         }
         // The coordinator would refuse the results of the other drafts and these together.
@@ -272,9 +290,13 @@ impl Draft {
     ) -> Result<usize, Unrun> {
         let Queued { spec, keyspace, .. } = *command;
         if all_keys::includes(spec) && !is_flush(spec) {
+            let stores = store.into_iter().chain([&self.keys]);
+            if stores.map(|store| command.undeclared_items(store)).sum::<usize>() > applying.steps {
+                return Err(Unrun::Long);
+            }
             let chance = self.runner.chance(self.now);
             let Self { now, keys: ref draft, ref fetched, .. } = *self;
-            let frozen = store.filter(|_| !self.flushed.has(keyspace));
+            let frozen = (!self.flushed.has(keyspace)).then(|| store.unwrap_or(draft.whole()));
             AllKeys { keyspace, now, chance, draft, frozen, fetched }.read(command, reply);
             return Ok(0);
         }

@@ -18,10 +18,10 @@ use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::connection::{put_denied, selected};
 use crate::command::inspect::by_contents;
 use crate::command::long::keys_of;
+use crate::command::long_call::Detour;
 use crate::command::moments::{may_name_moment, shift_moments};
 use crate::command::quota::OOM;
-use crate::command::run::{self, Applying, Found, Outcome, Reading, Refusal, Stop};
-use crate::command::scan::work_of_scan;
+use crate::command::run::{self, Applying, Found, Reading, Stop};
 use crate::command::scope::Scope;
 use crate::command::scripts::across::Exchange;
 use crate::command::scripts::call_log::CallLog;
@@ -51,8 +51,6 @@ const CALL_STEPS: u64 = 100;
 const ITEM_STEPS: u64 = 20;
 /// Bytes of its arguments and its answer that count as a step.
 const STEP_BYTES: usize = 8;
-/// A read of up to this many items counts only its answer.
-const FEW_ITEMS: usize = 64;
 /// Most commands and answers fit into buffers of this size.
 const USUAL_BYTES: usize = 256;
 const USUAL_WORDS: usize = 32;
@@ -107,13 +105,25 @@ pub(super) enum Halt {
     Stray(String),
     Overdue,
     Retry(Retry),
-    /// It does not end, but waits for the result of a call at other partitions.
+    /// It does not end, but waits for the result of a call at other partitions or another thread.
     Awaits,
 }
 
 impl From<TooLarge> for Halt {
     fn from(_: TooLarge) -> Self {
         Self::Memory
+    }
+}
+
+impl From<Stop<'_>> for Halt {
+    fn from(stop: Stop<'_>) -> Self {
+        match stop {
+            Stop::Long => Self::Awaits,
+            Stop::Overdue => Self::Overdue,
+            Stop::OverBudget(most) => Self::Budget(most),
+            Stop::Error(OOM) => Self::Quota,
+            _ => unreachable!("the script gets other errors as replies"),
+        }
     }
 }
 
@@ -159,6 +169,9 @@ pub(super) struct Caller {
     chance: u64,
     pub(super) clock: Clock,
     pub(super) log: CallLog,
+    pub(super) detour: Detour,
+    /// The keys that the present call has added to the journal.
+    saved: usize,
     /// For a planted bug.
     pub(super) ignores_locks: bool,
     /// Reused memory for a command, and for its answer.
@@ -187,6 +200,8 @@ impl Caller {
             chance,
             clock,
             log: CallLog::default(),
+            detour: Detour::default(),
+            saved: 0,
             ignores_locks: false,
             places: ArgsBuffer::with_capacity(USUAL_WORDS),
             words: Vec::with_capacity(USUAL_BYTES),
@@ -330,7 +345,9 @@ impl Caller {
             // Without a guard, only a read begins while keys are locked.
             return Err(self.envelope.guard.map_or(Halt::Overdue, |_| Retry::Locked.into()).into());
         }
-        self.chance = xxhash_rust::xxh3::xxh3_64(&self.chance.to_le_bytes());
+        if !self.detour.is_within_call() {
+            self.chance = xxhash_rust::xxh3::xxh3_64(&self.chance.to_le_bytes());
+        }
         match spec.run {
             run::Run::Read(_) => Ok(self.read(spec, args, access, reply)?),
             _ if self.lacks_room && spec.has(DENYOOM) => Err(OOM.into()),
@@ -459,10 +476,8 @@ impl Caller {
         Ok(())
     }
 
-    /// A read only tells whether it visits more items than it may. So this allows it twice as many
-    /// again and again.
     fn read(
-        &self,
+        &mut self,
         spec: &'static Spec,
         args: &Args<'_>,
         access: &Access<'_>,
@@ -476,38 +491,25 @@ impl Caller {
                 Reading { log: now, clock: now, chance: 0, found: &unused, steps: 0, bug }
             }
         };
-        let (before, mut steps) = (reading.found.get(), FEW_ITEMS);
-        loop {
-            let reading = (Reading { chance: self.chance, steps, ..reading }, store.skew());
-            match (Queued { spec, keyspace: self.keyspace, args: *args })
-                .read(store, reading, reply)
-            {
-                Outcome::Done => break,
-                Outcome::Overdue => return Err(Halt::Overdue),
-                Outcome::Long => steps = steps.saturating_mul(2),
-            }
-            reading.0.found.set(before);
-        }
-        Ok((steps - FEW_ITEMS).saturating_add(work_of_scan(spec, args, store, self.keyspace)))
+        let command = &Queued { spec, keyspace: self.keyspace, args: *args };
+        Ok(self.detour.read(command, store, Reading { chance: self.chance, ..reading }, reply)?)
     }
 
     fn write(
-        &self,
+        &mut self,
         spec: &'static Spec,
         args: &Args<'_>,
         access: &mut Access<'_>,
         reply: &mut Reply<'_>,
     ) -> Result<usize, Halt> {
-        access.claim_for(args.bytes_len() + args.len() * VALUE_BYTES, Some(spec))?;
+        if !self.detour.is_within_call() {
+            access.claim_for(args.bytes_len() + args.len() * VALUE_BYTES, Some(spec))?;
+        }
         let Access::Write { store, applying, budget, .. } = access else {
             return Err(Halt::Retry(Retry::AsWrite));
         };
-        let (keyspace, visited) = (self.keyspace, &Cell::new(0));
-        for key in keys_of(spec, args, keyspace) {
-            if store.save(key) {
-                visited.update(|visited| visited + 1);
-            }
-        }
+        let keyspace = self.keyspace;
+        self.saved += keys_of(spec, args, keyspace).filter(|key| store.save(*key)).count();
         let (mut places, mut bytes) = (ArgsBuffer::default(), Vec::new());
         let skew = if may_name_moment(spec, args) { store.skew() } else { 0 };
         let shifted = if skew == 0 { None } else { shift_moments(spec, args, skew) };
@@ -515,17 +517,11 @@ impl Caller {
             places.compose(&mut bytes, &words.iter().map(AsRef::as_ref).collect::<Vec<_>>())
         });
         let spec = if skew == 0 { spec } else { self.resolve(args).unwrap_or(spec) };
-        let applying = Applying { steps: usize::MAX, visited, ..*applying };
         // All claims of such a call need room, even those for its reply.
         budget.set_stores(spec.has(DENYOOM));
         let write = Queued { spec, keyspace, args: *args };
-        match write.write(store, (applying, budget), None, reply) {
-            Ok(()) => {}
-            Err(Stop::OverBudget(most)) => return Err(Halt::Budget(most)),
-            Err(Stop::Error(OOM)) => return Err(Halt::Quota),
-            Err(stop) => Refusal { spec, stop }.put(reply),
-        }
-        Ok(visited.get())
+        let visited = self.detour.write(&write, store, (*applying, budget), reply)?;
+        Ok(visited.saturating_add(core::mem::take(&mut self.saved)))
     }
 }
 
@@ -558,9 +554,7 @@ impl Access<'_> {
             return Ok(());
         };
         budget.set_stores(call.is_some_and(|spec| budget.counts_arguments_of(spec)));
-        budget.claim(bytes).map_err(|stop| {
-            if let Stop::OverBudget(most) = stop { Halt::Budget(most) } else { Halt::Quota }
-        })
+        Ok(budget.claim(bytes)?)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use core::cell::Cell;
 
+use crate::command::long_call::Detour;
 use crate::command::run::{Found, Outcome, Reading};
 use crate::command::scripts::calls::Access;
 use crate::command::scripts::clock::{Clock, Micros};
@@ -9,7 +10,7 @@ use crate::command::scripts::interpreter::Interpreter;
 use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::steps_of_turn;
 use crate::command::transaction::Queued;
-use crate::config::Bug;
+use crate::config::{Bug, Limits};
 use crate::resp::{Bounded, Reply};
 use crate::store::Store;
 use crate::time::WallTime;
@@ -43,12 +44,11 @@ impl ScriptRead {
         self.script.as_ref().map_or(0, Script::heap)
     }
 
-    /// Goes on for as long as it takes writes to visit `items`. [`Outcome::Long`]: it needs another
-    /// turn.
+    /// Goes on for as long as a turn may. [`Outcome::Long`]: it needs another turn.
     pub(crate) fn resume(
         &mut self,
         command: &Queued<'_>,
-        items: usize,
+        limits: &Limits,
         store: &Store,
         interpreter: &mut Interpreter,
         reply: &mut Bounded<'_>,
@@ -72,7 +72,9 @@ impl ScriptRead {
         };
         let reading = Reading { log, clock, chance, found: &self.found, steps: 0, bug };
         let access = &mut Access::Read { store, reading };
-        reply.bounded(|reply| match script.resume(&mut steps_of_turn(items), access, reply) {
+        let steps = &mut steps_of_turn(limits.write_steps);
+        script.detour().begin_turn(limits.steps, limits.write_steps);
+        reply.bounded(|reply| match script.resume(steps, access, reply) {
             Progress::Paused => Outcome::Long,
             Progress::Overdue => Outcome::Overdue,
             Progress::HandedBack(retry) => {
@@ -84,6 +86,11 @@ impl ScriptRead {
                 Outcome::Done
             }
         })
+    }
+
+    /// The way of its long calls, once it has had a turn.
+    pub(crate) fn detour(&mut self) -> Option<&mut Detour> {
+        self.script.as_mut().map(Script::detour)
     }
 
     /// The time that it has got from TIME, if any.

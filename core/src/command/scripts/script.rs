@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use driftless_lua::{Inputs, Limit, Limits, Position, Run, Stop, Value};
 
+use crate::command::long_call::Detour;
 use crate::command::numbers::parse_integer;
 use crate::command::quota::OOM;
 use crate::command::scripts::calls::{Access, Caller, Halt};
@@ -38,7 +39,7 @@ pub(super) const NO_FUNCTION: &str = "ERR Function not found";
 /// How far a script has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
-    /// It has used up the steps of this turn.
+    /// It has used up the steps of this turn, or waits for a call.
     Paused,
     /// It has returned or failed by itself, and its answer is written. Its writes stay.
     Ended,
@@ -63,7 +64,7 @@ pub(super) struct Script {
     caller: Caller,
     most_heap: usize,
     flaw: Flaw,
-    /// The function of a call that waits for other partitions.
+    /// The function of a call that waits for other partitions or another thread.
     awaited: Option<Function>,
 }
 
@@ -165,6 +166,10 @@ impl Script {
             }
         }
         Progress::Paused
+    }
+
+    pub(super) fn detour(&mut self) -> &mut Detour {
+        &mut self.caller.detour
     }
 
     /// Passes its calls on, once it has ended.

@@ -1,19 +1,22 @@
-//! An operation of the log that runs scripts: one alone, or some in a transaction.
+//! An operation of the log that may change any key: a script, a long SWAPDB, or a transaction with
+//! a command that does not name its keys.
 //!
 //! A script changes the store in place, with a journal of the old values. If it needs more than the
 //! steps of a turn, the operation stays unfinished, and the replica applies it again in its next
 //! turn. It goes on where it was. If a script is handed back, the whole operation is undone.
 //!
-//! **Invariant: between turns, an unfinished operation is within a script, and the journal of the
-//! store is open.**
+//! **Invariant: between turns, an unfinished operation is within a script or a long call, and the
+//! journal of the store is open.**
 
 use alloc::vec::Vec;
+use core::cell::Cell;
 
 use crate::command::budget::Budget;
 use crate::command::guard::Guard;
 use crate::command::long::keys_of;
+use crate::command::long_call::Detour;
 use crate::command::operation::command_of;
-use crate::command::run::{Applying, Run};
+use crate::command::run::{Applying, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::scripts::calls::Access;
 use crate::command::scripts::clock::{Clock, Micros};
@@ -21,10 +24,10 @@ use crate::command::scripts::envelope::Retry;
 use crate::command::scripts::interpreter::Interpreter;
 use crate::command::scripts::publish::Publication;
 use crate::command::scripts::script::{Progress, Script};
-use crate::command::scripts::{STEPS_AN_ITEM, steps_of_turn};
+use crate::command::scripts::{STEPS_AN_ITEM, has_script, steps_of_turn};
 use crate::command::transaction::{Queued, Transaction, answers_most, answers_too_long};
 use crate::config::{Flaw, planted};
-use crate::resp::{ArgsBuffer, Bounded, Reply};
+use crate::resp::{ArgsBuffer, Bound, Bounded, Reply};
 use crate::store::Store;
 use crate::time::Stamp;
 
@@ -51,6 +54,10 @@ pub(crate) struct ScriptWrite {
     /// In a transaction: the commands that have ended, and their answers.
     place: usize,
     answers: Vec<u8>,
+    /// What those answers have left of the bound, if the transaction has no script.
+    bound: Option<Bound>,
+    /// Runs the commands outside of scripts.
+    detour: Detour,
     effects: Effects,
 }
 
@@ -62,6 +69,8 @@ struct Turn<'a> {
     guard: Option<Guard>,
     /// The steps that are left.
     steps: u64,
+    /// The items that a call may visit.
+    call_steps: usize,
     /// The result limit from which that of a heap follows. Only a write with a quota has one.
     result_bytes: usize,
     store: &'a mut Store,
@@ -71,7 +80,16 @@ struct Turn<'a> {
 impl ScriptWrite {
     /// Whether the operation has begun and not ended.
     pub(crate) fn is_unfinished(&self) -> bool {
+        self.is_within_script() || self.detour.is_within_call()
+    }
+
+    pub(crate) fn is_within_script(&self) -> bool {
         self.paused.is_some()
+    }
+
+    /// The way of its present call.
+    pub(crate) fn detour(&mut self) -> &mut Detour {
+        self.paused.as_mut().map_or(&mut self.detour, |(script, _)| script.detour())
     }
 
     /// Bytes of the Lua heap of its paused script.
@@ -80,11 +98,12 @@ impl ScriptWrite {
     }
 
     /// Begins the operation, or goes on with it. `None`: nothing is answered yet, and the next turn
-    /// has to pass the same operation.
+    /// has to pass the same operation. A call of more than `call_steps` items takes a detour.
     pub(crate) fn resume(
         &mut self,
         op: &[u8],
         (applying, stamp): (Applying<'_>, Stamp),
+        call_steps: usize,
         (store, interpreter): (&mut Store, &mut Interpreter),
         buffer: &mut ArgsBuffer,
         reply: &mut Bounded<'_>,
@@ -96,16 +115,33 @@ impl ScriptWrite {
         let (spec, keyspace, args) = (command.spec, command.keyspace, command.args(buffer));
         let (args, most) = (args.expect(APPLIED), steps_of_turn(applying.steps));
         let budget = self.budget.get_or_insert_with(|| {
-            Budget::new(command.budget.min(MOST_BUDGET), command.room(store))
+            if has_script(spec, &args) {
+                Budget::new(command.budget.min(MOST_BUDGET), command.room(store))
+            } else {
+                Budget::of_write(spec, command.budget, command.room(store))
+            }
         });
         let result_bytes = if budget.has_quota() { command.budget } else { usize::MAX };
         let (guard, steps) = (Guard::of(spec, &args), most);
         store.open_journal(applying.version);
-        let turn = &mut Turn { applying, stamp, guard, steps, result_bytes, store, interpreter };
+        self.detour.begin_turn(call_steps, applying.steps);
+        let turn = &mut Turn {
+            applying,
+            stamp,
+            guard,
+            steps,
+            call_steps,
+            result_bytes,
+            store,
+            interpreter,
+        };
         let done = if spec.scope == Scope::Exec {
             self.run_transaction(&Transaction::parse(&args).expect(APPLIED), turn, reply)
-        } else {
+        } else if spec.runs_script() {
             self.run_script(&Queued { spec, keyspace, args }, turn, reply)
+        } else {
+            self.run_command(&Queued { spec, keyspace, args }, turn, reply);
+            Ok(())
         };
         if self.is_unfinished() {
             turn.store.pause_journal();
@@ -137,33 +173,63 @@ impl ScriptWrite {
             reply.null_array();
             return Ok(());
         }
+        let (start, has_script) = (reply.bytes_len(), transaction.has_script());
+        if has_script || !transaction.is_single {
+            reply.array(transaction.commands.len());
+        }
         let (mut answers, most) = (core::mem::take(&mut self.answers), answers_most(reply.most()));
         for command in &transaction.commands[self.place..] {
             let is_full = answers.len() > most;
-            let own = &mut Reply::new(&mut answers, reply.proto()).within(reply.most());
+            // Without scripts, the answers share one bound, as in any other transaction.
+            let own = &mut if has_script {
+                Reply::new(&mut answers, reply.proto()).within(reply.most())
+            } else {
+                self.bound.unwrap_or(reply.bound()).resume(&mut answers)
+            };
             if command.spec.runs_script() {
                 if !self.is_unfinished() {
                     turn.store.set_savepoint();
                 }
-                self.run_script(command, turn, own)?;
-            } else if is_full && matches!(command.spec.run, Run::Read(_)) {
+                self.run_script(command, turn, own).inspect_err(|_| reply.truncate(start))?;
+            } else if (is_full || own.is_spent()) && matches!(command.spec.run, Run::Read(_)) {
+                own.spend();
                 answers_too_long(most, own);
             } else {
-                turn.save_keys_of(command);
-                let applying = Applying { steps: usize::MAX, ..turn.applying };
+                if has_script {
+                    turn.save_keys_of(command);
+                }
                 let budget = self.budget.as_ref().expect("the operation has begun");
-                let done = command.run(self.place, turn.store, applying, budget, None, own);
-                assert!(done.is_ok(), "the command has no limit of steps");
+                if matches!(command.spec.run, Run::Write(_)) {
+                    budget.set_stores(command.spec.stores_its_claims());
+                }
+                self.run_command(command, turn, own);
             }
+            self.bound = Some(own.bound());
             if self.is_unfinished() {
                 self.answers = answers;
+                reply.truncate(start);
                 return Ok(());
             }
             self.place += 1;
         }
-        reply.array(transaction.commands.len());
         reply.raw(&answers);
         Ok(())
+    }
+
+    /// Runs a command that is no script, or goes on with it.
+    fn run_command(&mut self, command: &Queued<'_>, turn: &mut Turn<'_>, reply: &mut Reply<'_>) {
+        let (applying, found) = (turn.applying, &Cell::default());
+        let budget = self.budget.as_ref().expect("the operation has begun");
+        let counted = match command.spec.run {
+            Run::Write(_) => self.detour.write(command, turn.store, (applying, budget), reply),
+            _ if reply.is_nowhere() => Ok(0),
+            _ => self.detour.read(command, turn.store, applying.reading(self.place, found), reply),
+        };
+        match counted {
+            Ok(items) => applying.visited.update(|visited| visited.saturating_add(items)),
+            Err(Stop::Long) => {}
+            Err(stop) => Refusal { spec: command.spec, stop }.put(reply),
+        }
     }
 
     fn run_script(
@@ -172,7 +238,7 @@ impl ScriptWrite {
         turn: &mut Turn<'_>,
         reply: &mut Reply<'_>,
     ) -> Result<(), Retry> {
-        let Turn { applying, stamp, result_bytes, .. } = *turn;
+        let Turn { applying, stamp, result_bytes, call_steps, .. } = *turn;
         let Turn { steps, store, interpreter, .. } = turn;
         let begun = self.paused.take().map_or_else(
             || {
@@ -201,6 +267,7 @@ impl ScriptWrite {
         };
         let budget = self.budget.as_ref().expect("the operation has begun");
         let access = &mut Access::Write { store, applying, budget, published: &mut published };
+        script.detour().begin_turn(call_steps, applying.steps);
         let progress = script.resume(steps, access, reply);
         if progress != Progress::Paused {
             script.report_calls(interpreter);

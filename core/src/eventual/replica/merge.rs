@@ -1,0 +1,83 @@
+//! Merges the batches and pieces of other replicas, and logs them.
+
+use super::EventualReplica;
+use crate::bytes::Malformed;
+use crate::config::planted;
+use crate::context::Context;
+use crate::crdt::{actor_of_batch, batch_stores};
+use crate::eventual::lag::receiving;
+use crate::ids::NodeId;
+use crate::message::Eventual;
+
+impl EventualReplica {
+    pub(in crate::eventual) fn on_piece(
+        &mut self,
+        comparison: (NodeId, u64),
+        piece: &[u8],
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        if self.loan.is_out() {
+            // The comparison asks again.
+            return Ok(());
+        }
+        self.close_batch(context);
+        let target = (&mut self.crdt, receiving(&self.peers, &self.rounds, context));
+        let entry = self.rounds.on_piece(comparison, piece, target, context)?;
+        self.log_merge(&entry, context);
+        Ok(())
+    }
+
+    pub(super) fn take_batch(
+        &mut self,
+        from: NodeId,
+        batch: &[u8],
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        if context.peers.rooms.is_overfull() && batch_stores(batch)? {
+            // R19: anti-entropy brings its removals, and its data once there is memory.
+            return Ok(());
+        }
+        // The log has the changes in the order in which the records got them.
+        self.close_batch(context);
+        let compared = self.rounds.compared().map(|offer| &offer.seen);
+        let compared = planted!(compared, context.config.bug, LateBatchTaken => None);
+        if self.crdt.receive_batch(
+            batch,
+            compared,
+            receiving(&self.peers, &self.rounds, context),
+        )? {
+            self.log_merge(batch, context);
+            context.peers.rooms.note_stored(batch.len());
+        }
+        self.backlog.report(from, actor_of_batch(batch)?);
+        Ok(())
+    }
+
+    /// Goes on with a batch or piece that waits for the removal of its orphans.
+    pub(super) fn resume_merge(&mut self, context: &mut Context<'_>) {
+        if let Some(entry) = self.crdt.resume_merge() {
+            self.log_merge(&entry, context);
+            context.peers.rooms.note_stored(entry.len());
+        }
+    }
+
+    /// Tells the senders of batches how far this replica has their writes, once all are merged.
+    pub(super) fn report_batches(&mut self) {
+        if self.crdt.is_merging() {
+            return;
+        }
+        for (to, actor) in self.backlog.reports() {
+            let through = self.crdt.seen().without_gap(actor);
+            self.log.promise(to, Eventual::BatchReply { actor, through });
+        }
+    }
+
+    /// Logs the entry of a batch or piece, if any, between the writes that it has caused.
+    fn log_merge(&mut self, entry: &[u8], context: &mut Context<'_>) {
+        self.close_batch(context);
+        if !entry.is_empty() {
+            self.log.append(entry, context);
+        }
+        self.crdt.restore_floors(context.now.wall);
+    }
+}
