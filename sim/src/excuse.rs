@@ -98,5 +98,7 @@ crate::tally::counted! {
 LongEventualRemoval,
         /// A transaction across partitions has a flush, so its piece cannot run on copies.
         LongFlushingPiece,
+/// A resharding patches the middle of a list, and has to hash its shorter side.
+LongPatch,
     }
 }

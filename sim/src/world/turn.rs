@@ -97,14 +97,11 @@ impl World {
             player.play(input);
         }
         turn.finish();
-        let too_long = short_turns::end_turn(engine, taken);
+        let too_long = short_turns::end_turn(node, engine, taken);
         let busy = caused || !out.is_empty() || works_on(engine);
         self.check_idle(node, thread, busy, &out);
         if let Some(what) = too_long {
-            self.report_violation(
-                short_turns::NAME,
-                format!("in a turn of node {}, {what}", node + 1),
-            );
+            self.report_violation(short_turns::NAME, what);
         }
         let moved = (taken + self.weigh(node, &out)) as Time;
         self.machines.leaves_at = now + moved * MS / self.options.turn_bytes;

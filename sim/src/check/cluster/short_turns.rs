@@ -26,6 +26,8 @@ const LEAST_STEPS: usize = 64;
 const VISITS_A_STEP: usize = 2 * 4;
 /// A flush leaves traces for WATCH of up to 1,024 keys in each keyspace.
 const FLUSH_VISITS: usize = 1_024 * KEYSPACES as usize;
+/// The encoding of a value follows from two walks over at most 512 items.
+const ENCODING_VISITS: usize = 2 * 512;
 /// Background jobs that no limit sizes, such as the check of memory, visit fewer items than this.
 const FIXED_VISITS: usize = 16 << 10;
 
@@ -44,8 +46,10 @@ pub(crate) fn begin_turn(limits: &Limits) {
 }
 
 /// What has taken too long in the turn, whose inputs had `input_bytes`.
-pub(crate) fn end_turn(engine: &Engine, input_bytes: usize) -> Option<String> {
-    TURN.take().expect("the turn has begun").judge(engine.finished().len(), input_bytes)
+pub(crate) fn end_turn(node: usize, engine: &Engine, input_bytes: usize) -> Option<String> {
+    let what =
+        TURN.take().expect("the turn has begun").judge(engine.finished().len(), input_bytes)?;
+    Some(format!("in a turn of node {}, {what}", node + 1))
 }
 
 /// The work of one turn so far.
@@ -86,6 +90,11 @@ impl TurnWork {
         let OpenTask { task, visits } = self.open.pop().expect("a task ends within its turn");
         let most = self.most_of_task.saturating_add(match task {
             Task::Command { name: "flushall" | "flushdb", .. } => FLUSH_VISITS,
+            Task::Command { name: "object|encoding" | "debug|object", .. } => ENCODING_VISITS,
+            // A step removes 16 records of a stream, or compares 8 of them twice.
+            Task::Command { name: "xadd" | "xgroup|destroy" | "xreadgroup" | "xtrim", bytes } => {
+                self.most_of_task.saturating_mul(2).saturating_add(bytes)
+            }
             Task::Command { bytes, .. } => bytes,
             _ => 0,
         });
@@ -96,6 +105,7 @@ impl TurnWork {
             matches!(task, Task::Command { name, .. } if name.starts_with("zremrange"));
         match self.open.first().map_or(task, |outermost| outermost.task) {
             Task::Command { name: "scan", .. } => Excuse::LongScan.count(),
+            Task::Command { name: "ring|import", .. } => Excuse::LongPatch.count(),
             Task::EventualTransaction => Excuse::LongEventualTransaction.count(),
             Task::EventualWrite if removes_range => Excuse::LongEventualRemoval.count(),
             Task::FlushingPiece => Excuse::LongFlushingPiece.count(),
