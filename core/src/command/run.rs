@@ -8,8 +8,9 @@ use crate::command::edition::Edition;
 use crate::command::notes::Notes;
 use crate::command::spec::Spec;
 use crate::command::texts;
-use crate::command::transaction::Queued;
+use crate::command::transaction::{Queued, chance_at};
 use crate::config::{Bug, planted};
+use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Bounded, Reply, Size};
 use crate::store::{
@@ -129,6 +130,12 @@ pub struct Applying<'a> {
 }
 
 impl Applying<'_> {
+    /// The circumstances of the read at a place of its transaction.
+    pub(super) fn reading<'f>(&self, place: usize, found: &'f Cell<Found>) -> Reading<'f> {
+        let Self { now, version, steps, bug, .. } = *self;
+        Reading { log: now, clock: now, chance: chance_at(version.0, place), found, steps, bug }
+    }
+
     /// See [`Keys::afford`].
     #[inline]
     pub(super) fn afford(&self, items: usize) -> Result<(), Stop<'static>> {
@@ -526,6 +533,10 @@ pub(crate) fn read_within(
 
 /// The only callers of the functions on keys.
 impl<'a> Queued<'a> {
+    pub(super) fn task(&self) -> Task {
+        Task::Command { name: self.spec.name, bytes: self.args.bytes_len() }
+    }
+
     #[inline]
     pub(super) fn read(
         &self,
@@ -535,6 +546,7 @@ impl<'a> Queued<'a> {
     ) -> Outcome {
         let Self { spec, keyspace, ref args } = *self;
         let Run::Read(run) = spec.run else { panic!("{} reads no keys of a partition", spec.name) };
+        let _task = effort::begin(|| self.task());
         let view = &View { store, keyspace, reading, skew, edition: spec.edition };
         match reply.bounded(|reply| run(args, view, reply).err()) {
             None => Outcome::Done,
@@ -558,6 +570,7 @@ impl<'a> Queued<'a> {
     ) -> Done<'a> {
         let Self { spec, keyspace, ref args } = *self;
         let Run::Write(run) = spec.run else { unreachable!("{} is no write", spec.name) };
+        let _task = effort::begin(|| self.task());
         run(args, Apply(Some(Keys { store, keyspace, applying, spec, budget, notes })), reply)
     }
 }
