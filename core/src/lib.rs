@@ -33,6 +33,7 @@ pub mod resp;
 pub mod ring;
 pub mod rng;
 pub mod room;
+mod rope;
 mod session;
 pub mod store;
 mod swim;

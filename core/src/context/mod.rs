@@ -29,7 +29,7 @@ use crate::extra::ExtraOutputs;
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
     self, Answer, BackupAnswer, BackupOutcome, Eventual, Fate, Finding, Forward, Handback, Lines,
-    Memo, Message, QueryReply, Report, Ticket,
+    Memo, Message, QueryReply, Ticket,
 };
 use crate::outputs::{Outputs, Work, WorkDone};
 use crate::peers::Peers;
@@ -463,14 +463,18 @@ impl Context<'_> {
             let long_part = match reply.finding {
                 Finding::Users(list) => list.users,
                 Finding::Changes(changed) => changed.keys,
-                Finding::Transaction(Report::Results { results, .. }) => Some(results),
-                Finding::NotLeader { ref question, .. } => Some(question.payload()),
                 Finding::Backup(BackupAnswer {
                     outcome: BackupOutcome::Page(_, chunk), ..
                 }) => Some(chunk),
                 _ => None,
             };
-            self.send_any_length(to, &message, long_part.map_or(0, <[u8]>::len));
+            let length = match reply.finding {
+                Finding::NotLeader { question, .. } => question.payload().len(),
+                _ => long_part.map_or(message.payload_len(), <[u8]>::len),
+            };
+            self.send_any_length(to, &message, length);
+        } else if self.is_long_locally(&message) {
+            self.lines.push_local(reply.engine, &message);
         } else if reply.engine != self.config.engine {
             message::send(&mut self.out.handoffs, reply.engine.0.into(), &message);
         } else if let Finding::Early { ticket, term, index } = reply.finding {
@@ -486,6 +490,11 @@ impl Context<'_> {
         } else {
             message::put(self.inbox, &message);
         }
+    }
+
+    /// Whether a message travels in pieces even within this node.
+    pub(crate) fn is_long_locally(&self, message: &Message<'_>) -> bool {
+        message.payload_len() > message::LOCAL_PIECE.within(&self.config.limits)
     }
 
     /// Sends a memo to another engine of this node.

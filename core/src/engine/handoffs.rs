@@ -6,9 +6,12 @@ use crate::engine::clients::node_wide::NO_PARTITION;
 use crate::engine::clients::{Asked, crowding};
 use crate::engine::{Engine, Turn};
 use crate::ids::EngineId;
-use crate::message::{self, Eventual, Handback, Handoff, Message};
+use crate::message::{
+    self, Eventual, Finding, Handback, Handoff, LOCAL_PIECE, Message, Piece, QueryReply,
+};
 use crate::resp::ArgsBuffer;
 use crate::ring::Change;
+use crate::rope::{Bytes, Rope};
 
 /// The other engines of this node.
 impl Turn<'_> {
@@ -35,6 +38,7 @@ impl Turn<'_> {
                     let context = &mut shared.context(self.out);
                     context.answer_query(context.config.node, &reply);
                 }
+                Message::Piece(piece) => self.on_local_piece(from, &piece),
                 Message::Handoff(handoff) if ring.will_add(handoff.partition, &shared.ring) => {
                     ring.early.push((from, bytes[used - length..used].to_vec()));
                 }
@@ -64,6 +68,32 @@ impl Turn<'_> {
                 }
                 other => unreachable!("engines of one node do not send {other:?}"),
             }
+        }
+    }
+
+    /// Sends the next pieces of the long messages within this node.
+    #[cold]
+    pub(super) fn send_local_pieces(&mut self) {
+        let shared = &mut self.engine.shared;
+        shared.lines.send_local(LOCAL_PIECE.within(&shared.config.limits), &mut self.out.handoffs);
+        let me = shared.config.engine;
+        let own = self.out.handoffs.take(me.0.into());
+        self.handoff(me, &own);
+    }
+
+    fn on_local_piece(&mut self, from: EngineId, piece: &Piece<'_>) {
+        let Engine { shared, partitions, clients, .. } = &mut *self.engine;
+        let Some(frame) = shared.lines.arrive_local(from, piece).map(Bytes::from) else { return };
+        match message::decode_long(&frame, &mut Rope::default()) {
+            Ok(Message::Query(query)) => partitions.ask(&query, &mut shared.context(self.out)),
+            Ok(Message::QueryReply(QueryReply {
+                partition,
+                finding: Finding::Transaction(report),
+                ..
+            })) => {
+                clients.transactions.take(partition, report, shared.now.mono);
+            }
+            _ => unreachable!("only transactions send pieces within a node"),
         }
     }
 

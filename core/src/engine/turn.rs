@@ -18,6 +18,7 @@ use crate::message::{
 use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
 use crate::resp::{self, Args, ParseError};
 use crate::ring::{Change, Level};
+use crate::rope::{Bytes, Rope};
 use crate::session::Standing;
 use crate::time::Span;
 use crate::wal::Durable;
@@ -305,22 +306,22 @@ impl Turn<'_> {
     }
 
     /// All pieces of a long message are here.
-    fn on_long_message(&mut self, from: NodeId, mut frame: Vec<u8>) -> Result<(), Malformed> {
-        match message::decode(&frame)? {
-            Some((
-                message @ (Message::Forward(_)
-                | Message::Eventual(..)
-                | Message::StoredUsers(_)
-                | Message::Query(_)
-                | Message::QueryReply(_)
-                | Message::Subscribers(_)
-                | Message::Audience(_)
-                | Message::Published(_)),
-                length,
-            )) if length == frame.len() => self.on_message(from, &message)?,
+    fn on_long_message(&mut self, from: NodeId, frame: Vec<u8>) -> Result<(), Malformed> {
+        let frame = Bytes::from(frame);
+        match message::decode_long(&frame, &mut Rope::default())? {
+            message @ (Message::Forward(_)
+            | Message::Eventual(..)
+            | Message::StoredUsers(_)
+            | Message::Query(_)
+            | Message::QueryReply(_)
+            | Message::Subscribers(_)
+            | Message::Audience(_)
+            | Message::Published(_)) => self.on_message(from, &message)?,
             _ => return Err(Malformed),
         }
-        self.engine.shared.lines.pool.offer(&mut frame);
+        if frame.is_unique() {
+            self.engine.shared.lines.pool.offer(&mut frame.into());
+        }
         Ok(())
     }
 }
@@ -527,7 +528,10 @@ impl<'t> Turn<'t> {
     }
 
     /// Ends the turn: due timers, each touched partition once, then the log once for all of them.
-    pub fn finish(self) {
+    pub fn finish(mut self) {
+        if self.engine.shared.lines.has_local() && !self.engine.failed {
+            self.send_local_pieces();
+        }
         let Self { engine, out } = self;
         if engine.failed {
             return engine.partitions.abandon();

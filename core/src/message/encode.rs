@@ -2,6 +2,8 @@
 
 use alloc::vec::Vec;
 
+use xxhash_rust::xxh3::Xxh3Default;
+
 use super::{
     ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS, ASK_RING,
     ASK_SUBSCRIBERS, ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK,
@@ -18,6 +20,7 @@ use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::outputs::Buffers;
 use crate::resp::Proto;
 use crate::room::{Occupancy, Serial};
+use crate::rope::{Rope, announce};
 
 /// Opens a frame in the buffer of a node; [`finish`] closes it.
 pub(super) fn begin(buffer: &mut Vec<u8>, kind: u8) -> usize {
@@ -31,6 +34,19 @@ pub(super) fn begin(buffer: &mut Vec<u8>, kind: u8) -> usize {
 pub(crate) fn finish(buffer: &mut [u8], start: usize) {
     let body = &buffer[start + HEADER..];
     let (length, sum) = (body.len() as u32, check(body));
+    put_header(buffer, start, length, sum);
+}
+
+/// Closes a frame again, whose empty last field gets a `payload` that follows it.
+pub(super) fn finish_before(frame: &mut [u8], payload: &Rope) {
+    announce(frame, payload.len());
+    let mut sum = Xxh3Default::new();
+    sum.update(&frame[HEADER..]);
+    payload.parts().for_each(|part| sum.update(part));
+    put_header(frame, 0, (frame.len() - HEADER + payload.len()) as u32, sum.digest() as u32);
+}
+
+fn put_header(buffer: &mut [u8], start: usize, length: u32, sum: u32) {
     patch_u32(buffer, start, length);
     patch_u32(buffer, start + 4, !length);
     patch_u32(buffer, start + 8, sum);

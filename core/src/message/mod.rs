@@ -44,7 +44,7 @@ pub(crate) use encode::{
 };
 pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead};
 pub(crate) use memo::Memo;
-pub(crate) use pieces::Lines;
+pub(crate) use pieces::{LOCAL_PIECE, Lines, decode_long};
 pub(crate) use query::{ChangedKeys, Finding, Query, QueryReply, Question, UserList};
 pub(crate) use transaction::{Order, Report};
 

@@ -1,20 +1,27 @@
 //! Long messages between nodes travel in pieces. Heartbeats and short messages pass between the
-//! pieces.
+//! pieces. The long messages of transactions do so within a node too, so no turn copies them whole.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use super::{Eventual, Message, Piece, decode::length_of, encode::put, send};
-use crate::bytes::BufferPool;
-use crate::ids::NodeId;
+use super::decode::{decode, length_of};
+use super::encode::{finish_before, put};
+use super::{Eventual, Finding, Message, Order, Piece, Query, QueryReply, Question, Report, send};
+use crate::bytes::{BufferPool, Malformed};
+use crate::config::Size;
+use crate::ids::{EngineId, NodeId};
 use crate::outputs::Buffers;
+use crate::rope::{Bytes, Payload, Rope};
 use crate::time::{Instant, Span};
 
-/// The long messages to and from one node.
+/// The most bytes of a payload that pass to an engine of the same node in one turn.
+pub(crate) const LOCAL_PIECE: Size = Size::new(512 << 10, 256);
+
+/// The long messages to and from one node, or one engine of this node.
 #[derive(Debug, Default)]
 struct Line {
-    /// Frames to be sent, in order, and whether each is a command of this node.
-    frames: VecDeque<(Vec<u8>, bool)>,
+    /// Frames to be sent, in order.
+    frames: VecDeque<Leaving>,
     /// Unsent bytes of these frames.
     unsent: usize,
     /// Unsent bytes of commands.
@@ -25,6 +32,16 @@ struct Line {
     sent: usize,
     /// Frames that are arriving, oldest first.
     arriving: VecDeque<Arriving>,
+}
+
+/// A frame that waits to be sent.
+#[derive(Debug, Default)]
+struct Leaving {
+    head: Vec<u8>,
+    /// The unsent rest of its last field, if that is shared.
+    payload: Rope,
+    /// Whether it is a command of this node.
+    is_command: bool,
 }
 
 /// A frame whose pieces are arriving.
@@ -56,6 +73,68 @@ fn long_part(message: &Message<'_>) -> usize {
     }
 }
 
+impl<'a> Message<'a> {
+    /// Its last field, if that can be shared.
+    fn payload_mut(&mut self) -> Option<&mut Payload<'a>> {
+        match self {
+            Self::Query(Query { question: Question::Transaction(order), .. }) => match order {
+                Order::Round { calls: payload, .. } | Order::Finish { piece: payload, .. } => {
+                    Some(payload)
+                }
+                Order::Probe | Order::Remind { .. } | Order::Continue { .. } => None,
+            },
+            Self::QueryReply(QueryReply {
+                finding: Finding::Transaction(Report::Results { results, .. }),
+                ..
+            }) => Some(results),
+            _ => None,
+        }
+    }
+
+    /// The length of that field, or 0.
+    pub(crate) fn payload_len(mut self) -> usize {
+        self.payload_mut().map_or(0, |payload| payload.len())
+    }
+}
+
+/// Decodes a frame that has come in pieces. Its `payload` shares the memory of the frame.
+pub(crate) fn decode_long<'a>(
+    frame: &'a Bytes,
+    payload: &'a mut Rope,
+) -> Result<Message<'a>, Malformed> {
+    let whole = decode(frame)?.filter(|(_, length)| *length == frame.len());
+    let (mut message, _) = whole.ok_or(Malformed)?;
+    if let Some(field) = message.payload_mut() {
+        *payload = frame.slice(frame.len() - field.len()..).into();
+        *field = Payload::Shared(payload);
+    }
+    Ok(message)
+}
+
+impl Leaving {
+    fn new(mut message: Message<'_>, pool: &mut BufferPool) -> Self {
+        if let Some(field) = message.payload_mut()
+            && let Payload::Shared(payload) = *field
+        {
+            *field = Payload::EMPTY;
+            return Self::sharing(&message, payload.clone());
+        }
+        // Otherwise the frame would be copied while it grows.
+        let mut head = pool.take(BESIDE + long_part(&message));
+        put(&mut head, &message);
+        let is_command =
+            matches!(message, Message::Forward(_) | Message::Eventual(_, Eventual::Command(_)));
+        Self { head, is_command, ..Self::default() }
+    }
+
+    fn sharing(message: &Message<'_>, payload: Rope) -> Self {
+        let mut head = Vec::new();
+        put(&mut head, message);
+        finish_before(&mut head, &payload);
+        Self { head, payload, is_command: false }
+    }
+}
+
 impl Arriving {
     /// Takes a piece. Returns whether the frame is complete.
     fn take(&mut self, piece: &Piece<'_>, pool: &mut BufferPool) -> bool {
@@ -79,10 +158,57 @@ impl Arriving {
 }
 
 impl Line {
-    fn push(&mut self, frame: Vec<u8>, command: bool) {
-        self.unsent += frame.len();
-        self.commands += if command { frame.len() } else { 0 };
-        self.frames.push_back((frame, command));
+    fn push(&mut self, frame: Leaving) {
+        let length = frame.head.len() + frame.payload.len();
+        self.unsent += length;
+        self.commands += if frame.is_command { length } else { 0 };
+        self.frames.push_back(frame);
+    }
+
+    /// See [`Lines::send`].
+    fn send(
+        &mut self,
+        to: u32,
+        piece: usize,
+        mut room: usize,
+        sends: &mut Buffers,
+    ) -> Vec<Vec<u8>> {
+        let (mut done, piece) = (Vec::new(), piece.max(1));
+        if self.unsent > piece && room > piece {
+            // Otherwise the buffer would be copied while it grows.
+            sends.buffer(to).reserve(room.min(self.unsent) + piece + BESIDE);
+        }
+        while let Some(frame) = self.frames.front_mut().filter(|_| room > 0) {
+            let head = frame.head.get(self.sent..).unwrap_or_default();
+            let shared = head.is_empty().then(|| frame.payload.pop_front(piece));
+            let bytes = shared.as_deref().unwrap_or(&head[..head.len().min(piece)]);
+            let (from, last) = (self.sent as u64, head.len() <= piece && frame.payload.is_empty());
+            send(sends, to, &Message::Piece(Piece { number: self.number, from, last, bytes }));
+            room = room.saturating_sub(bytes.len());
+            self.unsent -= bytes.len();
+            self.commands -= if frame.is_command { bytes.len() } else { 0 };
+            self.sent += bytes.len();
+            if last {
+                done.extend(self.frames.pop_front().map(|frame| frame.head));
+                (self.number, self.sent) = (self.number + 1, 0);
+            }
+        }
+        done
+    }
+
+    /// See [`Lines::arrive`].
+    fn arrive(&mut self, piece: &Piece<'_>, pool: &mut BufferPool) -> Option<Vec<u8>> {
+        let arriving = &mut self.arriving;
+        let known = arriving.iter().position(|frame| frame.number == piece.number);
+        let at = known.unwrap_or_else(|| {
+            if arriving.len() == ARRIVING {
+                arriving.pop_front();
+            }
+            arriving.push_back(Arriving { number: piece.number, ..Arriving::default() });
+            arriving.len() - 1
+        });
+        let whole = arriving[at].take(piece, pool);
+        if whole { arriving.remove(at).map(|frame| frame.bytes) } else { None }
     }
 }
 
@@ -90,6 +216,7 @@ impl Line {
 #[derive(Debug, Default)]
 pub(crate) struct Lines {
     by_node: Vec<Line>,
+    by_engine: BTreeMap<EngineId, Line>,
     /// The number of frames that wait to be sent, to all nodes together.
     waiting: usize,
     /// Memory for frames.
@@ -130,23 +257,30 @@ impl Lines {
 
     /// When to send more pieces.
     pub(crate) fn wake(&self, now: Instant) -> Option<Instant> {
+        if self.has_local() {
+            return Some(now);
+        }
         self.is_busy().then(|| if self.has_room { now } else { now.plus(Span::millis(1)) })
     }
 
     /// Takes a message to send in pieces.
     pub(crate) fn push(&mut self, to: NodeId, message: &Message<'_>) {
-        // Otherwise the frame would be copied while it grows.
-        let mut frame = self.pool.take(BESIDE + long_part(message));
-        put(&mut frame, message);
-        let command =
-            matches!(message, Message::Forward(_) | Message::Eventual(_, Eventual::Command(_)));
-        self.line(to).push(frame, command);
-        self.waiting += 1;
+        let frame = Leaving::new(*message, &mut self.pool);
+        self.add(to, frame);
+    }
+
+    /// The same for a message whose empty last field stands for `payload`.
+    pub(crate) fn push_sharing(&mut self, to: NodeId, message: &Message<'_>, payload: Rope) {
+        self.add(to, Leaving::sharing(message, payload));
     }
 
     /// The same for a message that was encoded before.
     pub(crate) fn push_frame(&mut self, to: NodeId, frame: Vec<u8>) {
-        self.line(to).push(frame, false);
+        self.add(to, Leaving { head: frame, ..Leaving::default() });
+    }
+
+    fn add(&mut self, to: NodeId, frame: Leaving) {
+        self.line(to).push(frame);
         self.waiting += 1;
     }
 
@@ -159,28 +293,7 @@ impl Lines {
         room: usize,
         sends: &mut Buffers,
     ) -> Vec<Vec<u8>> {
-        let mut done = Vec::new();
-        let line = self.line(to);
-        let mut room = room;
-        if line.unsent > piece && room > piece {
-            // Otherwise the buffer would be copied while it grows.
-            sends.buffer(to.0).reserve(room.min(line.unsent) + piece + BESIDE);
-        }
-        while let Some((frame, command)) = line.frames.front().filter(|_| room > 0) {
-            let end = frame.len().min(line.sent + piece.max(1));
-            let bytes = &frame[line.sent..end];
-            let last = end == frame.len();
-            let from = line.sent as u64;
-            send(sends, to.0, &Message::Piece(Piece { number: line.number, from, last, bytes }));
-            room = room.saturating_sub(bytes.len());
-            line.unsent -= bytes.len();
-            line.commands -= if *command { bytes.len() } else { 0 };
-            line.sent = end;
-            if last {
-                done.extend(line.frames.pop_front().map(|(frame, _)| frame));
-                (line.number, line.sent) = (line.number + 1, 0);
-            }
-        }
+        let mut done = self.line(to).send(to.0, piece, room, sends);
         self.waiting -= done.len();
         for frame in &mut done {
             self.pool.offer(frame);
@@ -191,17 +304,7 @@ impl Lines {
     /// Takes a piece that has arrived. Returns the frame once it is complete.
     pub(crate) fn arrive(&mut self, from: NodeId, piece: &Piece<'_>) -> Option<Vec<u8>> {
         let mut pool = core::mem::take(&mut self.pool);
-        let arriving = &mut self.line(from).arriving;
-        let known = arriving.iter().position(|frame| frame.number == piece.number);
-        let at = known.unwrap_or_else(|| {
-            if arriving.len() == ARRIVING {
-                arriving.pop_front();
-            }
-            arriving.push_back(Arriving { number: piece.number, ..Arriving::default() });
-            arriving.len() - 1
-        });
-        let whole = arriving[at].take(piece, &mut pool);
-        let frame = if whole { arriving.remove(at).map(|frame| frame.bytes) } else { None };
+        let frame = self.line(from).arrive(piece, &mut pool);
         self.pool = pool;
         frame
     }
@@ -217,5 +320,28 @@ impl Lines {
         self.waiting -= self.line(node).frames.len();
         let number = self.line(node).number + 1;
         *self.line(node) = Line { number, ..Line::default() };
+    }
+}
+
+/// The engines of this node, this one too.
+impl Lines {
+    #[inline]
+    pub(crate) fn has_local(&self) -> bool {
+        !self.by_engine.is_empty() && self.by_engine.values().any(|line| line.unsent > 0)
+    }
+
+    pub(crate) fn push_local(&mut self, to: EngineId, message: &Message<'_>) {
+        self.by_engine.entry(to).or_default().push(Leaving::new(*message, &mut self.pool));
+    }
+
+    /// Sends about `bytes` to each engine.
+    pub(crate) fn send_local(&mut self, bytes: usize, handoffs: &mut Buffers) {
+        for (to, line) in &mut self.by_engine {
+            line.send(to.0.into(), bytes / 4, bytes, handoffs);
+        }
+    }
+
+    pub(crate) fn arrive_local(&mut self, from: EngineId, piece: &Piece<'_>) -> Option<Vec<u8>> {
+        self.by_engine.entry(from).or_default().arrive(piece, &mut self.pool)
     }
 }

@@ -12,6 +12,7 @@ use super::{
 };
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64, put_u128};
 use crate::ids::{EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::rope::Payload;
 use crate::time::{Instant, Span};
 
 /// A question to the leader of a partition.
@@ -96,8 +97,8 @@ impl Question<'_> {
     pub(crate) const ALL_VOTERS: i64 = i64::MAX;
 
     /// The part that may be too long for one frame.
-    pub(crate) fn payload(&self) -> &[u8] {
-        if let Self::Transaction(order) = self { order.payload() } else { &[] }
+    pub(crate) fn payload(&self) -> Payload<'_> {
+        if let Self::Transaction(order) = self { order.payload() } else { Payload::EMPTY }
     }
 
     /// Whether only the leader can answer.

@@ -7,15 +7,16 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32};
 use crate::ids::{BatchId, PartitionId};
+use crate::rope::Payload;
 use crate::time::WallTime;
 
 /// A query of the coordinator to a participant, or the reverse.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order<'a> {
     /// Run these calls in the draft. The round with number 0 first takes the locks.
-    Round { batch: BatchId, number: u32, locks: &'a [u8], calls: &'a [u8] },
+    Round { batch: BatchId, number: u32, locks: &'a [u8], calls: Payload<'a> },
     /// Apply the piece, and unlock. An empty piece is all that an abort needs.
-    Finish { batch: BatchId, piece: &'a [u8] },
+    Finish { batch: BatchId, piece: Payload<'a> },
     /// Say whether you can take locks.
     Probe,
     /// To the coordinator: a participant waits for [`Order::Finish`].
@@ -28,8 +29,8 @@ pub(crate) enum Order<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Report<'a> {
     /// The results of a round, and the Unix time of the locks.
-    Results { batch: BatchId, number: u32, locked_at: WallTime, results: &'a [u8] },
-    /// It has got a round again. That `runs` on another thread, or else it still waits.
+    Results { batch: BatchId, number: u32, locked_at: WallTime, results: Payload<'a> },
+    /// It has got a round again. That `runs` or has its results on their way, or else it waits.
     Working { batch: BatchId, runs: bool },
     /// A call has ended the draft with this error.
     Failed { batch: BatchId, error: &'a str },
@@ -41,23 +42,23 @@ pub(crate) enum Report<'a> {
     Overdue { batch: BatchId },
 }
 
-type Fields<'a> = (u8, BatchId, u32, &'a [u8], &'a [u8]);
+type Fields<'a, Last = Payload<'a>> = (u8, BatchId, u32, &'a [u8], Last);
 
 fn put_fields((kind, batch, number, first, second): Fields<'_>, buffer: &mut Vec<u8>) {
     put_u8(buffer, kind);
     batch.put(buffer);
     put_u32(buffer, number);
     put_bytes(buffer, first);
-    put_bytes(buffer, second);
+    second.put(buffer);
 }
 
-fn take_fields<'a>(reader: &mut Reader<'a>) -> Result<Fields<'a>, Malformed> {
+fn take_fields<'a>(reader: &mut Reader<'a>) -> Result<Fields<'a, &'a [u8]>, Malformed> {
     Ok((reader.u8()?, BatchId::take(reader)?, reader.u32()?, reader.bytes()?, reader.bytes()?))
 }
 
 impl<'a> Order<'a> {
     /// The part that may be long.
-    pub(crate) fn payload(self) -> &'a [u8] {
+    pub(crate) fn payload(self) -> Payload<'a> {
         self.fields().4
     }
 
@@ -65,9 +66,9 @@ impl<'a> Order<'a> {
         match self {
             Self::Round { batch, number, locks, calls } => (0, batch, number, locks, calls),
             Self::Finish { batch, piece } => (1, batch, 0, &[], piece),
-            Self::Probe => (2, BatchId::default(), 0, &[], &[]),
-            Self::Remind { batch, participant } => (3, batch, participant.0, &[], &[]),
-            Self::Continue { batch } => (4, batch, 0, &[], &[]),
+            Self::Probe => (2, BatchId::default(), 0, &[], Payload::EMPTY),
+            Self::Remind { batch, participant } => (3, batch, participant.0, &[], Payload::EMPTY),
+            Self::Continue { batch } => (4, batch, 0, &[], Payload::EMPTY),
         }
     }
 
@@ -77,8 +78,10 @@ impl<'a> Order<'a> {
 
     pub(super) fn take(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
         Ok(match take_fields(reader)? {
-            (0, batch, number, locks, calls) => Self::Round { batch, number, locks, calls },
-            (1, batch, 0, [], piece) => Self::Finish { batch, piece },
+            (0, batch, number, locks, calls) => {
+                Self::Round { batch, number, locks, calls: Payload::Borrowed(calls) }
+            }
+            (1, batch, 0, [], piece) => Self::Finish { batch, piece: Payload::Borrowed(piece) },
             (2, _, 0, [], []) => Self::Probe,
             (3, batch, id, [], []) => Self::Remind { batch, participant: PartitionId(id) },
             (4, batch, 0, [], []) => Self::Continue { batch },
@@ -90,19 +93,19 @@ impl<'a> Order<'a> {
 impl<'a> Report<'a> {
     pub(super) fn put(self, buffer: &mut Vec<u8>) {
         let mut detail = Vec::new();
-        let (kind, batch, number, rest): (_, _, _, &[u8]) = match self {
+        let (kind, batch, number, rest) = match self {
             Self::Results { batch, number, locked_at, results } => {
                 detail.extend(locked_at.0.to_le_bytes());
                 (0, batch, number, results)
             }
-            Self::Working { batch, runs } => (1, batch, runs.into(), &[]),
-            Self::Failed { batch, error } => (2, batch, 0, error.as_bytes()),
+            Self::Working { batch, runs } => (1, batch, runs.into(), Payload::EMPTY),
+            Self::Failed { batch, error } => (2, batch, 0, Payload::Borrowed(error.as_bytes())),
             Self::Refused { batch, last } => {
                 last.put(&mut detail);
-                (3, batch, 0, &[])
+                (3, batch, 0, Payload::EMPTY)
             }
-            Self::Ready { finished } => (4, finished, 0, &[]),
-            Self::Overdue { batch } => (5, batch, 0, &[]),
+            Self::Ready { finished } => (4, finished, 0, Payload::EMPTY),
+            Self::Overdue { batch } => (5, batch, 0, Payload::EMPTY),
         };
         put_fields((kind, batch, number, &detail, rest), buffer);
     }
@@ -111,7 +114,12 @@ impl<'a> Report<'a> {
         let (kind, batch, number, detail, rest) = take_fields(reader)?;
         let mut detail = Reader::new(detail);
         Ok(match kind {
-            0 => Self::Results { batch, number, locked_at: WallTime(detail.u64()?), results: rest },
+            0 => Self::Results {
+                batch,
+                number,
+                locked_at: WallTime(detail.u64()?),
+                results: Payload::Borrowed(rest),
+            },
             1 => Self::Working { batch, runs: number > 0 },
             2 => Self::Failed { batch, error: core::str::from_utf8(rest).map_err(|_| Malformed)? },
             3 => Self::Refused { batch, last: BatchId::take(&mut detail)? },

@@ -9,6 +9,7 @@ use crate::ids::PartitionId;
 use crate::message::Report;
 use crate::outputs::Work;
 use crate::replica::apart::LongCommands;
+use crate::rope::{Bytes, Payload, Rope};
 use crate::store::Store;
 use crate::time::Instant;
 
@@ -19,7 +20,10 @@ pub(super) struct Drafting {
     /// The number of rounds that have begun, and how far the last one has come.
     rounds: u32,
     last: Ran,
-    /// Until then, its results may still be on their way.
+    /// Its results, which are moved out of `last`, and how often they were sent.
+    results: Rope,
+    times_sent: u32,
+    /// Until then, they may still be on their way.
     travel_until: Instant,
 }
 
@@ -34,7 +38,14 @@ enum Place {
 impl Drafting {
     pub(super) fn new(draft: Draft) -> Self {
         let (draft, last) = (Place::Here(draft.into()), Ran::Done(Vec::new()));
-        Self { draft, rounds: 0, last, travel_until: Instant(0) }
+        Self {
+            draft,
+            rounds: 0,
+            last,
+            results: Rope::default(),
+            times_sent: 0,
+            travel_until: Instant(0),
+        }
     }
 
     /// Whether it has got all rounds before the one with this number.
@@ -52,15 +63,16 @@ impl Drafting {
 
     /// Bytes of the results that it keeps for the coordinator.
     pub(super) fn result_bytes(&self) -> usize {
-        if let Ran::Done(results) = &self.last { results.len() } else { 0 }
+        self.results.len()
     }
 
     /// Begins a round, unless it is an old one.
-    pub(super) fn begin(&mut self, number: u32, calls: &[u8]) {
+    pub(super) fn begin(&mut self, number: u32, calls: &Bytes) {
         if let (Place::Here(draft), Ran::Done(_)) = (&mut self.draft, &self.last)
             && number == self.rounds
         {
-            draft.begin(calls.to_vec());
+            draft.begin(calls.clone());
+            (self.results, self.times_sent) = (Rope::default(), 0);
             (self.rounds, self.last, self.travel_until) = (number + 1, Ran::Long, Instant(0));
         }
     }
@@ -75,7 +87,9 @@ impl Drafting {
         let (Place::Here(draft), Ran::Long) = (&mut self.draft, &self.last) else { return };
         let steps = (context.config.limits.write_steps, &0.into());
         self.last = draft.run(store, &mut context.peers.rooms.drafted, steps);
-        if matches!(self.last, Ran::Long) {
+        if let Ran::Done(results) = &mut self.last {
+            self.results = Bytes::from(core::mem::take(results)).into();
+        } else if matches!(self.last, Ran::Long) {
             draft.prepare(store);
             let number = long.begin(context);
             if let Place::Here(mut draft) =
@@ -107,7 +121,9 @@ impl Drafting {
         let batch = locks.batch;
         match &self.last {
             Ran::Failed(error) => Report::Failed { batch, error },
-            Ran::Done(results) if number + 1 == self.rounds && self.travel_until <= now => {
+            Ran::Done(_) if number + 1 == self.rounds && self.travel_until <= now => {
+                let results = Payload::Shared(&self.results);
+                self.times_sent += 1;
                 self.travel_until = now.plus(context.config.way_of(results.len() as u64));
                 Report::Results {
                     batch,
@@ -116,7 +132,9 @@ impl Drafting {
                     results,
                 }
             }
-            last => Report::Working { batch, runs: matches!(last, Ran::Long) },
+            // The coordinator cannot know that results are long. It waits for their first journey.
+            Ran::Done(_) => Report::Working { batch, runs: self.times_sent == 1 },
+            Ran::Long => Report::Working { batch, runs: true },
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::message::{Fate, Finding, Order, Query, Question, Report};
 use crate::replica::Replica;
 use crate::replica::drafting::Drafting;
 use crate::resp::Proto;
+use crate::rope::{Bytes, Rope};
 use crate::store::LockSet;
 use crate::time::{Instant, Span};
 
@@ -52,7 +53,7 @@ struct Locked {
     remind_at: Instant,
     drafting: Option<Drafting>,
     /// The piece, until it is proposed.
-    piece: Option<Vec<u8>>,
+    piece: Option<Bytes>,
 }
 
 /// An [`Order::Round`] that owns its bytes.
@@ -62,7 +63,7 @@ struct Round {
     batch: BatchId,
     number: u32,
     locks: Vec<u8>,
-    calls: Vec<u8>,
+    calls: Bytes,
 }
 
 /// The engine that gets the reports.
@@ -192,13 +193,13 @@ pub(super) fn take(
                 let runs = own.drafting().is_some_and(Drafting::is_running);
                 return asker.tell(Report::Working { batch, runs }, context);
             }
-            let (locks, calls) = (locks.to_vec(), calls.to_vec());
+            let (locks, calls) = (locks.to_vec(), calls.to_bytes());
             (own.round, own.is_active) = (Some(Round { asker, batch, number, locks, calls }), true);
         }
         Order::Finish { batch, piece } => {
             own.round.take_if(|round| round.batch == batch);
             if let Some(locked) = own.locked.as_mut().filter(|it| it.batch == Some(batch)) {
-                locked.piece.get_or_insert_with(|| piece.to_vec());
+                locked.piece.get_or_insert_with(|| piece.to_bytes());
             }
         }
         Order::Continue { batch } => {
@@ -226,7 +227,8 @@ pub(super) fn unlock(replica: &mut Replica, context: &mut Context<'_>) {
     else {
         return;
     };
-    let index = propose(replica, Step::Finish(batch, Piece(&piece)), context);
+    let step = Step::Finish(batch, Piece(&[])).followed_by(&piece.clone().into());
+    let index = propose(replica, &step, context);
     replica.touched.note_locks(LockSet(&keys), index);
     replica.blocked.end_offers_across(LockSet(&keys), index);
     let claims = replica.waiting_clients() > 0 && !Flaw::PieceClaimsNothing.active(context.flaw);
@@ -265,17 +267,18 @@ pub(super) fn lock(replica: &mut Replica, context: &mut Context<'_>) {
     replica.expire_if_due(context);
     replica.update_retention(context);
 
-    propose(replica, Step::Lock(batch, LockSet(&keys)), context);
+    propose(replica, &Step::Lock(batch, LockSet(&keys)).followed_by(&Rope::default()), context);
     replica.participant.proposed = batch;
     replica.participant.locked = Some(Locked::new(Some(batch), keys, context.now.mono));
 }
 
 /// Adds an operation to this turn's entry, which all replicas will sync. Returns its index.
-fn propose(replica: &mut Replica, step: Step<'_>, context: &mut Context<'_>) -> Index {
+fn propose(replica: &mut Replica, step: &Rope, context: &mut Context<'_>) -> Index {
     if !replica.batch.has_place() {
         replica.propose_whole(context);
     }
-    replica.push_operation(|entry| step.put(entry));
+    replica.batch.push_shared((Origin::None, Proto::Resp2), None, step);
+    replica.settle_shared(context.config);
     replica.batch.synced |= !Flaw::LocksNotSynced.active(context.flaw);
     replica.batch_index()
 }

@@ -2,6 +2,8 @@
 //! several entries, some in each turn, so that work of other partitions passes between them.
 //! Meanwhile the partition takes no more writes.
 
+mod shared;
+
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
@@ -19,6 +21,7 @@ use crate::replica::retention::Retention;
 use crate::replica::{Replica, Waiter, participant, recall};
 use crate::resp::{Args, Proto};
 use crate::ring::Level;
+use crate::rope::Rope;
 use crate::time::Stamp;
 
 /// Operations in one entry, at most. A version has 16 bits for their place.
@@ -38,6 +41,8 @@ const ENOUGH: Size = Size::new(512 << 10, 256);
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     entry: Vec<u8>,
+    /// The operations behind `entry` that are not copied yet: see [`shared`].
+    shared: Rope,
     /// See [`Waiter`].
     waiters: Vec<(Origin, Proto, bool)>,
     /// The progress, if it is proposed in parts.
@@ -68,7 +73,7 @@ impl Batch {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.entry.len()
+        self.entry.len() + self.shared.len()
     }
 
     /// Its operations, back to back.
@@ -396,7 +401,7 @@ impl Replica {
             return;
         }
         let most = context.config.limits.entry_bytes;
-        let long = self.batch.entry.len() > most;
+        let long = self.batch.bytes() > most;
         let parts = planted!(long, context.config.bug, EntryUncut => false);
         if parts && self.raft.leads() {
             let waits = !self.batch.is_cut()
@@ -443,7 +448,7 @@ impl Replica {
             return;
         }
         let first = self.raft.log.last().next();
-        let body = self.batch.entry.len() - entry::HEADER;
+        let body = self.batch.bytes() - entry::HEADER;
         let parts = body.div_ceil(most) as u64 - 1;
         let index = Index(first.0 + parts);
         self.batch.cut = Some(Cut { proposed: entry::HEADER, index });
@@ -456,9 +461,11 @@ impl Replica {
     }
 
     fn propose_part(&mut self, most: usize, context: &mut Context<'_>) {
+        self.batch.copy_shared(most);
+        let length = self.batch.bytes();
         let cut = self.batch.cut.as_mut().expect("the batch was cut");
         let from = cut.proposed;
-        let left = self.batch.entry.len() - from;
+        let left = length - from;
         cut.proposed += left.min(most);
         if left <= most {
             assert_eq!(self.raft.log.last().next(), cut.index, "the rest comes where it was said");
@@ -502,6 +509,7 @@ impl Replica {
 
     /// Proposes the rest of the batch as one entry.
     fn propose_rest(&mut self, context: &mut Context<'_>) {
+        self.batch.copy_shared(usize::MAX);
         if !self.raft.leads() {
             recall::copy_writes(self, context);
             for (origin, ..) in core::mem::take(&mut self.batch.waiters) {

@@ -236,6 +236,7 @@ pub(super) fn copy_writes(replica: &mut Replica, context: &mut Context<'_>) {
             recalled.copy((&body, since), same.iter().map(|it| (it.origin, it.proto)), context);
         }
     }
+    batch.copy_shared(usize::MAX);
     recalled.copy((batch.operations(), context.now.mono), batch.origins(), context);
 }
 

@@ -14,7 +14,8 @@ use crate::ids::{BatchId, PartitionId, Term};
 use crate::message::Fate;
 use crate::replica::Replica;
 use crate::replica::forwarding::Verdict;
-use crate::resp::ArgsBuffer;
+use crate::resp::{ArgsBuffer, Proto};
+use crate::rope::{Bytes, Rope};
 use crate::time::Span;
 
 /// A step may need two commits in a row, and each may wait for a sync that is under way.
@@ -106,20 +107,22 @@ pub(crate) fn offer(
 }
 
 /// Proposes some steps and the replies to the first transactions. They are applied all or none.
-pub(crate) fn propose<'a>(
+pub(crate) fn propose(
     replica: &mut Replica,
-    steps: impl Iterator<Item = Step<'a>>,
-    replies: &[Vec<u8>],
+    steps: impl Iterator<Item = Rope>,
+    replies: Vec<Vec<u8>>,
     context: &mut Context<'_>,
 ) {
     assert!(replica.accepts(), "only the leader of its term decides a batch");
     replica.propose_whole(context);
-    steps.for_each(|step| replica.push_operation(|entry| step.put(entry)));
+    steps.for_each(|step| replica.batch.push_shared((Origin::None, Proto::Resp2), None, &step));
+    replica.submissions.has_batch &= replies.is_empty();
     for reply in replies {
         let StoredRequest { origin, proto, forwarded, .. } = replica.submissions.pop();
-        replica.batch.push((origin, proto), forwarded, |entry| Step::Reply(reply).put(entry));
+        let step = Step::Reply(&[]).followed_by(&Bytes::from(reply).into());
+        replica.batch.push_shared((origin, proto), forwarded, &step);
     }
-    replica.submissions.has_batch &= replies.is_empty();
+    replica.settle_shared(context.config);
 }
 
 /// How long a step of a transaction may wait for a partition. Slow syncs of a majority extend the

@@ -16,6 +16,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
             "answer_budget",
             "budget",
             "bytes",
+            "rope",
             "config",
             "event",
             "ids",

@@ -15,6 +15,7 @@ use crate::command::scripts::Publication;
 use crate::config::Flaw;
 use crate::ids::PartitionId;
 use crate::ring::{Level, Ring};
+use crate::rope::Bytes;
 use crate::store::LockSet;
 use crate::time::Span;
 
@@ -127,7 +128,7 @@ impl Batch {
     pub(crate) fn take(
         &mut self,
         round: (PartitionId, Option<u32>),
-        results: &[u8],
+        results: &Bytes,
     ) -> Result<(), Malformed> {
         self.rounds.take(round, results)
     }

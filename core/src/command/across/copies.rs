@@ -8,11 +8,12 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use crate::bytes::{Malformed, Reader, put_bytes, put_short, put_u8, put_u64};
+use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u32, put_u64};
 use crate::command::across::TOO_LARGE;
 use crate::command::across::call::{Action, Unrun, take_keyspace};
 use crate::command::run::Applying;
 use crate::ids::Key;
+use crate::rope::{Bytes, Rope};
 use crate::store::{Content, Kind, Store, Version, retime};
 use crate::time::WallTime;
 
@@ -58,6 +59,8 @@ pub(super) fn make(
         return Err(Unrun::Failed(TOO_LARGE));
     }
     applying.afford(items_for(bytes))?;
+    // Otherwise a large value would be copied while the buffer grows.
+    out.reserve(bytes + bytes / 8);
     put_u64(out, now.0);
     put_u64(out, store.skew().cast_unsigned());
     if is_whole {
@@ -95,10 +98,11 @@ pub(super) fn put_gap(millis: u64, copies: &mut Vec<u8>) {
 }
 
 /// Adds a copy to those of a call: `keyspace u8 | name | copy`, the last two with their lengths.
-pub(super) fn put(key: Key<'_>, copy: &[u8], copies: &mut Vec<u8>) {
-    put_u8(copies, key.keyspace.0);
-    put_short(copies, key.name);
-    put_bytes(copies, copy);
+pub(super) fn put(key: Key<'_>, copy: &Bytes, copies: &mut Rope) {
+    put_u8(copies.tail(), key.keyspace.0);
+    put_short(copies.tail(), key.name);
+    put_u32(copies.tail(), copy.len() as u32);
+    copies.push(copy.clone());
 }
 
 /// Stores the copies of a call. Returns their keys.

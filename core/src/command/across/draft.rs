@@ -24,6 +24,7 @@ use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::resp::{ArgsBuffer, Reply};
 use crate::room::Drafted;
+use crate::rope::Bytes;
 use crate::store::{KeySet, Locks, Store, Version};
 use crate::time::WallTime;
 
@@ -66,7 +67,7 @@ pub(crate) struct Draft {
     version: Version,
     runner: Runner,
     /// The calls of the present round, the place of the next one, and the results so far.
-    calls: Vec<u8>,
+    calls: Bytes,
     next: usize,
     results: Vec<u8>,
     error: Option<&'static str>,
@@ -103,7 +104,7 @@ impl Draft {
             now,
             version,
             runner: Runner::new(version),
-            calls: Vec::new(),
+            calls: Bytes::new(),
             next: 0,
             results: Vec::new(),
             error: None,
@@ -117,9 +118,9 @@ impl Draft {
     }
 
     /// Takes the calls of the next round.
-    pub(crate) fn begin(&mut self, calls: Vec<u8>) {
+    pub(crate) fn begin(&mut self, calls: impl Into<Bytes>) {
         assert!(self.calls.is_empty(), "one round ends before the next begins");
-        self.calls = calls;
+        self.calls = calls.into();
         if self.read.1 > READ_BYTES {
             for (keyspace, name, has_existed) in core::mem::take(&mut self.read).0 {
                 let key = Key { keyspace, name: &name };
@@ -145,7 +146,7 @@ impl Draft {
         self.book(all);
         match done {
             Ok(()) => {
-                (self.calls, self.next) = (Vec::new(), 0);
+                (self.calls, self.next) = (Bytes::new(), 0);
                 self.keys.take_events();
                 self.results.shrink_to_fit();
                 Ran::Done(core::mem::take(&mut self.results))
@@ -171,6 +172,7 @@ impl Draft {
         if let Err(Unrun::Failed(error)) = self.run_calls(None, usize::MAX, &Cell::new(0)) {
             self.error = Some(error);
         }
+        self.results.shrink_to_fit();
     }
 
     /// Updates its share in the bytes of all drafts of its engine.

@@ -314,7 +314,7 @@ impl Execution {
         let command = Queued { spec, keyspace: *keyspace, args };
         *host.time = host.time.next();
         let inputs = (self.seed ^ place as u64, *host.time, host.now);
-        let texts = texts.first().map_or(&[][..], Vec::as_slice);
+        let texts = texts.first().map_or(&[][..], AsRef::as_ref);
         Some(ScriptAcross::begin(&command, texts, inputs, host.result_bytes, host.interpreter))
     }
 

@@ -12,13 +12,14 @@ use alloc::vec::Vec;
 use crate::bytes::{Malformed, Reader, put_u8, put_u32};
 use crate::command::across::piece::Piece;
 use crate::command::guard::Guard;
-use crate::command::operation::{Applied, names_its_keys};
+use crate::command::operation::{Applied, items_for, names_its_keys};
 use crate::command::run::Applying;
 use crate::command::scope::Scope;
 use crate::command::spec::Spec;
 use crate::command::transaction::{Transaction, may_join};
 use crate::ids::{BatchId, PartitionId};
 use crate::resp::{Args, Reply};
+use crate::rope::Rope;
 use crate::store::{LockSet, Locks, Store};
 
 const LOCK: u8 = 36;
@@ -59,6 +60,14 @@ impl<'a> Step<'a> {
         op.extend_from_slice(rest);
     }
 
+    /// The operation, with the `rest` of its last field.
+    pub(crate) fn followed_by(self, rest: &Rope) -> Rope {
+        let mut op = Rope::default();
+        self.put(op.tail());
+        op.append(rest);
+        op
+    }
+
     pub(crate) fn take(op: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(op);
         Ok(match reader.u8()? {
@@ -87,6 +96,9 @@ impl<'a> Step<'a> {
             }
             Self::Lock(..) => {}
             Self::Finish(batch, piece) => return piece.finish(batch, applying, store),
+            Self::Keep(.., piece) if items_for(piece.0.len()) > applying.steps => {
+                return Applied::Long;
+            }
             Self::Keep(batch, id, piece) => piece.keep(batch, id, version, store),
             Self::Reply(bytes) => reply.raw(bytes),
         }

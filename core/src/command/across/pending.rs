@@ -39,7 +39,7 @@ impl Pending {
             Self::Agreed(it) | Self::Split(it, ..) | Self::Streams(it) | Self::Step(it, _) => it,
         };
         let results = rounds.take_results(calls)?;
-        let parts: Vec<&[u8]> = results.iter().map(Vec::as_slice).collect();
+        let parts: Vec<&[u8]> = results.iter().map(AsRef::as_ref).collect();
         Some(match self {
             Self::Split(_, how, order) => merge(*how, &parts, order.iter().copied(), reply),
             Self::Streams(_) => merge_streams(&parts, reply),

@@ -1,6 +1,7 @@
 //! A piece: the writes of a batch in one partition. They run at the time of the locks, and so
 //! repeat their draft.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
 use core::ops::Range;
@@ -16,7 +17,8 @@ use crate::command::run::Applying;
 use crate::config::Bug;
 use crate::ids::{BatchId, Key, Keyspace, PartitionId};
 use crate::resp::{ArgsBuffer, Reply};
-use crate::store::{Content, KeySet, Store, Text, Version};
+use crate::rope::{Bytes, Rope};
+use crate::store::{Blocks, Content, KeySet, Store, Text, Version};
 use crate::time::WallTime;
 
 /// Begins the name of the hidden key with a participant's piece. Its id follows.
@@ -50,10 +52,24 @@ impl<'a> Piece<'a> {
     /// The piece that partition 0 keeps for a participant, if it is of this batch. A participant
     /// finishes one batch before it locks the next, so the newest piece is enough.
     pub(crate) fn kept(store: &Store, partition: PartitionId, batch: BatchId) -> Vec<u8> {
+        Self::share_kept(store, partition, batch).to_vec()
+    }
+
+    /// The same without a copy.
+    pub(crate) fn share_kept(store: &Store, partition: PartitionId, batch: BatchId) -> Rope {
         let text = with_key(partition, |key| store.get(key)).and_then(|it| it.text().ok());
-        let text = text.filter(|text| batch_of(*text) == Some(batch));
-        let parts = text.into_iter().flat_map(|text| text.range(BatchId::BYTES, text.len()));
-        parts.collect::<Vec<_>>().concat()
+        let mut rope = Rope::default();
+        match text.filter(|text| batch_of(*text) == Some(batch)) {
+            None => {}
+            Some(Text::Whole(bytes)) => rope.tail().extend_from_slice(&bytes[BatchId::BYTES..]),
+            Some(text @ Text::Blocks(_)) => {
+                let blocks = Arc::new(text.to_blocks());
+                for (start, _) in text.placed(BatchId::BYTES, text.len()) {
+                    rope.push(Bytes::from_owner(BlockAt { blocks: Arc::clone(&blocks), start }));
+                }
+            }
+        }
+        rope
     }
 
     /// The participants for which partition 0 keeps a piece, each with the batch.
@@ -128,7 +144,20 @@ impl<'a> Piece<'a> {
     }
 }
 
-/// A piece that takes longer than a turn may, with copies of its keys. Any thread can run it.
+/// The contiguous bytes of a long string from a place on.
+struct BlockAt {
+    blocks: Arc<Blocks>,
+    start: usize,
+}
+
+impl AsRef<[u8]> for BlockAt {
+    fn as_ref(&self) -> &[u8] {
+        self.blocks.text().range(self.start, usize::MAX).next().unwrap_or_default()
+    }
+}
+
+/// A piece that takes longer than a turn to run or to keep, with copies of its keys. Any thread can
+/// do that.
 #[derive(Debug)]
 pub(crate) struct LongPiece {
     /// The operations of its entry, and its place in them.
@@ -136,8 +165,8 @@ pub(crate) struct LongPiece {
     place: Range<usize>,
     keys: KeySet,
     part: Store,
-    /// The time and the version of the locks, and its own version.
-    locks: (WallTime, Version),
+    /// The time and the version of the locks under which it runs, and its own version.
+    locks: Option<(WallTime, Version)>,
     version: Version,
     bug: Bug,
 }
@@ -150,31 +179,40 @@ impl LongPiece {
         Applying { version, bug, .. }: Applying<'_>,
         store: &Store,
     ) -> Self {
-        let keys = piece_in(&operations[place.clone()]).keys().expect("a flush is never long");
-        let locks = store.locks().map(|it| (it.at, it.version)).expect("it runs under its locks");
+        let keys = match Step::take(&operations[place.clone()]) {
+            Ok(Step::Finish(_, piece)) => piece.keys().expect("a flush is never long"),
+            Ok(Step::Keep(_, id, _)) => with_key(id, |it| [(it.keyspace, it.name.to_vec())].into()),
+            _ => unreachable!("only pieces are long"),
+        };
+        let locks = store.locks().map(|it| (it.at, it.version));
         Self { part: store.part(borrowed(&keys)), operations, place, keys, locks, version, bug }
     }
 
     /// Returns the items that it has visited.
     pub(crate) fn run(&mut self) -> usize {
-        let (Self { locks: (now, locked), version, bug, .. }, visited) = (&*self, &Cell::new(0));
-        let applying =
-            Applying { now: *now, version: *version, steps: usize::MAX, visited, bug: *bug };
-        _ = piece_in(&self.operations[self.place.clone()]).run(*locked, applying, &mut self.part);
+        let (Self { version, bug, .. }, visited) = (&*self, &Cell::new(0));
+        match (Step::take(&self.operations[self.place.clone()]), self.locks) {
+            (Ok(Step::Finish(_, piece)), Some((now, locked))) => {
+                let applying =
+                    Applying { now, version: *version, steps: usize::MAX, visited, bug: *bug };
+                _ = piece.run(locked, applying, &mut self.part);
+            }
+            (Ok(Step::Keep(batch, id, piece)), None) => {
+                piece.keep(batch, id, *version, &mut self.part)
+            }
+            _ => unreachable!("a piece runs under its locks, and partition 0 has none"),
+        }
         visited.get()
     }
 
     /// Takes its keys over into the store, and ends the locks. Returns the operations of its entry.
     pub(crate) fn rejoin(mut self, store: &mut Store) -> Vec<u8> {
         store.rejoin(&mut self.part, self.version, borrowed(&self.keys));
-        store.unlock();
+        if self.locks.is_some() {
+            store.unlock();
+        }
         self.operations
     }
-}
-
-fn piece_in(op: &[u8]) -> Piece<'_> {
-    let Ok(Step::Finish(_, piece)) = Step::take(op) else { unreachable!("it was read before") };
-    piece
 }
 
 fn borrowed(keys: &KeySet) -> impl Iterator<Item = Key<'_>> {

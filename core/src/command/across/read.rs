@@ -118,7 +118,8 @@ impl ReadAcross {
             let mut words = Vec::from([CALLS_RO.name.as_bytes(), count.as_bytes()]);
             words.extend(names.iter().map(Vec::as_slice));
             let most = (self.rounds.terms.most as u64).to_le_bytes();
-            words.extend([&most[..], &self.rounds.sites[id].calls]);
+            let calls = self.rounds.sites[id].calls.to_vec();
+            words.extend([&most[..], &calls]);
             (*id, encode(&words))
         })
     }
@@ -136,6 +137,7 @@ impl ReadAcross {
             if first.get_or_insert(*stamp)[..compared] != stamp[..compared] {
                 return Pass::Conflict;
             }
+            let results = &results.to_vec().into();
             if self.rounds.take((*id, Some(self.rounds.sites[id].round)), results).is_err() {
                 return Pass::Unfit;
             }

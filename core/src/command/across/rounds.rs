@@ -16,10 +16,14 @@ use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::Proto;
 use crate::ring::Level;
+use crate::rope::{Bytes, Rope};
 use crate::time::Span;
 
 /// The numbers of some calls of one round.
 pub(super) type Calls = Range<usize>;
+
+/// A shorter result is copied, so that it does not keep the others of its round in memory.
+const SHARED_RESULT: usize = 64 << 10;
 
 /// One participant.
 #[derive(Debug, Default)]
@@ -29,9 +33,9 @@ pub(crate) struct Site {
     /// The rounds that its leader has answered.
     pub(crate) round: u32,
     /// Its calls in the present round, and the numbers of those whose results count.
-    pub(crate) calls: Vec<u8>,
+    pub(crate) calls: Rope,
     numbers: Vec<Option<usize>>,
-    pub(crate) writes: Vec<u8>,
+    pub(crate) writes: Rope,
     /// The bytes of the writes of earlier rounds, and of those that its leader has got.
     earlier: usize,
     sent: usize,
@@ -43,8 +47,9 @@ impl Site {
         self.round == 0 || !self.numbers.is_empty()
     }
 
-    pub(crate) fn earlier_writes(&self) -> &[u8] {
-        &self.writes[..self.earlier]
+    /// The writes of earlier rounds, from a byte on.
+    pub(crate) fn earlier_writes(&self, from: usize) -> Rope {
+        self.writes.slice(from..self.earlier)
     }
 
     /// The bytes of its calls, each counted once.
@@ -74,7 +79,7 @@ pub(super) struct Rounds {
     pub(super) terms: Terms,
     pub(super) sites: BTreeMap<PartitionId, Site>,
     /// By the number of the call, until they are used.
-    results: BTreeMap<usize, Vec<u8>>,
+    results: BTreeMap<usize, Bytes>,
     /// The number of calls, and of those in rounds that have ended.
     calls: usize,
     answered: usize,
@@ -109,7 +114,7 @@ impl Rounds {
         if self.terms.tells_most {
             let words = &u32::try_from(self.terms.most).unwrap_or(u32::MAX).to_le_bytes();
             let (action, keyspace, proto) = (Action::Limit, Keyspace(0), Proto::Resp2);
-            Call { action, keyspace, proto, words, copies: &[] }.put(&mut site.calls);
+            Call { action, keyspace, proto, words, copies: &[] }.put(site.calls.tail());
             site.numbers.push(None);
         }
         self.hold(site.bytes());
@@ -134,6 +139,16 @@ impl Rounds {
     }
 
     pub(super) fn add(&mut self, partition: PartitionId, call: &Call<'_>, writes: bool) {
+        self.add_with_copies(partition, call, &Rope::default(), writes);
+    }
+
+    pub(super) fn add_with_copies(
+        &mut self,
+        partition: PartitionId,
+        call: &Call<'_>,
+        copies: &Rope,
+        writes: bool,
+    ) {
         if !self.sites.contains_key(&partition) {
             assert!(self.terms.is_whole, "only locked keys get calls");
             self.join(partition, Vec::new());
@@ -142,10 +157,11 @@ impl Rounds {
         let start = site.calls.len();
         // The batch restarts anyway.
         if self.peak <= self.terms.most {
-            call.put(&mut site.calls);
+            call.put(site.calls.tail());
+            site.calls.fill(copies);
         }
         if writes {
-            site.writes.extend_from_slice(&site.calls[start..]);
+            site.writes.append_range(&site.calls, start..site.calls.len());
         }
         site.numbers.push(Some(self.calls));
         let added = site.calls.len() - start;
@@ -171,13 +187,13 @@ impl Rounds {
     }
 
     /// Hands over the results of some calls, once their round has ended.
-    pub(super) fn take_results(&mut self, calls: &Calls) -> Option<Vec<Vec<u8>>> {
+    pub(super) fn take_results(&mut self, calls: &Calls) -> Option<Vec<Bytes>> {
         if calls.end > self.answered {
             return None;
         }
         let results = calls.clone().map(|it| self.results.remove(&it).expect("it is used once"));
         let results: Vec<_> = results.collect();
-        self.bytes -= results.iter().map(Vec::len).sum::<usize>();
+        self.bytes -= results.iter().map(Bytes::len).sum::<usize>();
         Some(results)
     }
 
@@ -189,11 +205,12 @@ impl Rounds {
     pub(super) fn address_leaders(&mut self) {
         let is_planted = Flaw::DraftMissesWrites.active(self.terms.flaw);
         for site in self.sites.values_mut().filter(|site| site.is_awaited()) {
-            let missed = &site.writes[site.sent..site.earlier];
+            let mut missed = site.earlier_writes(site.sent);
             if !missed.is_empty() && !is_planted {
-                site.numbers.splice(..0, Call::each(missed).map(|_| None));
-                site.calls.splice(..0, missed.iter().copied());
+                site.numbers.splice(..0, Call::each(&missed.to_vec()).map(|_| None));
                 self.bytes += missed.len();
+                missed.append(&site.calls);
+                site.calls = missed;
             }
             site.sent = site.writes.len();
         }
@@ -204,22 +221,24 @@ impl Rounds {
     pub(super) fn take(
         &mut self,
         (partition, number): (PartitionId, Option<u32>),
-        results: &[u8],
+        all: &Bytes,
     ) -> Result<(), Malformed> {
         let is_due = |it: &&mut Site| it.is_awaited() && number.is_none_or(|n| n == it.round);
         let Some(site) = self.sites.get_mut(&partition).filter(is_due) else { return Ok(()) };
-        let mut reader = Reader::new(results);
+        let mut reader = Reader::new(all);
         let each = site.numbers.iter().map(|number| Ok(number.zip(Some(reader.bytes()?))));
         let results: Vec<_> = each.collect::<Result<_, Malformed>>()?;
         reader.end()?;
         self.bytes = self.bytes - site.bytes() + site.writes.len();
-        (site.locks, site.calls, site.earlier) = (Vec::new(), Vec::new(), site.writes.len());
+        (site.locks, site.calls, site.earlier) = (Vec::new(), Rope::default(), site.writes.len());
         site.numbers.clear();
         site.round += u32::from(number.is_some());
         for (number, result) in results.into_iter().flatten() {
             self.hold(result.len());
             if !self.is_too_large() {
-                self.results.insert(number, result.to_vec());
+                let is_long = result.len() >= SHARED_RESULT;
+                let result = if is_long { all.slice_ref(result) } else { result.to_vec().into() };
+                self.results.insert(number, result);
             }
         }
         if !self.is_waiting() {

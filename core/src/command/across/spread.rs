@@ -20,6 +20,7 @@ use crate::command::streams::read::split_by_stream;
 use crate::ids::{Key, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::ring::Level;
+use crate::rope::{Bytes, Rope};
 
 /// What a command has to know before it can make its last calls.
 #[derive(Debug, Default)]
@@ -29,7 +30,7 @@ pub(super) struct Probe {
     /// The partition with most bytes of a read.
     heaviest: Option<PartitionId>,
     /// The names that the patterns of SORT form.
-    formed: Option<Vec<u8>>,
+    formed: Option<Bytes>,
 }
 
 impl Probe {
@@ -38,7 +39,7 @@ impl Probe {
         &mut self,
         rounds: &mut Rounds,
         add: impl FnOnce(&mut Rounds),
-    ) -> Option<Vec<Vec<u8>>> {
+    ) -> Option<Vec<Bytes>> {
         let calls = self.calls.get_or_insert_with(|| rounds.collect(add));
         let results =
             if calls.start == calls.end { Vec::new() } else { rounds.take_results(calls)? };
@@ -170,7 +171,7 @@ impl<'a> Spread<'a> {
         if writes {
             let tries = probe.ask(rounds, |rounds| add_all(Action::Try, rounds))?;
             if let Some(error) = tries.into_iter().find(|it| it.starts_with(b"-")) {
-                return Some(Pending::Ready(error));
+                return Some(Pending::Ready(error.into()));
             }
         }
         Some(Pending::Streams(rounds.collect(|rounds| add_all(Action::Run, rounds))))
@@ -245,7 +246,7 @@ impl<'a> Spread<'a> {
         formed: &[Key<'k>],
         probe: &mut Probe,
         rounds: &mut Rounds,
-    ) -> Option<BTreeMap<Key<'k>, Vec<u8>>>
+    ) -> Option<BTreeMap<Key<'k>, Bytes>>
     where
         'a: 'k,
     {
@@ -272,13 +273,14 @@ impl<'a> Spread<'a> {
     /// Lets each runner run the command, with the copies of all keys but its own named ones.
     fn run_beside(
         &self,
-        copies: &BTreeMap<Key<'_>, Vec<u8>>,
+        copies: &BTreeMap<Key<'_>, Bytes>,
         runners: &BTreeSet<PartitionId>,
         rounds: &mut Rounds,
     ) -> Pending {
         Pending::Agreed(rounds.collect(|rounds| {
             for runner in runners {
-                let (mut words, mut foreign) = (self.args.iter().collect::<Vec<_>>(), Vec::new());
+                let (mut words, mut foreign) =
+                    (self.args.iter().collect::<Vec<_>>(), Rope::default());
                 let mut own = BTreeSet::new();
                 for named in &self.keys {
                     if named.home == *runner {
@@ -289,13 +291,13 @@ impl<'a> Spread<'a> {
                     }
                 }
                 if let Some(gap) = rounds.lock_gap {
-                    copies::put_gap(gap.as_millis(), &mut foreign);
+                    copies::put_gap(gap.as_millis(), foreign.tail());
                 }
                 for (key, copy) in copies.iter().filter(|(key, _)| !own.contains(key)) {
                     copies::put(*key, copy, &mut foreign);
                 }
-                let call = Call { words: &encode(&words), copies: &foreign, ..self.command.call() };
-                rounds.add(*runner, &call, self.command.writes());
+                let call = Call { words: &encode(&words), ..self.command.call() };
+                rounds.add_with_copies(*runner, &call, &foreign, self.command.writes());
                 if rounds.is_too_large() {
                     break;
                 }

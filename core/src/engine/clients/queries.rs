@@ -16,6 +16,13 @@ impl Partitions {
     pub(in crate::engine) fn ask(&mut self, query: &Query<'_>, context: &mut Context<'_>) {
         let (id, me) = (query.partition, context.config.node);
         let engine = id.engine(context.config.engines);
+        if context.is_long_locally(&Message::Query(*query)) {
+            // A leader needs the payload in one piece of memory.
+            let leads = self.replica(id).is_some_and(|replica| replica.raft().leads());
+            if engine != context.config.engine || leads && query.question.payload().is_scattered() {
+                return context.lines.push_local(engine, &Message::Query(*query));
+            }
+        }
         if engine != context.config.engine {
             let handoffs = &mut context.out.handoffs;
             return message::send(handoffs, engine.0.into(), &Message::Query(*query));

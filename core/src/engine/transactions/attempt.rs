@@ -13,6 +13,7 @@ use crate::ids::{BatchId, PartitionId};
 use crate::message::{Order, Report};
 use crate::replica::submissions::patience_with;
 use crate::ring::Level;
+use crate::rope::Payload;
 use crate::time::{Instant, Span, WallTime};
 
 /// A batch begins no further transactions once it has had its locks for this long.
@@ -67,7 +68,7 @@ impl Attempt {
         match report {
             Report::Results { batch, number, locked_at, results } if batch == self.id => {
                 self.locked_at = self.locked_at.max(locked_at);
-                let taken = self.batch.take((from, Some(number)), results);
+                let taken = self.batch.take((from, Some(number)), &results.to_bytes());
                 self.failed.extend(taken.err().map(|_| from));
                 if !self.batch.sites()[&from].is_awaited() {
                     self.awaited.remove(&from);
@@ -139,7 +140,8 @@ impl Attempt {
         self.resend_at = context.now.mono.plus(pause).plus(self.way);
         for id in self.awaited.keys() {
             let site = &self.batch.sites()[id];
-            let (batch, number, locks, calls) = (self.id, site.round, &site.locks, &site.calls);
+            let (batch, number, locks) = (self.id, site.round, &site.locks);
+            let calls = Payload::Shared(&site.calls);
             send(*id, Order::Round { batch, number, locks, calls }, partitions, context);
         }
     }

@@ -8,11 +8,12 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::command::{Batch, Draft, DraftLimits, Ran, Site};
+use crate::command::{Batch, Draft, DraftLimits, Ran, Site, items_for};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::ids::{BatchId, PartitionId};
 use crate::room::Drafted;
+use crate::rope::{Bytes, Rope};
 use crate::store::Store;
 
 /// The drafts of one attempt.
@@ -57,14 +58,17 @@ fn run(
     site: &Site,
     (store, steps): (&Store, usize),
     bytes: &mut Drafted,
-) -> Option<Vec<u8>> {
+) -> Option<Bytes> {
     let visited = &Cell::new(0);
-    let mut run = |calls: &[u8]| {
+    let mut run = |calls: &Rope| {
+        if items_for(calls.len()) > steps {
+            return None;
+        }
         draft.begin(calls.to_vec());
         let Ran::Done(results) = draft.run(store, bytes, (steps, visited)) else { return None };
-        Some(results)
+        Some(results.into())
     };
-    let missed = &site.earlier_writes()[core::mem::replace(written, site.writes.len())..];
+    let missed = &site.earlier_writes(core::mem::replace(written, site.writes.len()));
     if !missed.is_empty() {
         run(missed)?;
     }

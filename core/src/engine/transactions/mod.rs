@@ -22,6 +22,7 @@ use crate::ids::{BatchId, PartitionId, Term};
 use crate::message::{Order, Query, Question, Report};
 use crate::replica::{Replica, submissions};
 use crate::ring::Level;
+use crate::rope::{Payload, Rope};
 use crate::time::{Instant, Span, Stamp, WallTime};
 use attempt::Attempt;
 use pace::Pace;
@@ -215,7 +216,8 @@ impl Coordinator {
                     send(id, Order::Continue { batch }, partitions, context);
                 }
             } else if self.sent.get(&id).is_none_or(|sent| sent.0 != batch) {
-                let piece = &Piece::kept(&leader(partitions).store, id, batch);
+                let piece = Piece::share_kept(&leader(partitions).store, id, batch);
+                let piece = Payload::Shared(&piece);
                 self.sent.insert(id, (batch, now.plus(context.config.way_of(piece.len() as u64))));
                 send(id, Order::Finish { batch, piece }, partitions, context);
             }
@@ -303,7 +305,7 @@ impl Coordinator {
             }
             Next::Decision(replies, published) => {
                 self.published = published;
-                self.decide(&replies, leader(partitions), context);
+                self.decide(replies, leader(partitions), context);
                 return None;
             }
         }
@@ -318,18 +320,18 @@ impl Coordinator {
     }
 
     /// Proposes the pieces and the replies in one entry. Its commit is the commit of the batch.
-    fn decide(&mut self, replies: &[Vec<u8>], leader: &mut Replica, context: &mut Context<'_>) {
+    fn decide(&mut self, replies: Vec<Vec<u8>>, leader: &mut Replica, context: &mut Context<'_>) {
         let Attempt { id: number, batch, locked_at, .. } = self.end(leader);
         assert_eq!(number.term, leader.raft().term(), "another leader may have aborted the batch");
-        self.pace.note(&batch, replies, context);
+        self.pace.note(&batch, &replies, context);
         let writers = || batch.sites().iter().filter(|(_, site)| !site.writes.is_empty());
         let is_later = !(0..CLOCK_STEP_MS).contains(&self.batch_time.ahead_of(locked_at));
         if is_later && writers().next().is_some() {
             self.batch_time = locked_at;
         }
         let time = &self.batch_time.0.to_le_bytes()[..];
-        let pieces: Vec<_> = writers().map(|(id, it)| (*id, [time, &it.writes].concat())).collect();
-        let steps = pieces.iter().map(|(id, piece)| Step::Keep(number, *id, Piece(piece)));
+        let steps = writers()
+            .map(|(id, site)| Step::Keep(number, *id, Piece(time)).followed_by(&site.writes));
         submissions::propose(leader, steps, replies, context);
         let counts = &mut context.sessions.tally.across;
         counts.transactions += batch.running() as u64;
@@ -343,7 +345,8 @@ impl Coordinator {
             let kept = Piece::all_kept(&leader.store).into_iter();
             let applied = kept.filter(|(id, batch)| finished.get(id) >= Some(batch));
             let steps = applied.map(|(id, batch)| Step::Keep(batch, id, Piece(&[])));
-            submissions::propose(leader, steps, &[], context);
+            let steps = steps.map(|step| step.followed_by(&Rope::default()));
+            submissions::propose(leader, steps, Vec::new(), context);
         }
     }
 }
