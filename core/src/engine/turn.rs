@@ -311,6 +311,7 @@ impl Turn<'_> {
         match message::decode_long(&frame, &mut Rope::default())? {
             message @ (Message::Forward(_)
             | Message::Eventual(..)
+            | Message::InstallSnapshot(_)
             | Message::StoredUsers(_)
             | Message::Query(_)
             | Message::QueryReply(_)

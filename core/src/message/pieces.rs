@@ -67,6 +67,7 @@ fn long_part(message: &Message<'_>) -> usize {
     match message {
         Message::Forward(forward) => forward.args.len(),
         Message::Answer(answer) => answer.bytes.len(),
+        Message::InstallSnapshot(chunk) => chunk.bytes.len(),
         Message::Published(published) => published.message.len(),
         Message::Eventual(_, message) => message.long_part(),
         _ => 0,

@@ -7,6 +7,7 @@ use std::mem;
 use driftless_core::engine::longest_frame;
 use driftless_core::event::MoveStep;
 use driftless_core::resp::ArgsBuffer;
+use driftless_core::ring::Level;
 use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, NodeId, Outputs, Turn};
 
 use crate::check::message_loop::{self, Chain};
@@ -43,7 +44,8 @@ pub(super) struct Turns {
     args: ArgsBuffer,
     /// By partition: the last commit index in the trace.
     pub(super) last_commits: Vec<u64>,
-    /// The most bytes of answers that a snapshot has carried. They travel in one message.
+    /// The most bytes of answers that a snapshot has carried in one message, below the level of
+    /// release 0.5.
     answers_in_snapshots: usize,
     /// The copies that leaders have begun.
     pub(super) copies: u64,
@@ -155,10 +157,16 @@ impl World {
         let mut bytes = out.disk.written();
         bytes +=
             out.replies.filled().map(|(client, _)| out.replies.whole(client).len()).sum::<usize>();
+        let is_old = |engine: &driftless_core::Engine| engine.ring().level() < Level::RELEASE_0_5;
         for event in &out.events {
             // A copy may come from a snapshot on disk.
-            if let Event::SnapshotSending { partition, .. }
-            | Event::SnapshotMade { partition, .. } = *event
+            if let Event::SnapshotSending { partition, .. } | Event::SnapshotMade { partition, .. } =
+                *event
+                && self.machines.nodes[node]
+                    .threads
+                    .iter()
+                    .filter_map(|it| it.engine.as_ref())
+                    .any(is_old)
             {
                 let answers =
                     self.machines.view(node, partition).map_or(0, |view| view.answer_bytes());

@@ -16,6 +16,7 @@ use crate::ids::{Index, Term};
 use crate::message::{self, InstallSnapshot, InstallSnapshotReply, Message};
 use crate::outputs::FileId;
 use crate::raft::{Progress, Raft, State};
+use crate::ring::Level;
 use crate::store::Store;
 use crate::time::{Instant, Span};
 use crate::wal::{Block, Follower, Spot, Unreadable};
@@ -25,6 +26,8 @@ const MOST_UNANSWERED: u32 = 16;
 /// With nothing in flight, the last chunk is repeated after this many
 /// [`resend_every`](crate::config::Timing). Both sides then know that the other still has the copy.
 const IDLE_PERIODS: u64 = 4;
+/// The bytes of a first chunk that has only the voters and a few replies.
+const HEADER_SLACK: usize = 4 << 10;
 
 /// A snapshot on its way to a follower.
 #[derive(Debug)]
@@ -97,7 +100,10 @@ impl Copy {
     ) -> Option<Spot> {
         let (Follower { partition, node }, now) = (self.to, context.now.mono);
         self.repeat_if_due(leader.raft, flow, context);
-        while !self.is_sent() && flow.admits(node, self.in_flight, context) {
+        while !self.is_sent()
+            && !self.awaits_header(context)
+            && flow.admits(node, self.in_flight, context)
+        {
             if self.next == self.source.count {
                 if self.file().is_some() {
                     return self.source.wanted(partition, context.wal);
@@ -213,7 +219,8 @@ impl Copy {
     /// long. More bytes on their way take longer.
     fn repeat_if_due(&mut self, raft: &Raft, flow: &mut Flow, context: &mut Context<'_>) {
         let (node, config, now) = (self.to.node, context.config, context.now.mono);
-        let way = config.way_of(self.in_flight + context.peers.unsent(node) as u64);
+        let queued = if self.awaits_header(context) { context.lines.unsent(node) } else { 0 };
+        let way = config.way_of(self.in_flight + (queued + context.peers.unsent(node)) as u64);
         let periods = if self.next == self.taken { IDLE_PERIODS } else { 1 };
         let due = self.waits_since.plus(Span(periods * config.timing.resend_every.0)).plus(way);
         if self.next == 0 || !context.peers.connected(node) {
@@ -247,8 +254,24 @@ impl Copy {
             force: self.is_repair,
             bytes: self.chunk(number),
         };
-        message::send(&mut context.out.sends, self.to.node.0, &Message::InstallSnapshot(chunk));
+        let message = &Message::InstallSnapshot(chunk);
+        if number == 0 && self.has_long_header(context) {
+            context.lines.push(self.to.node, message);
+        } else {
+            message::send(&mut context.out.sends, self.to.node.0, message);
+        }
         chunk.bytes.len()
+    }
+
+    /// Whether the first chunk travels in pieces. It has all cached replies to forwarded writes.
+    fn has_long_header(&self, context: &Context<'_>) -> bool {
+        self.chunk(0).len() > context.config.limits.chunk_bytes + HEADER_SLACK
+            && context.ring.level() >= Level::RELEASE_0_5
+    }
+
+    /// Whether such a chunk is on its way. The next ones would overtake it, and be dropped.
+    fn awaits_header(&self, context: &Context<'_>) -> bool {
+        (self.taken, self.next) == (0, 1) && self.has_long_header(context)
     }
 
     fn is_sent(&self) -> bool {
