@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::bytes::{Malformed, Reader, put_bytes};
-use crate::command::across::{copies, may_cross};
+use crate::command::across::{copies, derived, may_cross};
 use crate::command::budget::Budget;
 use crate::command::flush::FLUSHALL;
 use crate::command::long::keys_of;
@@ -19,7 +19,7 @@ use crate::command::run::{Applying, Run, Stop};
 use crate::command::spec::Spec;
 use crate::command::table::resolve;
 use crate::command::transaction::{Queued, may_join};
-use crate::ids::{KEYSPACES, Keyspace, PartitionId};
+use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 use crate::message::{put_proto, take_proto};
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
@@ -30,7 +30,7 @@ use crate::time::WallTime;
 /// What a call does with its words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
-    /// Runs them as a command. Only these calls enter a log.
+    /// Runs them as a command. Only these calls and `Replace` enter a log.
     Run,
     /// The same, but discards the changes.
     Try,
@@ -52,10 +52,14 @@ pub(super) enum Action {
     CopySmall,
     /// From that level on: returns the names that the patterns of the SORT in its words form.
     Formed,
+    /// From the level of release 0.5 on: returns what its command would store. See [`derived`].
+    Derive,
+    /// From that level on: stores the only copy as the result of its command.
+    Replace,
 }
 
 impl Action {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 14] = [
         Self::Run,
         Self::Try,
         Self::Watch,
@@ -68,6 +72,8 @@ impl Action {
         Self::Limit,
         Self::CopySmall,
         Self::Formed,
+        Self::Derive,
+        Self::Replace,
     ];
 }
 
@@ -116,6 +122,23 @@ impl<'a> Call<'a> {
         Ok(Queued { spec, keyspace: self.keyspace, args })
     }
 
+    /// A scratch store with all keys of its command, and those of them that are no copies.
+    pub(super) fn gather<'k>(
+        &self,
+        command: &Queued<'k>,
+        store: &Store,
+        applying: Applying<'_>,
+    ) -> Result<(Store, BTreeSet<Key<'k>>), Malformed> {
+        let mut scratch = store.scratch();
+        let foreign = copies::load(self.copies, &mut scratch, applying)?;
+        let named = keys_of(command.spec, &command.args, command.keyspace);
+        let own: BTreeSet<_> = named.filter(|key| !foreign.contains(key)).collect();
+        for key in &own {
+            scratch.borrow_key(*key, store);
+        }
+        Ok((scratch, own))
+    }
+
     /// The items that it takes to read it, and to load its copies.
     pub(super) fn items(&self) -> usize {
         1 + items_for(self.words.len()) + copies::items_for(self.copies.len())
@@ -129,7 +152,9 @@ pub(super) fn take_keyspace(reader: &mut Reader<'_>) -> Result<Keyspace, Malform
 /// Visits the commands that some calls run.
 pub(crate) fn each_command(calls: &[u8], mut visit: impl FnMut(&Queued<'_>)) {
     let mut buffer = ArgsBuffer::default();
-    for call in Call::each(calls).filter(|call| call.action == Action::Run) {
+    for call in
+        Call::each(calls).filter(|call| matches!(call.action, Action::Run | Action::Replace))
+    {
         call.command(&mut buffer).iter().for_each(&mut visit);
     }
 }
@@ -224,6 +249,9 @@ impl Runner {
         reply: &mut Reply<'_>,
     ) -> Result<(), Unrun> {
         applying.afford(call.items())?;
+        if call.action == Action::Replace {
+            return derived::replace((call, command), store, (applying, budget), reply);
+        }
         let Queued { mut spec, keyspace, mut args } = *command;
         let (mut places, mut bytes) = (ArgsBuffer::default(), Vec::new());
         let skew = may_name_moment(spec, &args).then(|| store.skew()).filter(|skew| *skew != 0);
@@ -244,13 +272,7 @@ impl Runner {
         if call.action == Action::Run && call.copies.is_empty() {
             return Ok(run_in(store)?);
         }
-        let mut scratch = store.scratch();
-        let foreign = copies::load(call.copies, &mut scratch, applying)?;
-        let own: BTreeSet<_> =
-            keys_of(spec, &args, keyspace).filter(|key| !foreign.contains(key)).collect();
-        for key in &own {
-            scratch.borrow_key(*key, store);
-        }
+        let (mut scratch, own) = call.gather(&command, store, applying)?;
         run_in(&mut scratch)?;
         if is_kept {
             store.take_over(&own, &mut scratch, applying.version);

@@ -9,7 +9,7 @@ use core::cell::Cell;
 use crate::bytes::{Malformed, Reader, patch_u32, put_short, put_u32};
 use crate::command::across::all_keys::{self, AllKeys};
 use crate::command::across::call::{Action, Call, Runner, Unrun};
-use crate::command::across::{TOO_LARGE, copies};
+use crate::command::across::{TOO_LARGE, copies, derived};
 use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::flush::{FLUSHALL, is_flush};
@@ -236,11 +236,15 @@ impl Draft {
         let (room, start) = (self.limits.most.saturating_sub(used), results.len());
         let mut built = 0;
         match call.action {
-            Action::Run | Action::Try => {
+            Action::Run | Action::Try | Action::Replace => {
                 let reply = &mut Reply::new(results, call.proto).within(room);
                 let command = (call, &call.command(buffer)?);
                 built = self.run_command(command, (store, applying), reply)?;
                 built = if reply.is_spent() { room } else { built };
+            }
+            Action::Derive => {
+                let command = (call, &call.command(buffer)?);
+                derived::derive(command, (&self.keys, applying), room, results)?;
             }
             Action::Limit => {
                 self.limits.most = self.limits.most.min(Reader::new(call.words).u32()? as usize);
@@ -335,7 +339,7 @@ impl Draft {
     ) -> Result<(), Unrun> {
         match call.action {
             Action::Limit | Action::Texts => Ok(()),
-            Action::Run | Action::Try | Action::Formed => {
+            Action::Run | Action::Try | Action::Formed | Action::Derive | Action::Replace => {
                 let Queued { spec, keyspace, args } = call.command(buffer)?;
                 if spec.keys.is_empty() && !store.locks().is_some_and(|it| it.keys.covers_all()) {
                     return Err(Malformed.into());

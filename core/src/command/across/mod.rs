@@ -4,7 +4,7 @@
 //! * At the coordinator: a `batch` schedules the `execution` of each transaction, which `spread`s
 //!   its commands into `call`s, and collects these in `rounds`.
 //! * At a participant: a `draft` runs the calls, some with `copies` of foreign keys, some on
-//!   `all_keys`.
+//!   `all_keys`, some for a `derived` value.
 //! * At all replicas: the `operations` of the logs, which apply a `piece`.
 //! * At the client's engine: a `read` makes the same calls without locks.
 
@@ -12,6 +12,7 @@ mod all_keys;
 mod batch;
 mod call;
 mod copies;
+mod derived;
 mod draft;
 mod execution;
 mod operations;

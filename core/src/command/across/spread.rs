@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 
 use crate::bytes::Reader;
 use crate::command::across::call::{Action, Call, Command};
-use crate::command::across::copies;
 use crate::command::across::pending::Pending;
 use crate::command::across::rounds::{Calls, Rounds, encode};
+use crate::command::across::{copies, derived};
 use crate::command::long::keys_of;
 use crate::command::operation::check;
 use crate::command::scan::{PLACE_BITS, scan_cursor};
@@ -17,18 +17,23 @@ use crate::command::sort::patterns;
 use crate::command::spec::KeySpec;
 use crate::command::spec::access::{ACCESS, DELETE, RO};
 use crate::command::streams::read::split_by_stream;
+use crate::command::transaction::Queued;
 use crate::ids::{Key, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::ring::Level;
 use crate::rope::{Bytes, Rope};
+
+type Copies<'k> = BTreeMap<Key<'k>, Bytes>;
 
 /// What a command has to know before it can make its last calls.
 #[derive(Debug, Default)]
 pub(super) struct Probe {
     /// The calls whose results it awaits.
     calls: Option<Calls>,
-    /// The partition with most bytes of a read.
+    /// The partition with most bytes of the sources.
     heaviest: Option<PartitionId>,
+    /// Whether that has got the call that derives the result.
+    is_deriving: bool,
     /// The names that the patterns of SORT form.
     formed: Option<Bytes>,
 }
@@ -189,33 +194,78 @@ impl<'a> Spread<'a> {
     /// Each partition that the command writes runs it, with copies of the other keys. A read runs
     /// where most of its bytes are.
     fn run_with_copies(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
-        let mut runners = self.written_homes();
-        if runners.is_empty()
-            && probe.heaviest.is_none()
-            && rounds.terms.level >= Level::RELEASE_0_4
-        {
-            let homes: BTreeMap<_, _> = self.keys.iter().map(|it| (it.key, it.home)).collect();
-            let look = |rounds: &mut Rounds| {
-                for key in homes.keys() {
-                    rounds.look(Action::CopySmall, *key, b"");
-                }
-            };
-            let (found, mut bytes) = (probe.ask(rounds, look)?, BTreeMap::new());
-            for (home, copy) in homes.values().zip(&found) {
-                *bytes.entry(*home).or_insert(0) +=
-                    copies::size_in(copy).unwrap_or(copy.len() as u64);
+        let (mut runners, level) = (self.written_homes(), rounds.terms.level);
+        let Command { spec, keyspace, .. } = *self.command;
+        let destination = derived::destination(&Queued { spec, keyspace, args: self.args });
+        if let Some(destination) = destination.filter(|_| level >= Level::RELEASE_0_5) {
+            return self.select(destination, probe, rounds);
+        }
+        if runners.is_empty() && probe.heaviest.is_none() && level >= Level::RELEASE_0_4 {
+            let (runner, sources) = self.weigh(probe, rounds)?;
+            if let Some(pending) = self.run_if_small(runner, &sources, rounds) {
+                return Some(pending);
             }
-            let runner = bytes.into_iter().max_by_key(|it| it.1).expect("it has keys").0;
-            let foreign = homes.iter().zip(found).filter(|((_, home), _)| **home != runner);
-            let foreign: BTreeMap<_, _> = foreign.map(|((key, _), copy)| (*key, copy)).collect();
-            if foreign.values().all(|copy| copies::size_in(copy).is_none()) {
-                return Some(self.run_beside(&foreign, &[runner].into(), rounds));
-            }
-            probe.heaviest = Some(runner);
         }
         runners.extend(runners.is_empty().then(|| probe.heaviest.unwrap_or(self.keys[0].home)));
         let copies = self.copy(&runners, &[], probe, rounds)?;
         Some(self.run_beside(&copies, &runners, rounds))
+    }
+
+    /// A selection from large sources is [`derived`] where most of their bytes are.
+    fn select(&self, key: Key<'_>, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
+        let home = rounds.terms.partitioning.home_of(key);
+        if probe.heaviest.is_none() {
+            let (_, sources) = self.weigh(probe, rounds)?;
+            if let Some(pending) = self.run_if_small(home, &sources, rounds) {
+                return Some(pending);
+            }
+        }
+        let (runner, mut copies) = (probe.heaviest.expect("they are weighed"), Copies::new());
+        if !probe.is_deriving {
+            copies = self.copy(&[runner].into(), &[], probe, rounds)?;
+        }
+        if runner == home {
+            return Some(self.run_beside(&copies, &[home].into(), rounds));
+        }
+        probe.is_deriving = true;
+        let add = |action, partition, copies: &Copies<'_>, rounds: &mut Rounds| {
+            let (call, copies) = (Call { action, ..self.command.call() }, join(copies, rounds));
+            rounds.add_with_copies(partition, &call, &copies, action == Action::Replace);
+        };
+        let results = probe.ask(rounds, |rounds| add(Action::Derive, runner, &copies, rounds))?;
+        Some(derived::copy_in(&results[0]).map_or_else(Pending::Ready, |copy| {
+            let result = [(key, copy)].into();
+            Pending::Agreed(rounds.collect(|rounds| add(Action::Replace, home, &result, rounds)))
+        }))
+    }
+
+    /// The partition with most bytes of the sources, and their copies. Large ones have only a size.
+    fn weigh(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<(PartitionId, Copies<'a>)> {
+        let sources = self.keys.iter().filter(|it| it.spec.access & RO != 0);
+        let homes: BTreeMap<_, _> = sources.map(|it| (it.key, it.home)).collect();
+        let look = |rounds: &mut Rounds| {
+            for key in homes.keys() {
+                rounds.look(Action::CopySmall, *key, b"");
+            }
+        };
+        let (found, mut bytes) = (probe.ask(rounds, look)?, BTreeMap::new());
+        for (home, copy) in homes.values().zip(&found) {
+            *bytes.entry(*home).or_insert(0) += copies::size_in(copy).unwrap_or(copy.len() as u64);
+        }
+        let heaviest = bytes.into_iter().max_by_key(|it| it.1).expect("it has sources").0;
+        Some((*probe.heaviest.insert(heaviest), homes.into_keys().zip(found).collect()))
+    }
+
+    /// Lets a partition run the command, if the `sources` of [`Self::weigh`] have all that it lacks.
+    fn run_if_small(
+        &self,
+        runner: PartitionId,
+        sources: &Copies<'a>,
+        rounds: &mut Rounds,
+    ) -> Option<Pending> {
+        let mut foreign = self.keys.iter().filter(|it| it.home != runner);
+        let are_small = foreign.all(|it| copies::size_in(&sources[&it.key]).is_none());
+        are_small.then(|| self.run_beside(sources, &[runner].into(), rounds))
     }
 
     /// SORT with patterns gets copies of all keys that they form, wherever those lie.
@@ -246,7 +296,7 @@ impl<'a> Spread<'a> {
         formed: &[Key<'k>],
         probe: &mut Probe,
         rounds: &mut Rounds,
-    ) -> Option<BTreeMap<Key<'k>, Bytes>>
+    ) -> Option<Copies<'k>>
     where
         'a: 'k,
     {
@@ -273,14 +323,13 @@ impl<'a> Spread<'a> {
     /// Lets each runner run the command, with the copies of all keys but its own named ones.
     fn run_beside(
         &self,
-        copies: &BTreeMap<Key<'_>, Bytes>,
+        copies: &Copies<'_>,
         runners: &BTreeSet<PartitionId>,
         rounds: &mut Rounds,
     ) -> Pending {
         Pending::Agreed(rounds.collect(|rounds| {
             for runner in runners {
-                let (mut words, mut foreign) =
-                    (self.args.iter().collect::<Vec<_>>(), Rope::default());
+                let mut words = self.args.iter().collect::<Vec<_>>();
                 let mut own = BTreeSet::new();
                 for named in &self.keys {
                     if named.home == *runner {
@@ -290,12 +339,7 @@ impl<'a> Spread<'a> {
                         words[named.at + 1..named.at + named.spec.step()].fill(b"");
                     }
                 }
-                if let Some(gap) = rounds.lock_gap {
-                    copies::put_gap(gap.as_millis(), foreign.tail());
-                }
-                for (key, copy) in copies.iter().filter(|(key, _)| !own.contains(key)) {
-                    copies::put(*key, copy, &mut foreign);
-                }
+                let foreign = join(copies.iter().filter(|(key, _)| !own.contains(key)), rounds);
                 let call = Call { words: &encode(&words), ..self.command.call() };
                 rounds.add_with_copies(*runner, &call, &foreign, self.command.writes());
                 if rounds.is_too_large() {
@@ -318,4 +362,19 @@ impl<'a> Spread<'a> {
         };
         (action, b"")
     }
+}
+
+/// The copies of a call.
+fn join<'c, 'k: 'c>(
+    all: impl IntoIterator<Item = (&'c Key<'k>, &'c Bytes)>,
+    rounds: &Rounds,
+) -> Rope {
+    let mut joined = Rope::default();
+    if let Some(gap) = rounds.lock_gap {
+        copies::put_gap(gap.as_millis(), joined.tail());
+    }
+    for (key, copy) in all {
+        copies::put(*key, copy, &mut joined);
+    }
+    joined
 }

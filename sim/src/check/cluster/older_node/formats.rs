@@ -110,12 +110,20 @@ const QUESTION: Field = OneOf(
         ([4, 4], 0, &[Fixed(34)]),                               // Replicas
         ([5, 5], 0, &[Fixed(33), Within(&[IfAny(&[Command])])]), // Elements
         ([6, 6], 0, &[Fixed(16)]),                               // Received
-        ([9, 9], 12, &[Fixed(21), Bytes, Bytes]),                // Transaction
+        ([9, 9], 12, &[OneOf("order", ORDERS)]),                 // Transaction
         ([7, 7], 10, &[Fixed(18)]),                              // Changes
         ([10, 10], 13, &[Fixed(16)]),                            // Kept
         ([8, 8], 11, &[Fixed(20), OneOf("backup step", BACKUP_STEPS)]),
     ],
 );
+
+const ORDERS: &[Variant] = &[
+    ([0, 0], 12, &[Fixed(20), Bytes, Within(&[CALLS])]), // Round
+    ([1, 4], 12, &[Fixed(20), Bytes, Within(&[PIECE])]), // Finish, Probe, Remind, Continue
+];
+const PIECE: Field = IfAny(&[Fixed(8), CALLS]);
+const CALLS: Field = Each(&[OneOf("action of a call", ACTIONS), Fixed(2), Bytes, Bytes]);
+const ACTIONS: &[Variant] = &[([0, 8], 12, &[]), ([9, 11], 13, &[]), ([12, 13], 14, &[])];
 
 const FINDINGS: &[Variant] = &[
     ([0, 0], 0, &[QUESTION, Fixed(12)]), // NotLeader
@@ -184,7 +192,9 @@ const OPERATION: Field = OneOf(
         ([33, 33], 12, &[]),                           // TraceRemovals
         ([34, 34], 12, &[Fixed(9), KEYSPACE, Logged]), // A command with a quota and a budget
         ([35, 35], 12, &[Fixed(4)]),                   // Retention
-        ([36, 39], 12, &[Rest]),                       // Lock, Finish, Keep, Reply
+        ([37, 37], 12, &[Fixed(16), PIECE]),           // Finish
+        ([38, 38], 12, &[Fixed(20), PIECE]),           // Keep
+        ([36, 39], 12, &[Rest]),                       // Lock, Reply
         ([40, 40], 13, &[Fixed(9), KEYSPACE, Logged]), // The same as 34, for all growth
         ([41, 41], 14, &[Rest]),                       // Audience
         ([64, 95], 2, &[KEYSPACE, Logged]),            // A command with a budget
