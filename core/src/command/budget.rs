@@ -27,7 +27,7 @@ use crate::time::WallTime;
 pub(super) const ELEMENT_BYTES: usize = 16;
 
 /// The bytes that a write may still build.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Budget {
     most: usize,
     claimed: Cell<usize>,

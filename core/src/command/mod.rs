@@ -113,13 +113,15 @@ pub use operation::{
 };
 pub(crate) use operation::{BeforeReturn, apply_within, encode_audience, encode_quota, reads_any};
 pub(crate) use operation::{consulted, encode_offset, encode_trace_removals, offset_in};
-pub(crate) use operation::{encode_retention, first_key, is_seal, is_transaction, words_of};
+pub(crate) use operation::{
+    encode_retention, first_key, is_seal, is_transaction, names_its_keys, words_of,
+};
 pub use planted::{half_of, spoil};
 pub(crate) use quota::{Built, EXEC_OOM, Grant, OOM, Quota};
 pub(crate) use reading_transaction::{EXEC_RO, resolve_sent};
 pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};
-pub(crate) use run::read_within;
 pub use run::{Applying, Found, Outcome, Reading, Refusal, read};
+pub(crate) use run::{Stop, read_within};
 pub(crate) use scan::put_step;
 pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};
 pub use scope::{Merge, Scope};

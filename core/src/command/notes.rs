@@ -51,7 +51,7 @@ impl Notes {
     }
 
     /// Passes the next notes on, at most `most`. Returns how many. If `visit` returns false, it has
-    /// not finished with the note of a key, and gets it again in the next call.
+    /// not finished with its note, and gets it again in the next call.
     #[inline]
     pub(crate) fn drain(&mut self, most: usize, mut visit: impl FnMut(Note<'_>) -> bool) -> usize {
         let (mut reader, mut count) = (Reader::new(&self.bytes[self.done..]), 0);
@@ -62,13 +62,13 @@ impl Notes {
                 let mut names = Reader::new(&all[self.names_done..]);
                 while count < most
                     && let Ok(element) = names.short()
+                    && visit(Note::Element(key, element))
                 {
-                    assert!(visit(Note::Element(key, element)), "an element takes one step");
+                    self.names_done = all.len() - names.len();
                     count += 1;
                 }
-                self.names_done = all.len() - names.len();
-                if !names.is_empty() {
-                    return count;
+                if self.names_done < all.len() {
+                    return most;
                 }
             } else if count < most {
                 let is_done = visit(match tag {

@@ -97,7 +97,7 @@ pub(super) struct Command<'a> {
 /// Whether a command names all keys that it needs. Commands on all keys, patterns and scripts
 /// do not.
 #[inline]
-pub(super) fn names_its_keys(spec: &Spec, args: &Args<'_>) -> bool {
+pub(crate) fn names_its_keys(spec: &Spec, args: &Args<'_>) -> bool {
     !spec.keys.is_empty() && !spec.runs_script() && patterns(spec, args).is_empty()
 }
 

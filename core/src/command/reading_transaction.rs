@@ -10,7 +10,9 @@ use crate::command::scripts::{FUNCTION_VIA, is_via};
 use crate::command::spec::Spec;
 use crate::command::spec::flag::READONLY;
 use crate::command::table::{Unresolved, resolve};
-use crate::command::transaction::{EXEC, MALFORMED, Transaction, chance_at};
+use crate::command::transaction::{
+    EXEC, MALFORMED, Queued, Transaction, answers_most, answers_too_long, chance_at,
+};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
 
@@ -67,4 +69,19 @@ fn exec_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
         command.read(store, (reading, skew), reply).into_done()
     });
     done.inspect_err(|_: &Stop<'_>| reply.truncate(start))
+}
+
+impl Queued<'_> {
+    /// Whether it runs in a transaction that has `answered` with this many bytes. A read gets an
+    /// error instead if they are too many, and is left out if nobody gets its reply.
+    #[inline]
+    pub(crate) fn runs_after(&self, answered: usize, reply: &mut Reply<'_>) -> bool {
+        let (reads, most) = (matches!(self.spec.run, Run::Read(_)), answers_most(reply.most()));
+        if reads && (reply.is_spent() || answered > most) {
+            reply.spend();
+            answers_too_long(most, reply);
+            return false;
+        }
+        !(reads && reply.is_nowhere())
+    }
 }

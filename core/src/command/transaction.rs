@@ -418,13 +418,9 @@ impl<'a> Transaction<'a> {
         if !self.is_single {
             reply.array(self.commands.len());
         }
-        let (start, most) = (reply.bytes_len(), answers_most(reply.most()));
+        let start = reply.bytes_len();
         for (place, command) in self.commands.iter().enumerate() {
-            let reads = matches!(command.spec.run, Run::Read(_));
-            if reads && (reply.is_spent() || reply.bytes_len().saturating_sub(start) > most) {
-                reply.spend();
-                answers_too_long(most, reply);
-            } else if !(reads && reply.is_nowhere()) {
+            if command.runs_after(reply.bytes_len().saturating_sub(start), reply) {
                 run(command, place, reply)?;
             }
         }
@@ -526,20 +522,21 @@ impl Queued<'_> {
         }
     }
 
-    /// Lets `run` carry out the command, or each command within it if it is EXEC. No command may
-    /// stop because it is long.
+    /// Lets `run` carry out the command, or each command within it if it is EXEC.
     #[inline]
     pub(crate) fn unfold(
         &self,
         reply: &mut Reply<'_>,
         mut run: impl FnMut(&Queued<'_>, usize, &mut Reply<'_>) -> Done<'static>,
-    ) {
-        let done = match (self.spec.scope == Scope::Exec).then(|| Transaction::parse(&self.args)) {
+    ) -> Done<'static> {
+        match (self.spec.scope == Scope::Exec).then(|| Transaction::parse(&self.args)) {
             None => run(self, 0, reply),
             Some(Ok(transaction)) => transaction.each(reply, run),
-            Some(Err(Malformed)) => return reply.error(MALFORMED),
-        };
-        assert!(done.is_ok(), "the commands have no limit of steps");
+            Some(Err(Malformed)) => {
+                reply.error(MALFORMED);
+                Ok(())
+            }
+        }
     }
 
     /// Carries out the command. An error takes the place of its answer.

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::bytes::{Malformed, Reader, put_bytes, put_u16, put_u32, put_u64};
 use crate::command::{Draft, LongCommand, LongPiece, LongResult};
 use crate::context::{Context, Origin, read_queue};
+use crate::crdt::WriteApart;
 use crate::ids::{ClientId, NodeId, PartitionId};
 use crate::message::{Answer, Piece, Ticket, open_answer};
 use crate::outputs::{Work, WorkDone};
@@ -23,6 +24,8 @@ pub(crate) enum Done {
     Piece { partition: PartitionId, number: u64, piece: Box<LongPiece>, visited: usize },
     /// Calls of a draft have run.
     Draft { partition: PartitionId, number: u64, draft: Box<Draft> },
+    /// A command of an eventual write has run.
+    EventualWrite { partition: PartitionId, write: Box<WriteApart> },
     /// The twin of a write has built its reply.
     Twin { name: (PartitionId, u64), origin: Origin, bytes: Vec<u8> },
     /// Another engine of this node has the answer for a client here.

@@ -8,6 +8,7 @@
 //! | 1: the changes of a piece | deltas |
 //! | 2: a merged summary | its `seen` |
 
+use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
@@ -139,6 +140,10 @@ impl OpenBatch {
         self.bytes.len() == HEADER
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
     pub(super) fn memory(&self) -> usize {
         self.bytes.capacity()
     }
@@ -155,7 +160,9 @@ impl OpenBatch {
             self.allow_cut();
         }
         Delta::put_start(cell, removed, &mut self.bytes);
-        put_length(&mut self.bytes, new.map_or(0, |(_, content)| content.encoded_len()));
+        let length = new.map_or(0, |(_, content)| content.encoded_len());
+        put_length(&mut self.bytes, length);
+        self.bytes.reserve(length);
         let start = self.bytes.len();
         if let Some((time, content)) = new {
             let dot = Dot { sequence: self.next, ..self.first };
@@ -166,7 +173,7 @@ impl OpenBatch {
     }
 
     /// Passes the deltas on as batches of about `most` bytes. Returns the run of all their dots.
-    pub(super) fn close(&mut self, most: usize, each: &mut dyn FnMut(&[u8])) -> (Dot, u64) {
+    pub(super) fn close(&mut self, most: usize, each: &mut dyn FnMut(Cow<'_, [u8]>)) -> (Dot, u64) {
         assert!(!self.is_empty(), "a batch has a delta");
         self.allow_cut();
         let (run, mut start) = ((self.first, self.next - 1), 0);
@@ -178,7 +185,13 @@ impl OpenBatch {
             let numbers = [self.first.actor.0, self.first.sequence, last].map(u64::to_le_bytes);
             self.bytes[start..start + 2].copy_from_slice(&[VERSION, BATCH]);
             self.bytes[start + 2..start + HEADER].copy_from_slice(numbers.as_flattened());
-            each(&self.bytes[start..end]);
+            if end == self.bytes.len() && (end - start) / 2 > most.max(start) {
+                let mut long = core::mem::replace(&mut self.bytes, alloc::vec![0; HEADER]);
+                long.drain(..start);
+                each(Cow::Owned(long));
+            } else {
+                each(Cow::Borrowed(&self.bytes[start..end]));
+            }
             (start, self.first.sequence) = (end - HEADER, last + 1);
         }
         self.cuts.clear();

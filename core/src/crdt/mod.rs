@@ -43,8 +43,8 @@
 //! Each note becomes a *delta* in the open batch. The replica applies that delta just as its peers
 //! will, and as it will itself when it replays its log.
 //!
-//! A command always runs to its end in the view. If it has touched many cells, its notes become
-//! deltas over several turns. Removals of many records do likewise: see [`Crdt::is_busy`].
+//! A command changes the view at once, even a `long_write`. If it has touched many cells, its notes
+//! become deltas over several turns. Removals of many records do likewise: see [`Crdt::is_busy`].
 //!
 //! Each file describes its own bytes: `record`, `delta`, `entry`, `compare` and `snapshot` those
 //! that leave the process, `draft` and `shelf` those in memory.
@@ -56,6 +56,7 @@ mod entry;
 mod floors;
 mod history;
 mod inspect;
+mod long_write;
 mod merge;
 mod orphans;
 mod position;
@@ -70,6 +71,8 @@ mod tests;
 mod view;
 mod write;
 
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cell::Cell;
 use core::ops::Range;
@@ -79,6 +82,7 @@ pub(crate) use compare::start_of_piece;
 pub use entry::actor_of_batch;
 pub(crate) use entry::batch_stores;
 pub use inspect::{BatchView, RecordContent, RecordView};
+pub(crate) use long_write::WriteApart;
 pub(crate) use merge::Receiving;
 pub use position::Position;
 pub use record::RENEWAL;
@@ -87,16 +91,17 @@ pub(crate) use sweep::Keeps;
 pub use sweep::{Sweep, Swept};
 
 use crate::bytes::Malformed;
-use crate::command::{Applying, Budget, Grant, Merging, Notes, Queued, Spec, items_for};
+use crate::command::{Applying, Budget, Grant, Merging, Notes, Queued, Spec, Stop, items_for};
 use crate::config::{EngineConfig, Flaw};
 use crate::crdt::entry::OpenBatch;
 use crate::crdt::history::History;
+use crate::crdt::long_write::{LongWrite, Progress};
 use crate::crdt::rules::State;
 use crate::crdt::sweep::Sweeper;
 use crate::crdt::write::Writer;
 use crate::dots::{Actor, Dot, Seen};
 use crate::ids::{Key, Keyspace};
-use crate::resp::{Args, Bounded, Reply};
+use crate::resp::{Args, Bounded, PausedReply, Reply};
 use crate::ring::Level;
 use crate::store::Store;
 use crate::time::WallTime;
@@ -143,6 +148,8 @@ pub struct Crdt {
     batch: OpenBatch,
     notes: Notes,
     noted: Noted,
+    long_write: Option<Box<LongWrite>>,
+    late_reply: Vec<u8>,
     /// Memory for the dots that a delta removes.
     removed: Vec<u8>,
     /// The store that [`Crdt::verify`] is reading: one of the shelf, or else the view.
@@ -195,6 +202,8 @@ impl Crdt {
             batch,
             notes,
             noted,
+            long_write: None,
+            late_reply: Vec::new(),
             removed,
             verifying: 0,
             freed_pages,
@@ -302,9 +311,15 @@ impl Crdt {
         reply: &mut Reply<'_>,
     ) {
         self.write_with(&Queued { spec, keyspace, args: *args }, at, Grant::ADMITTED, reply);
+        if self.long_write.is_some() {
+            self.finish_write();
+            self.record(at.steps);
+            reply.raw(&self.take_late_reply());
+        }
     }
 
-    /// The same for the engine, which has to bound the reply and the growth.
+    /// The same for the engine, which has to bound the reply and the growth. A long write pauses,
+    /// and [`Crdt::take_late_reply`] has the rest of its reply.
     #[inline]
     pub(crate) fn write_within(
         &mut self,
@@ -326,29 +341,54 @@ impl Crdt {
         self.finish_change();
         let (Writing { now, keyspaces, .. }, mut cells) = (at, 0);
         // Peers get the result and not the command, so the bound of this node holds.
-        let budget = &Budget::new(reply.most(), room);
-        write.unfold(reply, |command, place, reply| {
-            // The notes of a command refer to the view as that command has left it.
-            cells += self.record(usize::MAX);
-            self.noted = Noted { merging: command.spec.merging_of(&command.args), now, keyspaces };
-            let State { view, bug, .. } = &mut self.state;
-            view.version.0 += 1;
-            let (version, steps, visited) = (view.version, usize::MAX, &Cell::new(0));
-            let applying = Applying { now, version, steps, visited, bug: *bug };
-            command.run(place, &mut view.store, applying, budget, Some(&mut self.notes), reply)
+        let mut budget = Budget::new(reply.most(), room);
+        (self.noted.now, self.noted.keyspaces) = (now, keyspaces);
+        let (mut place, mut start, mut items) = (0, None, 0);
+        let done = write.unfold(reply, |command, next, reply| {
+            place = next;
+            start.get_or_insert(reply.bytes_len());
+            if !self.notes.is_empty() || cells.max(items) > at.steps {
+                return Err(Stop::Long);
+            }
+            let visited = &Cell::new(0);
+            let applying = self.begin_command(command, at.steps, visited);
+            let target = (&mut self.state.view.store, &mut self.notes);
+            long_write::run((command, place), target, applying, &mut budget, reply)?;
+            items += long_write::items_in(command) + visited.get();
+            cells += self.record(at.steps);
+            Ok(())
         });
-        cells += self.record(at.steps);
         let copied = items_for(write.args.bytes_len() + budget.claimed());
         at.visited.set(at.visited.get() + cells.max(1) + copied);
+        if done.is_err() {
+            let answered = reply.bytes_len() - start.unwrap_or_default();
+            let progress = Progress { place, answered, reply: PausedReply::of(reply), budget };
+            self.long_write = Some(LongWrite::new(write, progress, at.steps.max(1)));
+        }
     }
 
-    /// Whether the last write is in the view, but not all of it in the records yet. Its answer must
-    /// wait for the batch with its end.
+    /// Gives the next command of a write its version.
+    #[inline]
+    fn begin_command<'v>(
+        &mut self,
+        command: &Queued<'_>,
+        steps: usize,
+        visited: &'v Cell<usize>,
+    ) -> Applying<'v> {
+        assert!(self.notes.is_empty(), "notes refer to the view as their command has left it");
+        self.noted.merging = command.spec.merging_of(&command.args);
+        let State { view, bug, .. } = &mut self.state;
+        view.version.0 += 1;
+        Applying { now: self.noted.now, version: view.version, steps, visited, bug: *bug }
+    }
+
+    /// Whether the last write is not all in the records yet. Its answer must wait for the batch
+    /// with its end.
     pub fn is_writing(&self) -> bool {
-        !self.notes.is_empty()
+        !self.notes.is_empty() || self.long_write.is_some()
     }
 
-    /// Makes deltas of the next notes. Returns how many.
+    /// Makes deltas of the next notes. Returns how many. Long values count as several.
     #[inline]
     fn record(&mut self, most: usize) -> usize {
         if self.notes.is_empty() {
@@ -356,7 +396,11 @@ impl Crdt {
         }
         let Self { state, batch, removed, notes, noted, .. } = self;
         let mut writer = Writer { state, batch, removed, now: noted.now, steps: most };
-        notes.drain(most, |note| writer.record(note, noted.merging, noted.keyspaces))
+        let start = writer.batch.len();
+        notes.drain(most, |note| {
+            items_for(writer.batch.len() - start) < most
+                && writer.record(note, noted.merging, noted.keyspaces)
+        })
     }
 
     /// Removes what is due, into the open batch (R14).
@@ -416,7 +460,14 @@ impl Crdt {
     /// Ends the open batch, if there is one, and passes it to `each`. A large one is cut between
     /// cells into batches of about `most_bytes`. The same bytes go to the log and to peers.
     pub fn close_batch(&mut self, most_bytes: usize, each: &mut dyn FnMut(&[u8])) {
-        if self.has_open_batch() {
+        self.give_batch(most_bytes, &mut |batch| each(&batch));
+    }
+
+    /// The same, but `each` gets to own a batch with a long value.
+    pub(crate) fn give_batch(&mut self, most_bytes: usize, each: &mut dyn FnMut(Cow<'_, [u8]>)) {
+        // A transaction that writes little stays in one batch, even if it pauses.
+        let waits = self.long_write.is_some() && self.batch.len() <= most_bytes;
+        if self.has_open_batch() && !waits {
             let (first, last) = self.batch.close(most_bytes, each);
             self.state.history.add_run(first, last);
         }
@@ -458,13 +509,16 @@ impl Crdt {
     /// Whether [`Crdt::work`] has something to do.
     pub fn has_work(&self) -> bool {
         let mut stores = self.state.shelf.stores().into_iter();
-        self.is_busy() || self.view().has_waste() || stores.any(Store::has_waste)
+        self.is_busy() && !self.is_apart()
+            || self.view().has_waste()
+            || stores.any(Store::has_waste)
     }
 
     /// Takes a large change `steps` cells further, and frees some memory.
     pub fn work(&mut self, steps: usize) {
         let recorded = self.record(steps.max(1));
         self.state.purge(steps.max(1) - recorded);
+        self.resume_write();
         self.free(self.freed_pages);
     }
 
@@ -478,6 +532,9 @@ impl Crdt {
 
     #[inline]
     fn finish_change(&mut self) {
+        if self.long_write.is_some() {
+            self.finish_write();
+        }
         self.record(usize::MAX);
         self.state.finish_purges();
     }

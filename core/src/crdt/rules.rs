@@ -228,7 +228,7 @@ impl State {
         if matches!(source, Source::Piece | Source::Snapshot) {
             self.history.note_held(new.dot());
         }
-        self.shelf.insert(key, &mut self.draft, part, new);
+        self.shelf.insert(key, &mut self.draft, part, new, &self.view.store);
         true
     }
 

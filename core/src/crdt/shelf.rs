@@ -187,13 +187,26 @@ impl Shelf {
         draft.reset(self.secret, self.head(key), cell.unwrap_or_default());
     }
 
-    /// Adds a record to the draft of a key. The bytes of a long string are stored at once.
+    /// Adds a record to the draft of a key. The bytes of a long string are stored at once, or
+    /// shared with the `view` if a command has put them there.
     #[inline]
-    pub(super) fn insert(&mut self, key: Key<'_>, draft: &mut Draft, part: Part, new: Record<'_>) {
+    pub(super) fn insert(
+        &mut self,
+        key: Key<'_>,
+        draft: &mut Draft,
+        part: Part,
+        new: Record<'_>,
+        view: &Store,
+    ) {
         if !new.is_long() {
             return draft.insert(part, new);
         }
-        self.long.set(key, new.value(), None, self.version);
+        let shown = view.get(key).and_then(|value| value.text().ok());
+        if shown.is_some_and(|text| text.sparse().is_none() && text == new.value().into()) {
+            self.long.share(key, view, None, self.version);
+        } else {
+            self.long.set(key, new.value(), None, self.version);
+        }
         self.buffer.clear();
         new.put_apart(&mut self.buffer);
         Records(&self.buffer).for_each(|apart| draft.insert(part, apart));

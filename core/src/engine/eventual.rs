@@ -23,8 +23,23 @@ impl Partitions {
         message: &Eventual<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        if is_founded(context.ring) && context.ring.is_eventual(id) && context.has_partition(id) {
+        if is_open(id, context) {
             self.open_eventual(id).receive(from, message, context)?;
+        }
+        Ok(())
+    }
+
+    /// The same for a batch that has come in pieces. The log shares its bytes.
+    pub(super) fn on_long_batch(
+        &mut self,
+        (from, id): (NodeId, PartitionId),
+        batch: Vec<u8>,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        if is_open(id, context)
+            && let Some(replica) = self.open_eventual(id).replica_mut()
+        {
+            replica.on_batch(from, batch.into(), context)?;
         }
         Ok(())
     }
@@ -106,4 +121,9 @@ fn count_gaps(own: &RecoveredPartition, taken: u64) -> (u64, u32) {
     let read = before.max(taken) + (own.entries.len() + own.beyond.len()) as u64;
     let entries = own.beyond.iter().last().map_or(0, |(_, last, _)| last.0 - read);
     (entries, chunks.iter().filter(|chunk| chunk.is_empty()).count() as u32)
+}
+
+/// Whether this engine takes the messages of an eventual partition.
+fn is_open(id: PartitionId, context: &Context<'_>) -> bool {
+    is_founded(context.ring) && context.ring.is_eventual(id) && context.has_partition(id)
 }

@@ -12,7 +12,7 @@ use crate::engine::{Engine, ring};
 use crate::event::{Event, Liveness};
 use crate::ids::{ClientId, Life, NodeId, PartitionId};
 use crate::message::{
-    self, AppendEntries, AppendRefused, AppendReply, Heartbeat, InstallSnapshot,
+    self, AppendEntries, AppendRefused, AppendReply, Eventual, Heartbeat, InstallSnapshot,
     InstallSnapshotReply, Message, Piece, RequestVote, RequestVoteReply,
 };
 use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
@@ -309,6 +309,13 @@ impl Turn<'_> {
     fn on_long_message(&mut self, from: NodeId, frame: Vec<u8>) -> Result<(), Malformed> {
         let frame = Bytes::from(frame);
         match message::decode_long(&frame, &mut Rope::default())? {
+            Message::Eventual(id, Eventual::Batch(batch)) => {
+                let start = frame.len() - batch.len();
+                let mut batch = Vec::from(frame);
+                batch.drain(..start);
+                let context = &mut self.engine.shared.context(self.out);
+                return self.engine.partitions.on_long_batch((from, id), batch, context);
+            }
             message @ (Message::Forward(_)
             | Message::Eventual(..)
             | Message::InstallSnapshot(_)
@@ -358,6 +365,13 @@ impl Turn<'_> {
                 if let Some(replica) = partitions.replica_mut(partition) {
                     replica.on_draft_done(number, draft);
                     partitions.touch(partition);
+                }
+            }
+            Done::EventualWrite { partition, write } => {
+                if let Some(replica) =
+                    partitions.touch_eventual(partition).and_then(|it| it.replica_mut())
+                {
+                    replica.on_write_done(*write, context);
                 }
             }
             Done::Answer { ticket, bytes } => {

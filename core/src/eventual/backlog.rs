@@ -1,6 +1,7 @@
 //! The batches of peers that a replica has not finished with: it has still to apply them, or to
 //! report them.
 
+use alloc::borrow::Cow;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
@@ -28,10 +29,10 @@ impl Backlog {
     }
 
     /// Keeps a batch, unless `most` bytes wait already. Anti-entropy replaces a dropped one.
-    pub(super) fn push(&mut self, from: NodeId, batch: &[u8], most: usize) {
+    pub(super) fn push(&mut self, from: NodeId, batch: Cow<'_, [u8]>, most: usize) {
         if self.bytes < most {
             self.bytes += batch.len();
-            self.batches.push_back((from, batch.to_vec()));
+            self.batches.push_back((from, batch.into_owned()));
         }
     }
 

@@ -12,6 +12,7 @@ use crate::config::Flaw;
 use crate::context::victims::{self, Round, Victims};
 use crate::context::{Context, Request};
 use crate::crdt::Crdt;
+use crate::eventual::log::BatchBytes;
 use crate::eventual::peers::RowPeers;
 use crate::ids::{Key, PartitionId};
 use crate::ring::Level;
@@ -69,7 +70,8 @@ impl Eviction {
     pub(super) fn note(&mut self, request: &Request<'_>, crdt: &Crdt, context: &mut Context<'_>) {
         let Some(accesses) = &mut self.victims.accesses else { return };
         victims::each_access(request, |key| {
-            if crdt.view().get(key).is_some() {
+            // A write that has paused may yet create its keys.
+            if crdt.view().get(key).is_some() || crdt.is_writing() {
                 let hash = accesses.hash_of(key);
                 accesses.note_hash(hash, context.now.mono, context.chance);
                 put_u32(&mut self.untold, hash);
@@ -85,7 +87,8 @@ impl Eviction {
         }
         if context.ring.level() >= Level::RELEASE_0_3 {
             for hashes in self.untold.chunks(MOST_LISTED) {
-                peers.send_batch(id, &[&[ACCESSES], hashes].concat(), context);
+                let list = [&[ACCESSES], hashes].concat();
+                peers.send_batch(id, &BatchBytes::Plain(list.into()), context);
             }
         }
         self.untold.clear();

@@ -3,7 +3,10 @@
 //!
 //! No entry stays in memory: peers get what they lack from the records, by anti-entropy.
 
+use alloc::borrow::Cow;
 use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use crate::context::Context;
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -11,6 +14,33 @@ use crate::message::Eventual;
 
 /// The term of all entries and snapshots. Eventual partitions have no elections.
 pub(super) const TERM: Term = Term(1);
+
+/// The bytes of a batch. The disk and the links share those of a long one.
+#[derive(Debug)]
+pub(super) enum BatchBytes<'a> {
+    Plain(Cow<'a, [u8]>),
+    Shared(Arc<Vec<u8>>),
+}
+
+impl<'a> BatchBytes<'a> {
+    pub(super) fn new(batch: Cow<'a, [u8]>, context: &Context<'_>) -> Self {
+        match batch {
+            Cow::Owned(bytes) if bytes.len() > context.config.limits.chunk_bytes => {
+                Self::Shared(bytes.into())
+            }
+            _ => Self::Plain(batch),
+        }
+    }
+}
+
+impl AsRef<[u8]> for BatchBytes<'_> {
+    fn as_ref(&self) -> &[u8] {
+        match self {
+            Self::Plain(bytes) => bytes,
+            Self::Shared(bytes) => bytes,
+        }
+    }
+}
 
 /// The end of the log, in memory and on disk.
 #[derive(Debug)]
@@ -58,17 +88,32 @@ impl Log {
     }
 
     pub(super) fn append(&mut self, entry: &[u8], context: &mut Context<'_>) {
-        self.last = self.last.next();
-        self.bytes += entry.len() as u64;
-        self.ends.push_back(self.bytes);
-        context.wal.entry(self.id, TERM, self.last, entry);
+        context.wal.entry(self.id, TERM, self.count(entry.len()), entry);
+    }
+
+    pub(super) fn append_batch(&mut self, batch: &BatchBytes<'_>, context: &mut Context<'_>) {
+        match batch {
+            BatchBytes::Shared(bytes) if context.config.limits.shares_entries => {
+                let name = (self.id, TERM, self.count(bytes.len()));
+                context.wal.entry_after(Index(0), name, &[], Some(bytes));
+            }
+            _ => self.append(batch.as_ref(), context),
+        }
     }
 
     /// Appends a batch of this replica.
-    pub(super) fn append_own(&mut self, batch: &[u8], context: &mut Context<'_>) {
-        self.append(batch, context);
+    pub(super) fn append_own(&mut self, batch: &BatchBytes<'_>, context: &mut Context<'_>) {
+        self.append_batch(batch, context);
         #[cfg(feature = "planted")]
-        context.out.batches.push((self.id, batch.to_vec()));
+        context.out.batches.push((self.id, batch.as_ref().to_vec()));
+    }
+
+    /// Returns the index of a new entry.
+    fn count(&mut self, bytes: usize) -> Index {
+        self.last = self.last.next();
+        self.bytes += bytes as u64;
+        self.ends.push_back(self.bytes);
+        self.last
     }
 
     /// Appends an empty entry that waits for a sync, with every setting of `fsync`.

@@ -450,7 +450,9 @@ impl EventualPartition {
                 self.sent_pieces.answer(self.id, asked, crdt, context)?;
             }
             (_, None) => {}
-            (Eventual::Batch(batch), Some(replica)) => replica.on_batch(from, batch, context)?,
+            (Eventual::Batch(batch), Some(replica)) => {
+                replica.on_batch(from, batch.into(), context)?
+            }
             (Eventual::BatchReply { actor, through }, Some(replica)) => {
                 replica.on_batch_reply(from, actor, through);
             }

@@ -3,12 +3,14 @@
 //! Each peer gets a summary once a round. It gets one at once if messages to it may have been lost,
 //! and again and again while the replica waits for something from it.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::context::{Context, Request};
 use crate::dots::Seen;
+use crate::eventual::log::BatchBytes;
 use crate::ids::{Epoch, NodeId, PartitionId};
-use crate::message::{Eventual, SummaryHead};
+use crate::message::{Eventual, Message, SummaryHead};
 use crate::ring::{Ack, Row, State};
 use crate::time::{Instant, Span, WallTime};
 
@@ -139,10 +141,23 @@ impl RowPeers {
     }
 
     /// Sends a batch to all peers that can take it. Anti-entropy brings its records to the others.
-    pub(super) fn send_batch(&self, id: PartitionId, batch: &[u8], context: &mut Context<'_>) {
+    pub(super) fn send_batch(
+        &self,
+        id: PartitionId,
+        batch: &BatchBytes<'_>,
+        context: &mut Context<'_>,
+    ) {
         for node in self.nodes() {
             if context.begun && context.peers.connected(node) && !context.clogged(node) {
-                context.send_eventual(node, id, Eventual::Batch(batch));
+                match batch {
+                    BatchBytes::Plain(bytes) => {
+                        context.send_eventual(node, id, Eventual::Batch(bytes))
+                    }
+                    BatchBytes::Shared(bytes) => {
+                        let message = Message::Eventual(id, Eventual::Batch(&[]));
+                        context.lines.push_sharing(node, &message, Arc::clone(bytes).into());
+                    }
+                }
             }
         }
     }

@@ -4,6 +4,7 @@
 mod memory;
 mod write;
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -19,7 +20,7 @@ use crate::event::Event;
 use crate::eventual::backlog::Backlog;
 use crate::eventual::eviction::{ACCESSES, Eviction};
 use crate::eventual::lag::{Hold, lags, receiving};
-use crate::eventual::log::Log;
+use crate::eventual::log::{BatchBytes, Log};
 use crate::eventual::peers::{Merged, RowPeers};
 use crate::eventual::reads;
 use crate::eventual::recover::{Recovered, new_actor};
@@ -198,34 +199,20 @@ impl EventualReplica {
     fn sequence(&self) -> u64 {
         self.crdt.seen().without_gap(self.crdt.actor())
     }
-
-    /// Publishes the writes since the last call.
-    fn close_batch(&mut self, context: &mut Context<'_>) {
-        let Self { id, crdt, log, peers, eviction, .. } = self;
-        crdt.close_batch(context.config.limits.chunk_bytes, &mut |batch| {
-            log.append_own(batch, context);
-            // Without its access, a new key would be the coldest one at the peers.
-            eviction.tell(*id, peers, context);
-            peers.send_batch(*id, batch, context);
-        });
-        if self.waiters.has_open() && !self.crdt.is_writing() {
-            self.waiters.close(self.log.last(), self.sequence());
-        }
-    }
 }
 
 /// Messages of other replicas.
 impl EventualReplica {
-    pub(super) fn on_batch(
+    pub(crate) fn on_batch(
         &mut self,
         from: NodeId,
-        batch: &[u8],
+        batch: Cow<'_, [u8]>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         if self.standing.is_leaving() {
             return Ok(());
         }
-        if let [ACCESSES, hashes @ ..] = batch {
+        if let [ACCESSES, hashes @ ..] = &*batch {
             return self.eviction.on_accesses(hashes, context);
         }
         if self.backlog.is_empty() && self.has_room(context.config) {
@@ -238,9 +225,11 @@ impl EventualReplica {
     fn take_batch(
         &mut self,
         from: NodeId,
-        batch: &[u8],
+        bytes: Cow<'_, [u8]>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
+        let bytes = BatchBytes::new(bytes, context);
+        let batch = bytes.as_ref();
         if context.peers.rooms.is_overfull() && batch_stores(batch)? {
             // R19: anti-entropy brings its removals, and its data once there is memory.
             return Ok(());
@@ -254,7 +243,7 @@ impl EventualReplica {
             compared,
             receiving(&self.peers, &self.rounds, context),
         )? {
-            self.log_merge(batch, context);
+            self.log_merge(&bytes, context);
             context.peers.rooms.note_stored(batch.len());
         }
         self.backlog.report(from, actor_of_batch(batch)?);
@@ -262,10 +251,10 @@ impl EventualReplica {
     }
 
     /// Logs the entry of a batch or piece, if any, between the writes that it has caused.
-    fn log_merge(&mut self, entry: &[u8], context: &mut Context<'_>) {
+    fn log_merge(&mut self, entry: &BatchBytes<'_>, context: &mut Context<'_>) {
         self.close_batch(context);
-        if !entry.is_empty() {
-            self.log.append(entry, context);
+        if !entry.as_ref().is_empty() {
+            self.log.append_batch(entry, context);
         }
         self.crdt.restore_floors(context.now.wall);
     }
@@ -315,7 +304,7 @@ impl EventualReplica {
         self.close_batch(context);
         let target = (&mut self.crdt, receiving(&self.peers, &self.rounds, context));
         let entry = self.rounds.on_piece(comparison, piece, target, context)?;
-        self.log_merge(&entry, context);
+        self.log_merge(&BatchBytes::new(entry.into(), context), context);
         Ok(())
     }
 
@@ -487,7 +476,7 @@ impl EventualReplica {
         while self.has_room(context.config)
             && let Some((from, batch)) = self.backlog.pop()
         {
-            if self.take_batch(from, &batch, context).is_err() {
+            if self.take_batch(from, batch.into(), context).is_err() {
                 context.counts.malformed += 1;
                 context.out.events.push(Event::PeerMalformed { from });
             }
@@ -515,7 +504,7 @@ impl EventualReplica {
         if !lags(&self.peers, &self.rounds, context) {
             self.hold = Hold::default();
         }
-        self.crdt.work(config.limits.write_steps);
+        self.work(context);
         if !self.snapshots.is_salvage() {
             self.crdt.restore_floors(context.now.wall);
         }
@@ -582,6 +571,10 @@ impl EventualReplica {
     /// When it needs a turn even if nothing arrives.
     pub(super) fn deadline(&self, context: &Context<'_>) -> Instant {
         let (now, config) = (context.now.mono, context.config);
+        if self.crdt.is_apart() {
+            // Snapshots and rounds may be due, but wait for the write.
+            return now.plus(Span(config.timing.resend_every.0 / 4));
+        }
         let has_room = self.has_room(config);
         let goes_on = self.crdt.has_work()
             || self.snapshots.has_work(self.id, context)

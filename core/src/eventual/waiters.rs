@@ -79,6 +79,12 @@ impl Waiters {
         self.open.answers.len() - start
     }
 
+    /// Appends to the answer of the last write.
+    pub(super) fn extend_last(&mut self, rest: &[u8]) {
+        self.open.answers.extend_from_slice(rest);
+        self.open.writes.last_mut().expect("its batch is open").2 = self.open.answers.len();
+    }
+
     /// Bytes of all answers.
     pub(super) fn bytes(&self) -> usize {
         let batches = self.syncing.iter().chain([&self.open]).map(|batch| batch.answers.len());

@@ -15,4 +15,5 @@ pub use parse::{
     parse_more,
 };
 pub(crate) use reply::Bounded;
+pub(crate) use reply::PausedReply;
 pub use reply::{Proto, Reply, Size, put_decimal};

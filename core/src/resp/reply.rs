@@ -32,6 +32,27 @@ pub struct Reply<'a> {
     outgrown: Option<&'a mut Vec<u8>>,
 }
 
+/// What is left of the bound of a reply that goes on in another buffer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PausedReply {
+    proto: Proto,
+    most: usize,
+    /// 0 only if the bound is spent.
+    left: usize,
+}
+
+impl PausedReply {
+    pub(crate) fn of(reply: &Reply<'_>) -> Self {
+        let left = reply.end.saturating_sub(reply.bytes_len()).max((!reply.is_spent()).into());
+        Self { proto: reply.proto, most: reply.most, left }
+    }
+
+    pub(crate) fn resume(self, out: &mut Vec<u8>) -> Bounded<'_> {
+        assert!(out.is_empty(), "the bound counts from the start of the buffer");
+        Bounded(Reply { most: self.most, end: self.left, ..Reply::new(out, self.proto) })
+    }
+}
+
 /// A reply that has a bound. The engine can run a command on keys only with such a reply.
 #[derive(Debug)]
 pub(crate) struct Bounded<'a>(Reply<'a>);

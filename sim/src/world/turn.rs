@@ -157,16 +157,13 @@ impl World {
         let mut bytes = out.disk.written();
         bytes +=
             out.replies.filled().map(|(client, _)| out.replies.whole(client).len()).sum::<usize>();
-        let is_old = |engine: &driftless_core::Engine| engine.ring().level() < Level::RELEASE_0_5;
-        for event in &out.events {
+        let threads = &self.machines.nodes[node].threads;
+        let is_old = |engine: &Engine| engine.ring().level() < Level::RELEASE_0_5;
+        let is_excused = threads.iter().filter_map(|it| it.engine.as_ref()).any(is_old);
+        for event in out.events.iter().filter(|_| is_excused) {
             // A copy may come from a snapshot on disk.
-            if let Event::SnapshotSending { partition, .. } | Event::SnapshotMade { partition, .. } =
-                *event
-                && self.machines.nodes[node]
-                    .threads
-                    .iter()
-                    .filter_map(|it| it.engine.as_ref())
-                    .any(is_old)
+            if let Event::SnapshotSending { partition, .. }
+            | Event::SnapshotMade { partition, .. } = *event
             {
                 let answers =
                     self.machines.view(node, partition).map_or(0, |view| view.answer_bytes());

@@ -19,7 +19,7 @@ use crate::command::transaction::Queued;
 use crate::ids::Key;
 use crate::resp::Reply;
 use crate::rope::Bytes;
-use crate::store::{Body, Content, Kind, Store};
+use crate::store::{Content, Kind, Store};
 
 /// A union is missing, because it is no smaller than any of its sources.
 const SELECTING: [&str; 9] = [
@@ -43,8 +43,8 @@ pub(super) fn destination<'a>(
     written.next().is_none().then(|| Key { keyspace, name: args.at(at) })
 }
 
-/// Runs a command, and discards its changes. Appends `reply | copy of the destination` to `out`, the
-/// first with its length. The copy may have `most` bytes.
+/// Runs a command, and discards its changes. Appends `reply | copy of the destination` to `out`,
+/// the first with its length. The copy may have `most` bytes.
 pub(super) fn derive(
     (call, command): (&Call<'_>, &Queued<'_>),
     (store, applying): (&Store, Applying<'_>),
@@ -93,10 +93,10 @@ pub(super) fn replace(
 ) -> Result<(), Unrun> {
     let (key, mut scratch) = (destination(command).ok_or(Malformed)?, store.scratch());
     copies::load(call.copies, &mut scratch, applying)?;
-    let result = match scratch.get(key).map(|value| Content::to_body(value.content)) {
+    let result = match scratch.get(key).map(|value| value.content) {
         None => store.collect(Kind::Set, |_| ()),
-        Some(Body::Items(collection)) => collection,
-        Some(Body::Text(_)) => return Err(Malformed.into()),
+        Some(Content::Items(items)) => items.to_collection(),
+        Some(Content::Text(_)) => return Err(Malformed.into()),
     };
     let Queued { spec, keyspace, .. } = *command;
     let mut keys = Keys { store, keyspace, applying, spec, budget, notes: None };

@@ -198,7 +198,7 @@ impl LongPiece {
                 _ = piece.run(locked, applying, &mut self.part);
             }
             (Ok(Step::Keep(batch, id, piece)), None) => {
-                piece.keep(batch, id, *version, &mut self.part)
+                piece.keep(batch, id, *version, &mut self.part);
             }
             _ => unreachable!("a piece runs under its locks, and partition 0 has none"),
         }

@@ -256,7 +256,7 @@ impl<'a> Spread<'a> {
         Some((*probe.heaviest.insert(heaviest), homes.into_keys().zip(found).collect()))
     }
 
-    /// Lets a partition run the command, if the `sources` of [`Self::weigh`] have all that it lacks.
+    /// Lets a partition run the command, if the `sources` of [`Self::weigh`] have what it lacks.
     fn run_if_small(
         &self,
         runner: PartitionId,

@@ -264,7 +264,7 @@ impl<'a> Items<'a> {
     }
 
     /// A collection of its own, which shares the pages of this one.
-    pub(in crate::store) fn to_collection(self) -> Collection {
+    pub(crate) fn to_collection(self) -> Collection {
         match self.form {
             Form::Packed(bytes) => Collection::from_packed(self.kind, bytes.to_vec()),
             Form::Large(large) => Collection::from_large(self.kind, large.clone()),

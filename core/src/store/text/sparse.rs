@@ -88,7 +88,7 @@ impl Store {
 
 impl<'a> Text<'a> {
     /// The blocks of a sparse string.
-    pub(in crate::store) fn sparse(self) -> Option<&'a Blocks> {
+    pub(crate) fn sparse(self) -> Option<&'a Blocks> {
         if let Self::Blocks(blocks) = self { blocks.is_sparse.then_some(blocks) } else { None }
     }
 }
