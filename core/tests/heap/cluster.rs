@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use driftless_core::budget::{Budget, Holder};
 use driftless_core::command::connection::Buffered;
-use driftless_core::config::EngineConfig;
+use driftless_core::config::{EngineConfig, Limits};
 use driftless_core::placement::{KeyspaceSet, Placement, Site};
 use driftless_core::resp::ArgsBuffer;
-use driftless_core::ring::{Member, Ring};
+use driftless_core::ring::{Level, Member, Ring, Settings};
 use driftless_core::rng::Seed;
 use driftless_core::{
     Admission, ClientId, ClusterId, DiskOp, Engine, EngineId, Instant, NodeId, Now, Outputs,
@@ -46,23 +46,60 @@ pub(crate) struct Cluster {
     pub(crate) most_unread: usize,
     /// The bytes that nodes have sent each other.
     pub(crate) traffic: usize,
+    /// The most bytes that one turn has allocated.
+    pub(crate) most_allocated: usize,
 }
 
 impl Cluster {
     /// One partition of each kind. Keyspace 1 is eventual.
     pub(crate) fn new() -> Self {
-        let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
-        let placement = Arc::new(Placement::first(&sites, 1, 3));
         let share = |budget: Budget, holder| budget.with_share(holder, SHARE / HOLDERS.len());
         let budget = HOLDERS.into_iter().fold(Budget::default(), share);
+        let limits = Limits { result_bytes: ITEM, ..Limits::default() };
+        let mut cluster = Self::with(1, &limits, budget, Ring::fixed);
+        cluster.run(2_000);
+        cluster
+    }
+
+    /// Four partitions of each kind and a coordinator, without a memory limit.
+    pub(crate) fn sharded() -> Self {
+        let limits = Limits { shares_entries: true, ..Limits::default() };
+        let mut cluster = Self::with(4, &limits, Budget::default(), |placement| {
+            let founders = placement.nodes().iter().copied().map(Member::new).collect();
+            Ring::found(placement, founders, Settings::default())
+        });
+        for place in 0..cluster.places() {
+            cluster
+                .give(place, |turn| turn.levels(&[1, 2, 3].map(|id| (NodeId(id), Level::SPOKEN))));
+        }
+        cluster.run(8_000);
+        cluster
+    }
+
+    fn with(
+        partitions: u32,
+        limits: &Limits,
+        budget: Budget,
+        ring: fn(&Placement) -> Ring,
+    ) -> Self {
+        let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
+        let placement = Arc::new(Placement::first(&sites, partitions, 3));
         let (engines, clients) = (Vec::new(), BTreeMap::new());
-        let mut cluster = Self { millis: 1, engines, clients, peak: 0, most_unread: 0, traffic: 0 };
+        let mut cluster = Self {
+            millis: 1,
+            engines,
+            clients,
+            peak: 0,
+            most_unread: 0,
+            traffic: 0,
+            most_allocated: 0,
+        };
         for place in 0..sites.len() * ENGINES {
             let (node, engine) = names_of(place);
             let mut config = EngineConfig::new(ClusterId(7), node);
             (config.engine, config.engines) = (engine, ENGINES as u8);
-            config.limits.result_bytes = ITEM;
-            let ring = Ring::fixed(&placement).with_eventual(KeyspaceSet(2));
+            config.limits = limits.clone();
+            let ring = ring(&placement).with_eventual(KeyspaceSet(2));
             let recovery = Recovery::new(config, &placement, Seed::from_number(place as u64), &[]);
             let recovery = recovery.with_ring(ring, Member::new(node)).with_budget(budget);
             let mut out = Outputs::default();
@@ -70,7 +107,6 @@ impl Cluster {
             cluster.engines.push((engine, VecDeque::new()));
             cluster.carry_out(place, out);
         }
-        cluster.run(2_000);
         cluster
     }
 
@@ -124,6 +160,7 @@ impl Cluster {
     fn turn(&mut self, place: usize) {
         let (now, mut out) = (self.now(), Outputs::default());
         let (engine, inputs) = &mut self.engines[place];
+        let region = stats_alloc::Region::new(crate::ALLOCATOR);
         let mut turn = engine.turn(now, &mut out);
         for input in take(inputs) {
             input(&mut turn);
@@ -147,6 +184,7 @@ impl Cluster {
             }
         }
         turn.finish();
+        self.most_allocated = self.most_allocated.max(region.change().bytes_allocated);
         (self.peak, self.most_unread) =
             (self.peak.max(crate::heap()), self.most_unread.max(unread));
         self.carry_out(place, out);

@@ -1,6 +1,7 @@
 //! Compares the books of engines with the real heap, under greedy clients.
 
 mod cluster;
+mod large;
 
 use std::alloc::System;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,6 +11,9 @@ use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+
+/// One test at a time measures the heap.
+static HEAP: Mutex<()> = Mutex::new(());
 
 /// The size of the key `large`, and of a reply with it.
 const VALUE: usize = 200_000;
@@ -41,7 +45,6 @@ fn heap() -> usize {
 
 /// A cluster with the key `large` in both kinds of keyspace. Tests take turns with the heap.
 fn start() -> (MutexGuard<'static, ()>, Cluster) {
-    static HEAP: Mutex<()> = Mutex::new(());
     let (turn, mut cluster) = (HEAP.lock().unwrap_or_else(PoisonError::into_inner), Cluster::new());
     let set = format!("SET large {}", "v".repeat(VALUE));
     cluster.connect((0, FAST), move |at| [&set, "SELECT 1", &set].get(at).map(|it| (*it).into()));

@@ -70,6 +70,37 @@ fn a_large_write_takes_many_turns_and_is_answered_after_the_last() {
 }
 
 #[test]
+fn a_large_write_runs_on_another_thread_and_others_wait_for_it() {
+    let mut three = start(1, 2, Limits { write_steps: 2, ..Limits::default() });
+    let at = outsider(&three);
+    three.work_takes = 3_000 * MS;
+    let members: Vec<String> = (0..100).map(|at| at.to_string()).collect();
+    assert_eq!(ask(&mut three, at, &format!("SADD k {}; INCR n; SCARD k", members.join(" "))), "");
+    assert_eq!(ask(&mut three, at, "GET n"), ":100 :1 :100 $1 1");
+}
+
+#[test]
+fn a_large_transaction_has_one_result_wherever_it_pauses() {
+    let pairs: Vec<String> = (0..100).map(|at| format!("{at} m{at}")).collect();
+    let transaction = format!(
+        "MULTI; INCR n; ZADD z {}; EXPIRE z 900; ZINCRBY z 0.5 m99; ZREMRANGEBYRANK z 0 29; \
+         INCR z; {}KEYS n; {}INCR n; EXEC",
+        pairs.join(" "),
+        "INCR n; ".repeat(30),
+        "ZRANGE z 0 -1; ".repeat(10),
+    );
+    let results = [1, 4, 1_000].map(|write_steps| {
+        let mut three =
+            start(1, 3, Limits { write_steps, result_bytes: 4096, ..Limits::default() });
+        let replies = ask(&mut three, 0, &transaction);
+        assert!(replies.contains("would have more than") && replies.ends_with(":32"), "{replies}");
+        assert_eq!(ask(&mut three, 1, "ZCARD z; ZSCORE z m99; PERSIST z"), ":70 $4 99.5 :1");
+        replies
+    });
+    assert!(results.iter().all(|replies| *replies == results[2]), "{results:?}");
+}
+
+#[test]
 fn a_scan_visits_all_eventual_partitions() {
     let mut three = start(4, 2, Limits::default());
     ask(&mut three, 0, "MSET a 1 b 2 c 3 d 4 e 5");

@@ -293,3 +293,24 @@ fn a_command_behind_many_bytes_is_not_repeated_early() {
         assert_eq!(forwards > 1, repeated, "{unsent} unsent bytes: sent {forwards} times");
     }
 }
+
+#[test]
+fn the_cached_replies_of_a_snapshot_are_sent_in_pieces() {
+    let mut three = Three::with_founders(3, 1, Limits { log_bytes: 4096, ..Limits::default() }, 3);
+    three.run(15_000 * MS);
+    let leader = leader(&three);
+    let (sender, away) = ((leader + 1) % 3, (leader + 2) % 3);
+    three.stop(away);
+    three.run(2_000 * MS);
+    assert_eq!(three.ask(leader, &["SET", "k", &"x".repeat(1 << 20)]), "+OK\r\n");
+    assert!(three.ask(sender, &["GETDEL", "k"]).len() > 1 << 20);
+    three.nodes[leader].sent.clear();
+    three.start(away);
+    three.run(1_000 * MS);
+    let view = three.nodes[away].engine.view(PartitionId(1)).expect("it has all partitions");
+    assert!(view.answer_bytes() > 1 << 20);
+    assert!(
+        three.nodes[away].events.iter().any(|it| matches!(it, Event::SnapshotInstalled { .. }))
+    );
+    assert!(most_sent(&three, leader) < 256 << 10, "{}", most_sent(&three, leader));
+}

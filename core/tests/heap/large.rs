@@ -1,0 +1,42 @@
+//! A turn allocates room for a large value at most once, however far the value travels.
+
+use std::sync::PoisonError;
+
+use crate::cluster::Cluster;
+use crate::{FAST, HEAP};
+
+const LARGE: usize = 6_000_000;
+
+/// Runs the commands of a new client, which must get as many bytes as `replies` has.
+fn run(cluster: &mut Cluster, place: usize, commands: &str, replies: &str) {
+    let lines: Vec<String> = commands.split("; ").map(String::from).collect();
+    let client = cluster.connect((place, FAST), move |at| lines.get(at).cloned());
+    cluster.most_allocated = 0;
+    cluster.run(4_000);
+    assert_eq!(cluster.clients[&client].received, replies.len(), "{commands}");
+}
+
+#[test]
+fn a_large_value_crosses_partitions_in_pieces() {
+    let _alone = HEAP.lock().unwrap_or_else(PoisonError::into_inner);
+    let cluster = &mut Cluster::sharded();
+    run(cluster, 0, &format!("SET a {}", "v".repeat(LARGE)), "+OK\r\n");
+    // These keys lie in all four partitions.
+    for commands in ["COPY a b; STRLEN b", "RENAMENX b c; STRLEN c", "RENAMENX c d; STRLEN d"] {
+        run(cluster, 0, commands, ":1\r\n:6000000\r\n");
+        assert!(cluster.most_allocated < 2 * LARGE, "{commands}: {}", cluster.most_allocated);
+    }
+}
+
+#[test]
+fn the_log_and_the_links_share_a_large_eventual_value() {
+    let _alone = HEAP.lock().unwrap_or_else(PoisonError::into_inner);
+    let cluster = &mut Cluster::sharded();
+    run(cluster, 0, &format!("SELECT 1; SET a {}", "v".repeat(LARGE)), "+OK\r\n+OK\r\n");
+    // Its record has the whole value again.
+    run(cluster, 0, "SELECT 1; APPEND a end", "+OK\r\n:6000003\r\n");
+    // The simulator gets a copy of each batch.
+    let copies = 1 + usize::from(cfg!(feature = "planted"));
+    assert!(cluster.most_allocated < (copies + 1) * LARGE, "{}", cluster.most_allocated);
+    run(cluster, 2, "SELECT 1; GETRANGE a 6000000 -1", "+OK\r\n$3\r\nend\r\n");
+}
