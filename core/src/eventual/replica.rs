@@ -6,6 +6,7 @@ mod merge;
 mod wait;
 mod write;
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -16,7 +17,7 @@ use crate::command::connection::{EventualFacts, EventualState};
 use crate::config::{EngineConfig, planted};
 use crate::context::{Context, Origin, Request, writes};
 use crate::crdt::{Crdt, Verified};
-use crate::dots::{Actor, Dot, Seen};
+use crate::dots::{Actor, Seen};
 use crate::event::Event;
 use crate::eventual::backlog::Backlog;
 use crate::eventual::eviction::{ACCESSES, Eviction};
@@ -196,35 +197,20 @@ impl EventualReplica {
     fn sequence(&self) -> u64 {
         self.crdt.seen().without_gap(self.crdt.actor())
     }
-
-    /// Publishes the writes since the last call.
-    fn close_batch(&mut self, context: &mut Context<'_>) {
-        let Self { id, crdt, log, peers, eviction, .. } = self;
-        crdt.close_batch(context.config.limits.chunk_bytes, &mut |batch| {
-            log.append_own(batch, context);
-            // Without its access, a new key would be the coldest one at the peers.
-            eviction.tell(*id, peers, context);
-            peers.send_batch(*id, batch, context);
-        });
-        if self.waiters.has_open() && !self.crdt.is_writing() {
-            let last = Dot { actor: self.crdt.actor(), sequence: self.sequence() };
-            self.waiters.close(self.log.last(), last);
-        }
-    }
 }
 
 /// Messages of other replicas.
 impl EventualReplica {
-    pub(super) fn on_batch(
+    pub(crate) fn on_batch(
         &mut self,
         from: NodeId,
-        batch: &[u8],
+        batch: Cow<'_, [u8]>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         if self.standing.is_leaving() {
             return Ok(());
         }
-        if let [ACCESSES, hashes @ ..] = batch {
+        if let [ACCESSES, hashes @ ..] = &*batch {
             return self.eviction.on_accesses(hashes, context);
         }
         if self.backlog.is_empty() && self.has_room(context.config) {
@@ -439,7 +425,7 @@ impl EventualReplica {
         while self.has_room(context.config)
             && let Some((from, batch)) = self.backlog.pop()
         {
-            if self.take_batch(from, &batch, context).is_err() {
+            if self.take_batch(from, batch.into(), context).is_err() {
                 context.counts.malformed += 1;
                 context.out.events.push(Event::PeerMalformed { from });
             }
@@ -467,7 +453,7 @@ impl EventualReplica {
         if !lags(&self.peers, &self.rounds, context) {
             self.hold = Hold::default();
         }
-        self.crdt.work(config.limits.write_steps);
+        self.work(context);
         self.resume_merge(context);
         if !self.snapshots.is_salvage() && !self.loan.is_out() {
             self.crdt.restore_floors(context.now.wall);
@@ -532,6 +518,10 @@ impl EventualReplica {
     /// When it needs a turn even if nothing arrives.
     pub(super) fn deadline(&self, context: &Context<'_>) -> Instant {
         let (now, config) = (context.now.mono, context.config);
+        if self.crdt.is_apart() {
+            // Snapshots and rounds may be due, but wait for the write.
+            return now.plus(Span(config.timing.resend_every.0 / 4));
+        }
         let has_room = self.has_room(config);
         let goes_on = self.crdt.has_work()
             || self.snapshots.has_work(self.id, context)

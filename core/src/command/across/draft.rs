@@ -9,7 +9,7 @@ use core::cell::Cell;
 use crate::bytes::{Malformed, Reader, patch_u32, put_short, put_u32};
 use crate::command::across::all_keys::{self, AllKeys};
 use crate::command::across::call::{Action, Call, Runner, Unrun};
-use crate::command::across::{TOO_LARGE, copies};
+use crate::command::across::{TOO_LARGE, copies, derived};
 use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::flush::{FLUSHALL, is_flush};
@@ -25,6 +25,7 @@ use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::resp::{ArgsBuffer, Reply};
 use crate::room::Drafted;
+use crate::rope::Bytes;
 use crate::store::{KeySet, Locks, Store, Version};
 use crate::time::WallTime;
 
@@ -67,7 +68,7 @@ pub(crate) struct Draft {
     version: Version,
     runner: Runner,
     /// The calls of the present round, the place of the next one, and the results so far.
-    calls: Vec<u8>,
+    calls: Bytes,
     next: usize,
     results: Vec<u8>,
     error: Option<&'static str>,
@@ -104,7 +105,7 @@ impl Draft {
             now,
             version,
             runner: Runner::new(version),
-            calls: Vec::new(),
+            calls: Bytes::new(),
             next: 0,
             results: Vec::new(),
             error: None,
@@ -118,9 +119,9 @@ impl Draft {
     }
 
     /// Takes the calls of the next round.
-    pub(crate) fn begin(&mut self, calls: Vec<u8>) {
+    pub(crate) fn begin(&mut self, calls: impl Into<Bytes>) {
         assert!(self.calls.is_empty(), "one round ends before the next begins");
-        self.calls = calls;
+        self.calls = calls.into();
         if self.read.1 > READ_BYTES {
             for (keyspace, name, has_existed) in core::mem::take(&mut self.read).0 {
                 let key = Key { keyspace, name: &name };
@@ -146,7 +147,7 @@ impl Draft {
         self.book(all);
         match done {
             Ok(()) => {
-                (self.calls, self.next) = (Vec::new(), 0);
+                (self.calls, self.next) = (Bytes::new(), 0);
                 self.keys.take_events();
                 self.results.shrink_to_fit();
                 Ran::Done(core::mem::take(&mut self.results))
@@ -186,6 +187,7 @@ impl Draft {
             self.error = Some(error);
         }
         self.keys.end_loan();
+        self.results.shrink_to_fit();
     }
 
     /// Updates its share in the bytes of all drafts of its engine.
@@ -253,11 +255,15 @@ impl Draft {
         let (room, start) = (self.limits.most.saturating_sub(used), results.len());
         let mut built = 0;
         match call.action {
-            Action::Run | Action::Try => {
+            Action::Run | Action::Try | Action::Replace => {
                 let reply = &mut Reply::new(results, call.proto).within(room);
                 let command = (call, &call.command(buffer)?);
                 built = self.run_command(command, (store, applying), reply)?;
                 built = if reply.is_spent() { room } else { built };
+            }
+            Action::Derive => {
+                let command = (call, &call.command(buffer)?);
+                derived::derive(command, (&self.keys, applying), room, results)?;
             }
             Action::Limit => {
                 self.limits.most = self.limits.most.min(Reader::new(call.words).u32()? as usize);
@@ -356,7 +362,7 @@ impl Draft {
     ) -> Result<(), Unrun> {
         match call.action {
             Action::Limit | Action::Texts => Ok(()),
-            Action::Run | Action::Try | Action::Formed => {
+            Action::Run | Action::Try | Action::Formed | Action::Derive | Action::Replace => {
                 let Queued { spec, keyspace, args } = call.command(buffer)?;
                 if spec.keys.is_empty() && !store.locks().is_some_and(|it| it.keys.covers_all()) {
                     return Err(Malformed.into());

@@ -1,5 +1,8 @@
 //! Merges the batches and pieces of other replicas, and logs them.
 
+use alloc::borrow::Cow;
+
+use crate::eventual::log::BatchBytes;
 use super::EventualReplica;
 use crate::bytes::Malformed;
 use crate::config::planted;
@@ -23,16 +26,17 @@ impl EventualReplica {
         self.close_batch(context);
         let target = (&mut self.crdt, receiving(&self.peers, &self.rounds, context));
         let entry = self.rounds.on_piece(comparison, piece, target, context)?;
-        self.log_merge(&entry, context);
+        self.log_merge(&BatchBytes::new(entry.into(), context), context);
         Ok(())
     }
 
     pub(super) fn take_batch(
         &mut self,
         from: NodeId,
-        batch: &[u8],
+        bytes: Cow<'_, [u8]>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
+let bytes = BatchBytes::new(bytes, context); let batch = bytes.as_ref();
         if context.peers.rooms.is_overfull() && batch_stores(batch)? {
             // R19: anti-entropy brings its removals, and its data once there is memory.
             return Ok(());
@@ -46,7 +50,7 @@ impl EventualReplica {
             compared,
             receiving(&self.peers, &self.rounds, context),
         )? {
-            self.log_merge(batch, context);
+            self.log_merge(&bytes, context);
             context.peers.rooms.note_stored(batch.len());
         }
         self.backlog.report(from, actor_of_batch(batch)?);
@@ -56,8 +60,8 @@ impl EventualReplica {
     /// Goes on with a batch or piece that waits for the removal of its orphans.
     pub(super) fn resume_merge(&mut self, context: &mut Context<'_>) {
         if let Some(entry) = self.crdt.resume_merge() {
-            self.log_merge(&entry, context);
             context.peers.rooms.note_stored(entry.len());
+            self.log_merge(&BatchBytes::new(entry.into(), context), context);
         }
     }
 
@@ -73,10 +77,10 @@ impl EventualReplica {
     }
 
     /// Logs the entry of a batch or piece, if any, between the writes that it has caused.
-    fn log_merge(&mut self, entry: &[u8], context: &mut Context<'_>) {
+    fn log_merge(&mut self, entry: &BatchBytes<'_>, context: &mut Context<'_>) {
         self.close_batch(context);
-        if !entry.is_empty() {
-            self.log.append(entry, context);
+        if !entry.as_ref().is_empty() {
+            self.log.append_batch(entry, context);
         }
         self.crdt.restore_floors(context.now.wall);
     }
