@@ -354,8 +354,12 @@ impl Turn<'_> {
             }
             Done::Draft { partition, number, draft } => {
                 if let Some(replica) = partitions.replica_mut(partition) {
-                    replica.on_draft_done(number, draft);
-                    partitions.touch(partition);
+                    replica.on_draft_done(number, draft, context);
+                }
+                for id in context.peers.rooms.long_drafts.end().into_iter().chain([partition]) {
+                    if partitions.replica(id).is_some() {
+                        partitions.touch(id);
+                    }
                 }
             }
             Done::Answer { ticket, bytes } => {

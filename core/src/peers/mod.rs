@@ -6,6 +6,7 @@
 
 mod contact;
 mod disks;
+mod drafts;
 mod rooms;
 
 use alloc::vec::Vec;

@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 
 use crate::config::Timing;
 use crate::ids::{NodeId, PartitionId};
+use crate::peers::drafts::LongDrafts;
 use crate::room::{Drafted, Lack, Occupancy, Resource};
 use crate::time::{Instant, Span};
 
@@ -20,6 +21,7 @@ pub(crate) struct Rooms {
     /// The partition whose quota has room for a result of the largest size, and until when.
     pub(crate) favoured: Option<(PartitionId, Instant)>,
     pub(crate) drafted: Drafted,
+    pub(crate) long_drafts: LongDrafts,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -41,6 +43,7 @@ impl Default for Rooms {
             storable: None,
             favoured: None,
             drafted: Drafted::default(),
+            long_drafts: LongDrafts::default(),
         }
     }
 }

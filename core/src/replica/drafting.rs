@@ -9,6 +9,7 @@ use crate::ids::PartitionId;
 use crate::message::Report;
 use crate::outputs::Work;
 use crate::replica::apart::LongCommands;
+use crate::room::Drafted;
 use crate::store::Store;
 use crate::time::Instant;
 
@@ -46,10 +47,6 @@ impl Drafting {
         matches!(self.last, Ran::Long)
     }
 
-    pub(super) fn is_apart(&self) -> bool {
-        matches!(self.draft, Place::Apart(_))
-    }
-
     /// Bytes of the results that it keeps for the coordinator.
     pub(super) fn result_bytes(&self) -> usize {
         if let Ran::Done(results) = &self.last { results.len() } else { 0 }
@@ -75,7 +72,8 @@ impl Drafting {
         let (Place::Here(draft), Ran::Long) = (&mut self.draft, &self.last) else { return };
         let steps = (context.config.limits.write_steps, &0.into());
         self.last = draft.run(store, &mut context.peers.rooms.drafted, steps);
-        if matches!(self.last, Ran::Long) {
+        let (others, room) = (&mut context.peers.rooms.long_drafts, context.sessions.room.share());
+        if matches!(self.last, Ran::Long) && others.admit(partition, draft.most(), room / 2) {
             draft.prepare(store);
             let number = long.begin(context);
             if let Place::Here(mut draft) =
@@ -90,8 +88,9 @@ impl Drafting {
     }
 
     /// Takes the draft back from another thread, unless it is of other locks.
-    pub(super) fn take_back(&mut self, number: u64, draft: Box<Draft>) {
+    pub(super) fn take_back(&mut self, number: u64, mut draft: Box<Draft>, all: &mut Drafted) {
         if matches!(self.draft, Place::Apart(own) if own == number) {
+            draft.book(all);
             self.draft = Place::Here(draft);
         }
     }

@@ -328,7 +328,7 @@ pub(super) fn serve(replica: &mut Replica, context: &mut Context<'_>) {
     own.is_active = own.locked.is_some() || own.round.is_some() || own.has_fewer_locks;
 }
 
-/// Runs a round whose locks are applied. It stays while another thread has the draft.
+/// Runs a round whose locks are applied. It stays while the draft needs another thread.
 fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
     let (store, limits) = (&replica.store, replica.draft_limits(context));
     let Participant { locked: Some(locked), round: Some(round), .. } = &mut replica.participant
@@ -344,7 +344,7 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
     let calls = core::mem::take(&mut round.calls);
     drafting.begin(number, &calls);
     drafting.run((replica.id, store), &mut replica.long_commands, context);
-    if !drafting.is_apart() {
+    if !drafting.is_running() {
         asker.tell(drafting.report(number, store, context), context);
         replica.participant.round = None;
     }
@@ -359,9 +359,9 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
 
 impl Replica {
     /// Another thread has run calls of a draft.
-    pub(crate) fn on_draft_done(&mut self, number: u64, draft: Box<Draft>) {
+    pub(crate) fn on_draft_done(&mut self, number: u64, draft: Box<Draft>, context: &mut Context<'_>) {
         if let Some(Locked { drafting: Some(drafting), .. }) = &mut self.participant.locked {
-            drafting.take_back(number, draft);
+            drafting.take_back(number, draft, &mut context.peers.rooms.drafted);
         }
     }
 

@@ -116,6 +116,11 @@ impl Draft {
         }
     }
 
+    /// The bytes that all drafts of its batch may return or build.
+    pub(crate) fn most(&self) -> usize {
+        self.limits.most
+    }
+
     /// Takes the calls of the next round.
     pub(crate) fn begin(&mut self, calls: Vec<u8>) {
         assert!(self.calls.is_empty(), "one round ends before the next begins");
@@ -174,7 +179,7 @@ impl Draft {
     }
 
     /// Updates its share in the bytes of all drafts of its engine.
-    fn book(&mut self, all: &mut Drafted) {
+    pub(crate) fn book(&mut self, all: &mut Drafted) {
         let Drafted { batch, returned, stored } = self.booked;
         let [returned, stored] = [(all.returned, returned), (all.stored, stored)]
             .map(|(sum, own)| if all.batch == batch { sum.saturating_sub(own) } else { 0 });
