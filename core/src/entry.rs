@@ -168,18 +168,6 @@ pub(crate) fn take_operation<'a>(
     Ok(Some(Operation { forwarded, bytes: reader.bytes()? }))
 }
 
-/// The length that the first parts of a batch will have once their last operation is whole.
-pub(crate) fn announced_len(parts: &[u8]) -> usize {
-    let mut reader = Reader::new(parts);
-    while let Ok(length) = take_forwarded(&mut reader).and_then(|_| reader.u32()) {
-        let end = parts.len() - reader.len() + length as usize;
-        if reader.take(length as usize).is_err() {
-            return end;
-        }
-    }
-    parts.len()
-}
-
 #[inline(always)]
 fn take_forwarded(reader: &mut Reader<'_>) -> Result<Option<Forwarded>, Malformed> {
     match reader.u8()? {

@@ -247,11 +247,11 @@ impl Context<'_> {
     #[inline]
     pub(crate) fn may_forward(&self, node: NodeId, bytes: usize, is_first: bool) -> bool {
         let room = &self.sessions.room;
-        let unsent = self.peers.unsent(node) + self.lines.unsent(node) + self.out.sends.len(node.0);
-        unsent < self.config.limits.snapshot_bytes
+        let held = self.peers.unsent(node) + self.lines.held(node) + self.out.sends.len(node.0);
+        held < self.config.limits.snapshot_bytes
             || !room.is_limited()
             || (is_first && bytes <= room.small())
-            || unsent < self.peer_bytes() / if is_first { 1 } else { 2 }
+            || held < self.peer_bytes() / if is_first { 1 } else { 2 }
     }
 
     /// The share of the messages to and from all nodes.

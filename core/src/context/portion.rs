@@ -30,6 +30,8 @@ pub(crate) struct Portion {
     pub(crate) open_log: usize,
     /// Bytes of entries that a leader keeps for slow followers.
     pub(crate) kept_log: usize,
+    /// Bytes of the empty buffer that a leader keeps for its next entry.
+    pub(crate) spare_buffer: usize,
     /// Whether leaders may keep entries that no follower needs.
     pub(crate) keeps_spare_log: bool,
     /// Whether snapshots on their way in have used up the memory.
@@ -42,6 +44,7 @@ impl Default for Portion {
             replicas: 1,
             open_log: usize::MAX,
             kept_log: usize::MAX,
+            spare_buffer: usize::MAX,
             keeps_spare_log: true,
             lacks_snapshot_room: false,
         }

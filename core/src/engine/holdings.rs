@@ -69,6 +69,7 @@ impl Holdings {
             replicas,
             open_log: fair.max(free_log / 2),
             kept_log: if free_log == 0 && room.lacks_headroom() { fair } else { usize::MAX },
+            spare_buffer: fair / 4,
             keeps_spare_log: free_log > self.sum.log,
             lacks_snapshot_room: borrowed as u64 > free,
         }

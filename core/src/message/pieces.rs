@@ -118,9 +118,17 @@ impl Lines {
         line.map_or(0, |line| line.unsent - line.commands)
     }
 
-    /// The same for each node.
+    /// For each node, the memory of these frames. A frame is freed only after its last piece.
     pub(crate) fn answers(&self) -> impl Iterator<Item = usize> {
-        self.by_node.iter().map(|line| line.unsent - line.commands)
+        self.by_node.iter().map(|line| {
+            let is_answer = matches!(line.frames.front(), Some((_, false)));
+            line.unsent - line.commands + if is_answer { line.sent } else { 0 }
+        })
+    }
+
+    /// The memory of all frames for a node.
+    pub(crate) fn held(&self, node: NodeId) -> usize {
+        self.by_node.get(node.0 as usize).map_or(0, |line| line.unsent + line.sent)
     }
 
     /// Whether anything waits to be sent.

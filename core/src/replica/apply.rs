@@ -13,6 +13,7 @@ use crate::entry::{self, Entry, Forwarded, Kind, Operation};
 use crate::extra::AppliedFlush;
 use crate::ids::{Index, Term};
 use crate::message::Fate;
+use crate::raft::Log;
 use crate::replica::changes::version_of;
 use crate::replica::forwarding::{LARGE_ANSWER, Outbox, Verdict};
 use crate::replica::large_replies::{Receivers, Twin};
@@ -34,9 +35,11 @@ pub(super) struct Place {
 pub(super) struct Applying {
     /// Where to continue in the next entry, if a part of it is applied.
     place: Option<Place>,
-    /// The operations of the entry that is applied now, or of a large batch whose last part is not
-    /// applied yet.
+    /// The operations of the entry that is applied now, or of all entries of its batch.
     parts: Vec<u8>,
+    /// Within a batch of several entries: the first of them that `parts` lacks. They stay in the
+    /// log until the last one is committed, so that their copy is short-lived.
+    uncopied: Option<Index>,
     /// The entry before the one that is applied now, or before its first part, and its stamp.
     before: (Index, Stamp),
     /// The usual bytes of the latest operations.
@@ -63,9 +66,39 @@ impl Applying {
         if self.parts.is_empty() { 0 } else { self.parts.capacity() }
     }
 
-    /// Forgets the parts of a batch that a snapshot has replaced.
+    /// The bytes of the batch in parts that is not applied yet, and of the log behind it.
+    #[inline]
+    pub(super) fn open_bytes(&self, log: &Log) -> u64 {
+        self.uncopied.map_or(0, |_| log.bytes_after(self.before.0))
+    }
+
+    /// Forgets the parts of a batch.
     pub(super) fn drop_parts(&mut self) {
         self.parts.clear();
+        self.uncopied = None;
+    }
+
+    /// Copies the next part of the batch that ends at `last`. Returns its length, if one was left.
+    #[cold]
+    fn copy_part(&mut self, last: Index, log: &Log, pool: &mut BufferPool) -> Option<usize> {
+        let next = self.uncopied.filter(|next| *next < last)?;
+        if self.parts.is_empty() {
+            self.parts = pool.take((log.position(last) - log.position(next.previous())) as usize);
+        }
+        let (_, part) = log.entry(next).expect("a log holds the parts of an unsettled batch");
+        self.parts.extend_from_slice(&part[entry::HEADER..]);
+        self.uncopied = Some(next.next());
+        Some(part.len())
+    }
+
+    /// An entry begins, behind the one `before`.
+    #[inline]
+    fn begin(&mut self, kind: Kind, before: (Index, Stamp)) {
+        // Without its last part, an earlier batch has no effect: its leader was replaced.
+        if self.uncopied.is_none() || !matches!(kind, Kind::Part | Kind::Rest) {
+            self.before = before;
+            self.uncopied = (kind == Kind::Part).then(|| before.0.next());
+        }
     }
 }
 
@@ -78,22 +111,20 @@ impl Replica {
             let index = self.applied.next();
             let (term, bytes) = self.raft.log.entry(index).expect("what is not applied is held");
             let Entry { kind, stamp, body, .. } = entry::decode(bytes).expect(READABLE);
+            if kind == Kind::Rest
+                && let Some(copied) = self.applying.copy_part(index, &self.raft.log, context.pool)
+            {
+                context.visited.update(|visited| visited + command::items_for(copied));
+                continue;
+            }
             let place = self.applying.place.take();
             if place.is_none() {
-                // Without its last part, an earlier batch has no effect: its leader was replaced.
-                if !matches!(kind, Kind::Part | Kind::Rest) {
-                    self.applying.parts.clear();
+                self.applying.begin(kind, (self.applied, self.applied_stamp));
+                if kind == Kind::Rest {
+                    context.visited.update(|visited| visited + command::items_for(body.len()));
                 }
-                if self.applying.parts.is_empty() {
-                    self.applying.before = (self.applied, self.applied_stamp);
-                }
-                let is_copied = kind == Kind::Batch && self.raft.log.shared(index).is_none();
-                if is_copied || matches!(kind, Kind::Part | Kind::Rest) {
-                    add_operations(&mut self.applying.parts, kind, body, context.pool);
-                }
-                if matches!(kind, Kind::Part | Kind::Rest) {
-                    let copied = command::items_for(body.len());
-                    context.visited.set(context.visited.get() + copied);
+                if kind == Kind::Rest || kind == Kind::Batch && self.raft.log.shared(index).is_none() {
+                    self.applying.parts.extend_from_slice(body);
                 }
                 assert!(
                     stamp >= self.applied_stamp || planted!(StampGoesBack, context.config.bug),
@@ -122,7 +153,7 @@ impl Replica {
                 self.scrub.note_change(index);
             }
             if kind != Kind::Part {
-                self.applying.parts.clear();
+                self.applying.drop_parts();
                 if self.applying.parts.capacity() > PARTS_KEPT {
                     context.pool.offer(&mut core::mem::take(&mut self.applying.parts));
                 }
@@ -151,7 +182,7 @@ impl Replica {
     /// The last entry with a complete effect, and its stamp. Parts of a large batch have no effect
     /// before the last part.
     pub(super) fn settled(&self) -> (Index, Stamp) {
-        let whole = self.applying.parts.is_empty() && !self.is_within_entry();
+        let whole = self.applying.uncopied.is_none() && !self.is_within_entry();
         if whole { (self.applied, self.applied_stamp) } else { self.applying.before }
     }
 
@@ -487,20 +518,6 @@ fn reply_for<'a>(
     }
 }
 
-/// Appends the operations of an entry to those of the parts before it.
-fn add_operations(parts: &mut Vec<u8>, kind: Kind, body: &[u8], pool: &mut BufferPool) {
-    let needed = parts.len() + body.len();
-    if kind == Kind::Part && needed > parts.capacity() {
-        // Each step copies the buffer, and a limit of the process counts its unused room too.
-        let announced = entry::announced_len(if parts.is_empty() { body } else { parts });
-        let room = announced.min(MOST_ANNOUNCED).max(needed + needed / 2) + 2 * body.len();
-        let mut smaller = core::mem::replace(parts, pool.take(room));
-        parts.append(&mut smaller);
-        pool.offer(&mut smaller);
-    }
-    parts.extend_from_slice(body);
-}
-
 /// Whether a forwarded operation is applied: only the first time.
 #[inline]
 fn is_applied(verdict: Verdict, operation: &[u8], bug: Bug) -> bool {
@@ -534,7 +551,5 @@ const NOBODY: Waiter = Waiter {
 const ITEM_BYTES: usize = 8;
 /// Bytes that the buffer for operations may keep.
 const PARTS_KEPT: usize = 64 << 10;
-/// It grows to the length that an operation announces, but at most this far at once.
-const MOST_ANNOUNCED: usize = 128 << 20;
 
 const READABLE: &str = "entries are read before they enter the log";

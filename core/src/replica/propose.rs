@@ -7,6 +7,7 @@ use core::hint::cold_path;
 
 use crate::command::{self, Spec, WATCH};
 use crate::config::{Bug, EngineConfig, Flaw, Size, planted};
+use crate::context::portion::Portion;
 use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Forwarded, Kind};
 use crate::event::{Event, MoveStep};
@@ -108,9 +109,9 @@ impl Batch {
     }
 
     /// Empties it, and frees memory that only a large batch needs.
-    fn clear(&mut self) {
+    fn clear(&mut self, portion: &Portion) {
         self.entry.clear();
-        self.entry.shrink_to(KEPT);
+        self.entry.shrink_to(KEPT.min(portion.spare_buffer));
         (self.cut, self.awaited, self.synced) = (None, false, false);
     }
 
@@ -507,7 +508,7 @@ impl Replica {
             for (origin, ..) in core::mem::take(&mut self.batch.waiters) {
                 recall::overwritten(self, origin, context);
             }
-            self.batch.clear();
+            self.batch.clear(&self.memory.portion);
             return;
         }
         let stamp = self.next_stamp(context);
@@ -526,7 +527,7 @@ impl Replica {
             self.waiters.push_back(Waiter { index, term, origin, proto, local });
             self.has_local_writes |= local;
         }
-        self.batch.clear();
+        self.batch.clear(&self.memory.portion);
     }
 }
 

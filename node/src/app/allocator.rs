@@ -91,14 +91,15 @@ pub(super) fn serve() -> io::Result<()> {
         return fast::return_freed();
     }
     driftless::usage::describe_allocator(|| Some(IN_USE.load(Relaxed)));
-    // All threads share one heap, which reuses its pages without faults. Only the buffers of very
-    // large values are mapped apart, because they would leave large gaps there.
+    // All threads share one heap, which reuses its pages without faults. But its gaps count towards
+    // the limit. So large buffers are mapped apart, and in a small process log entries too.
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    if limit().is_some() {
+    if let Some(limit) = limit() {
+        let apart = if limit < 2 << 30 { 128 << 10 } else { 4 << 20 };
         for (option, value) in [
             (libc::M_ARENA_MAX, 1),
-            (libc::M_MMAP_THRESHOLD, 4 << 20),
-            (libc::M_TRIM_THRESHOLD, 64 << 20),
+            (libc::M_MMAP_THRESHOLD, apart),
+            (libc::M_TRIM_THRESHOLD, 16 * apart),
         ] {
             // SAFETY: the values are valid, and no other thread runs.
             unsafe { libc::mallopt(option, value) };
