@@ -5,6 +5,7 @@
 #![expect(clippy::unnecessary_wraps, reason = "the functions of commands have one type")]
 
 pub mod access;
+mod accessed;
 mod across;
 mod audience;
 mod bitmaps;
@@ -74,6 +75,8 @@ mod transaction;
 mod users;
 mod uses;
 
+pub(crate) use accessed::{access_hash, accessed_by, counts_as_access};
+pub(crate) use across::accessed_by_calls;
 pub(crate) use across::{
     Batch, BatchLimits, Draft, DraftLimits, Execution, Host, LOCKED, LongPiece, Next, Pass, Piece,
     Ran, ReadAcross, Site, Step, TOO_LARGE, UNAVAILABLE, each_command, may_cross, meets_locks,

@@ -337,16 +337,27 @@ pub(super) fn formed_keys(
     mut most: usize,
 ) -> Option<BTreeSet<Vec<u8>>> {
     let mut names = BTreeSet::new();
-    let Some(Value { content: Content::Items(items), .. }) = source else { return Some(names) };
-    let member = |item| if items.kind() == Kind::SortedSet { score_of(item).1 } else { item };
-    for (_, pattern) in patterns(spec, args) {
-        for (name, _) in items.iter().filter_map(|item| form(pattern, member(item))) {
-            most = most.checked_sub(name.len() + ELEMENT_BYTES)?;
-            names.insert(name);
-        }
+    for name in formed_names(spec, args, || source) {
+        most = most.checked_sub(name.len() + ELEMENT_BYTES)?;
+        names.insert(name);
     }
     names.remove(args.at(1));
     Some(names)
+}
+
+/// The same names one by one, with repeats. Only a command with patterns asks for its `source`.
+pub(super) fn formed_names<'s>(
+    spec: &Spec,
+    args: &Args<'_>,
+    source: impl Fn() -> Option<Value<'s>>,
+) -> impl Iterator<Item = Vec<u8>> {
+    let of_pattern = move |(_, pattern)| {
+        let Content::Items(items) = source()?.content else { return None };
+        let has_scores = items.kind() == Kind::SortedSet;
+        let members = items.iter().map(move |it| if has_scores { score_of(it).1 } else { it });
+        Some(members.filter_map(move |member| Some(form(pattern, member)?.0)))
+    };
+    patterns(spec, args).into_iter().filter_map(of_pattern).flatten()
 }
 
 fn has_star(pattern: &[u8]) -> bool {

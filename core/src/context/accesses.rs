@@ -7,8 +7,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
-
+use crate::command::access_hash;
 use crate::ids::Key;
 use crate::rng::Chance;
 use crate::time::{Instant, Span};
@@ -86,13 +85,8 @@ impl Accesses {
         }
     }
 
-    /// A key is used now.
-    pub(crate) fn note(&mut self, key: Key<'_>, now: Instant, chance: &mut Chance) {
-        self.note_hash(self.hash_of(key), now, chance);
-    }
-
-    /// The same for the key with this [`Self::hash_of`].
-    pub(crate) fn note_hash(&mut self, hash: u32, now: Instant, chance: &mut Chance) {
+    /// The key with this [`access_hash`] is used now.
+    pub(crate) fn note(&mut self, hash: u32, now: Instant, chance: &mut Chance) {
         let ((at, tag), tick) = (self.place_of(hash), self.tick(now));
         let (bucket, by_frequency) = (&mut self.buckets[at], self.by_frequency);
         let (cell, count) = if let Some(cell) = bucket.iter_mut().find(|cell| cell.holds(tag)) {
@@ -126,9 +120,8 @@ impl Accesses {
         }
     }
 
-    /// All that the table needs of a key. It is the same on each node.
     pub(crate) fn hash_of(&self, key: Key<'_>) -> u32 {
-        xxh3_64_with_seed(key.name, !self.secret ^ u64::from(key.keyspace.0)) as u32
+        access_hash(key, self.secret)
     }
 
     /// The bucket and the tag of a key.
@@ -190,7 +183,7 @@ mod tests {
         let chance = &mut Chance::new(Seed::from_number(1), 0);
         for number in 1..=1_000_u64 {
             accesses.reserve(8 * number);
-            accesses.note(key(&number.to_le_bytes()), second(number), chance);
+            accesses.note(access_hash(key(&number.to_le_bytes()), 7), second(number), chance);
         }
         for number in 1..=1_000_u64 {
             let idle = accesses.heat(key(&number.to_le_bytes()), second(1_000)).idle;
@@ -203,8 +196,8 @@ mod tests {
     fn the_counter_rises_by_the_logarithm_and_falls_by_the_minute() {
         let mut accesses = Accesses { by_frequency: true, ..Accesses::new(7, second(0)) };
         let chance = &mut Chance::new(Seed::from_number(1), 0);
-        accesses.note(key(b"rare"), second(0), chance);
-        (0..1_000).for_each(|_| accesses.note(key(b"hot"), second(0), chance));
+        accesses.note(access_hash(key(b"rare"), 7), second(0), chance);
+        (0..1_000).for_each(|_| accesses.note(access_hash(key(b"hot"), 7), second(0), chance));
         let frequency = |name, at| accesses.heat(key(name), second(at)).frequency;
         assert!((14..=24).contains(&frequency(b"hot", 0)), "Redis has about 18");
         assert_eq!([0, 120, 600].map(|at| frequency(b"rare", at)), [5, 3, 0]);

@@ -8,11 +8,11 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::command::{self, Queued, Spec};
+use crate::bytes::Malformed;
 use crate::config::{Flaw, planted};
 use crate::context::accesses::Accesses;
-use crate::context::{Context, Request};
-use crate::ids::{KEYSPACES, Key, Keyspace};
+use crate::context::Context;
+use crate::ids::{KEYSPACES, Keyspace};
 use crate::room::{Occupancy, Policy};
 use crate::store::{Candidate, Store};
 use crate::time::{Instant, Span, WallTime};
@@ -97,6 +97,17 @@ impl Victims {
         let accesses = self.accesses.get_or_insert_with(new);
         accesses.by_frequency = policy.is_lfu();
         accesses.reserve(count(store, Policy::AllKeysRandom));
+    }
+
+    /// Takes the accesses that another replica has served: a hash of four bytes for each.
+    pub(crate) fn hear(&mut self, hashes: &[u8], context: &mut Context<'_>) -> Result<(), Malformed> {
+        let (hashes, []) = hashes.as_chunks() else { return Err(Malformed) };
+        if let Some(accesses) = &mut self.accesses {
+            for hash in hashes {
+                accesses.note(u32::from_le_bytes(*hash), context.now.mono, context.chance);
+            }
+        }
+        Ok(())
     }
 
     /// The keys of a store that go for the excess of a node. There may be none this time.
@@ -209,22 +220,6 @@ pub(crate) fn evictable(store: &Store, policy: Policy) -> u64 {
 /// goes half the way.
 pub(crate) fn demanded(store: &Store, room: &Occupancy) -> u64 {
     share(room.excess().div_ceil(2), evictable(store, room.policy), room.used.evictable)
-}
-
-/// Visits the keys that a command or a transaction makes warmer.
-pub(crate) fn each_access(request: &Request<'_>, mut visit: impl FnMut(Key<'_>)) {
-    request.command().each_within(|Queued { spec, keyspace, args }| {
-        if counts_as_access(spec) {
-            command::keys_of(spec, args, *keyspace).for_each(&mut visit);
-        }
-    });
-}
-
-/// Whether a command makes its keys warmer. As in Redis, questions about a key do not.
-fn counts_as_access(spec: &Spec) -> bool {
-    const QUESTIONS: [&str; 8] =
-        ["del", "exists", "expiretime", "pexpiretime", "pttl", "ttl", "type", "unlink"];
-    !spec.name.contains('|') && spec.name != "watch" && !QUESTIONS.contains(&spec.name)
 }
 
 /// The keys that a policy may evict.

@@ -252,6 +252,9 @@ impl Turn<'_> {
             Message::PauseReplies(on) => context.hear_pause(Way::Node(from), on),
             Message::Crowded(bar) => clients.memory.evicted += crowding::hear(bar, context),
             Message::Withdrawn(id, reads) => departed::withdraw(from, id, reads, context),
+            Message::Accesses(id, hashes) => {
+                partitions.replica_mut(id).map_or(Ok(()), |it| it.on_accesses(hashes, context))?;
+            }
             Message::AskLeads => leads::list(from, partitions, context),
             Message::Leads { life, pairs } => {
                 heartbeats.leads.answered(from);

@@ -8,6 +8,7 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, put_u32};
+use crate::command::accessed_by;
 use crate::config::Flaw;
 use crate::context::victims::{self, Round, Victims};
 use crate::context::{Context, Request};
@@ -68,10 +69,10 @@ impl Eviction {
     #[inline]
     pub(super) fn note(&mut self, request: &Request<'_>, crdt: &Crdt, context: &mut Context<'_>) {
         let Some(accesses) = &mut self.victims.accesses else { return };
-        victims::each_access(request, |key| {
+        accessed_by(&request.command(), crdt.view(), &mut |key| {
             if crdt.view().get(key).is_some() {
                 let hash = accesses.hash_of(key);
-                accesses.note_hash(hash, context.now.mono, context.chance);
+                accesses.note(hash, context.now.mono, context.chance);
                 put_u32(&mut self.untold, hash);
             }
         });
@@ -98,12 +99,6 @@ impl Eviction {
         hashes: &[u8],
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        let (hashes, []) = hashes.as_chunks() else { return Err(Malformed) };
-        if let Some(accesses) = &mut self.victims.accesses {
-            for hash in hashes {
-                accesses.note_hash(u32::from_le_bytes(*hash), context.now.mono, context.chance);
-            }
-        }
-        Ok(())
+        self.victims.hear(hashes, context)
     }
 }

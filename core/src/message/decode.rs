@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{
-    ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS, ASK_RING,
+ACCESSES,     ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS, ASK_RING,
     ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, Agreed, Answer, AppendEntries, AppendRefused,
     AppendReply, AudienceReport, BLANK, CROWDED, DEPARTED, DIGEST, EVENTUAL, EventPlace, FORWARD,
     Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff, Heartbeat,
@@ -87,6 +87,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         PAUSE_REPLIES => Message::PauseReplies(flag(reader.u8()?)?),
         CROWDED => Message::Crowded(reader.u64()?),
         WITHDRAWN => Message::Withdrawn(PartitionId(reader.u32()?), reader.take(reader.len())?),
+        ACCESSES => Message::Accesses(PartitionId(reader.u32()?), reader.take(reader.len())?),
         DEPARTED => Message::Departed(reader.u32()?),
         ASK_USERS => Message::AskUsers,
         STORED_USERS => Message::StoredUsers(reader.bytes()?),

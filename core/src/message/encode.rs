@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{
-    ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS, ASK_RING,
+ACCESSES,     ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS, ASK_RING,
     ASK_SUBSCRIBERS, ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK,
     CROWDED, DEPARTED, DIGEST, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT,
     Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot,
@@ -131,6 +131,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::PauseReplies(is_on) => put_fields(buffer, PAUSE_REPLIES, &[(*is_on).into()], &[]),
         Message::Crowded(bar) => put_fields(buffer, CROWDED, &bar.to_le_bytes(), &[]),
         Message::Withdrawn(id, reads) => put_fields(buffer, WITHDRAWN, &id.0.to_le_bytes(), reads),
+        Message::Accesses(id, hashes) => put_fields(buffer, ACCESSES, &id.0.to_le_bytes(), hashes),
         Message::Departed(number) => put_fields(buffer, DEPARTED, &number.to_le_bytes(), &[]),
         Message::AskUsers => begin(buffer, ASK_USERS),
         Message::StoredUsers(bytes) => put_opaque(buffer, STORED_USERS, bytes),

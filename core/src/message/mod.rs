@@ -80,6 +80,8 @@ pub(crate) enum Message<'a> {
     Crowded(u64),
     /// Nobody waits for these forwarded reads any more. Each id has eight bytes.
     Withdrawn(PartitionId, &'a [u8]),
+    /// For LRU and LFU: the keys that were read at a follower. Each hash has four bytes.
+    Accesses(PartitionId, &'a [u8]),
     /// Between engines: the client with this generation has left open reads behind.
     Departed(u32),
     /// The copy of the users on the sender's disk. No leader has confirmed it lately.
@@ -535,6 +537,7 @@ const ROOM: u8 = 34;
 const MEMO: u8 = 35;
 const PAUSE_REPLIES: u8 = 36;
 const WITHDRAWN: u8 = 37;
+const ACCESSES: u8 = 44;
 const DEPARTED: u8 = 38;
 const CROWDED: u8 = 39;
 const NUMBERED_ROOM: u8 = 40;

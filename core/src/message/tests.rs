@@ -71,6 +71,7 @@ fn messages_between_engines_come_back() {
     check(&Message::AskUsers);
     check(&Message::Departed(7));
     check(&Message::Withdrawn(PartitionId(1), b"12345678"));
+    check(&Message::Accesses(PartitionId(1), b"1234"));
     check(&Message::PauseReplies(true));
     check(&Message::Crowded(70_000));
     check(&Message::Leads { life: Life(1), pairs: b"123456789012" });

@@ -3,30 +3,39 @@
 //!
 //! **Invariant: only an operation of the log evicts, and only the versions that it names.** So
 //! replicas stay equal, and a key that was written after the choice stays.
+//!
+//! Only the leader has a table of accesses. Followers send it those that they serve.
 
 use alloc::vec::Vec;
 
+use crate::bytes::{Malformed, put_u32};
 use crate::command::{self, CommandId};
 use crate::config::{Flaw, planted};
 use crate::context::victims::{self, Round, Victims};
 use crate::context::{Context, Request};
 use crate::ids::{Index, Key, NodeId};
+use crate::message::{self, Message};
 use crate::replica::Replica;
 use crate::replica::changes::version_of;
 use crate::resp::Reply;
 use crate::ring::Level;
 use crate::room::Occupancy;
-use crate::store::Candidate;
+use crate::store::{Candidate, Store};
 use crate::time::Instant;
 
 const IDLETIME: CommandId = CommandId::named("object|idletime");
 const FREQ: CommandId = CommandId::named("object|freq");
 
-/// What a leader keeps for eviction.
+/// A follower sends its accesses with each measurement, or once they have this many bytes.
+const MOST_UNTOLD: usize = 4 << 10;
+
+/// What a replica keeps for eviction.
 #[derive(Debug, Default)]
 pub(super) struct Eviction {
     victims: Victims,
     round: Round,
+    /// At a follower under LRU or LFU: the hashes of the accesses that its leader lacks.
+    untold: Option<Vec<u8>>,
     /// The last entry that evicts.
     last: Index,
     /// The report that has caused that entry.
@@ -57,7 +66,16 @@ impl Eviction {
 
     #[inline]
     pub(super) fn tracks_accesses(&self) -> bool {
-        self.victims.accesses.is_some()
+        self.victims.accesses.is_some() || self.untold.is_some()
+    }
+
+    /// The key with this hash is used now. Every access ends here.
+    fn note(&mut self, hash: u32, context: &mut Context<'_>) {
+        if let Some(accesses) = &mut self.victims.accesses {
+            accesses.note(hash, context.now.mono, context.chance);
+        } else if let Some(untold) = &mut self.untold {
+            put_u32(untold, hash);
+        }
     }
 
     /// Whether the last operation has met only a part of the demand of this node.
@@ -68,8 +86,10 @@ impl Eviction {
 
 impl Replica {
     /// Follows the policies of the nodes with a replica. Returns the largest of their demands.
-    pub(crate) fn eviction_demand(&mut self, context: &Context<'_>) -> Option<Demand> {
-        let leads = self.raft.leads();
+    pub(crate) fn eviction_demand(&mut self, context: &mut Context<'_>) -> Option<Demand> {
+        self.tell_accesses(context);
+        let (leads, context) = (self.raft.leads(), &*context);
+        self.eviction.untold = (!leads && self.leader_wants_accesses(context)).then(Vec::new);
         if !(leads || planted!(ReplicaEvictsAlone, context.config.bug))
             || !context.partitioning.has(self.id)
         {
@@ -176,25 +196,85 @@ impl Replica {
     /// Notes that a command uses its keys.
     #[cold]
     pub(super) fn note_accesses(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
-        let Some(accesses) = &mut self.eviction.victims.accesses else { return };
-        victims::each_access(request, |key| accesses.note(key, context.now.mono, context.chance));
+        self.note_keys(context, |store, note| command::accessed_by(&request.command(), store, note));
     }
 
-    /// A read has found a key. The functions of OBJECT IDLETIME and FREQ know only the store, so
-    /// their `answer` is replaced here.
+    /// The same for calls of a transaction across partitions.
+    pub(crate) fn note_calls(&mut self, calls: &[u8], context: &mut Context<'_>) {
+        self.note_keys(context, |store, note| command::accessed_by_calls(calls, store, note));
+    }
+
+    /// Tells the scripts that begin next whether to list the keys that they use.
+    pub(super) fn ask_for_accesses(&self, context: &mut Context<'_>) {
+        let calls = &mut context.interpreter.calls;
+        let is_wanted = self.eviction.tracks_accesses() && !calls.is_muted;
+        calls.access_secret = is_wanted.then_some(context.config.secret);
+    }
+
+    /// Notes these keys, for the scripts that have just ended.
+    pub(super) fn note_scripts(&mut self, context: &mut Context<'_>) {
+        for hash in core::mem::take(&mut context.interpreter.calls.accesses) {
+            self.eviction.note(hash, context);
+        }
+    }
+
+    fn note_keys(
+        &mut self,
+        context: &mut Context<'_>,
+        list: impl FnOnce(&Store, &mut dyn FnMut(Key<'_>)),
+    ) {
+        let (Self { eviction, store, .. }, secret) = (&mut *self, context.config.secret);
+        if eviction.tracks_accesses() {
+            list(store, &mut |key| eviction.note(command::access_hash(key, secret), context));
+        }
+        if eviction.untold.as_ref().is_some_and(|untold| untold.len() >= MOST_UNTOLD) {
+            self.tell_accesses(context);
+        }
+    }
+
+    fn leader_wants_accesses(&self, context: &Context<'_>) -> bool {
+        let wants = |node| context.peers.rooms.of(node).is_some_and(|it| it.policy.needs_accesses());
+        context.ring.level() >= Level::RELEASE_0_5
+            && context.partitioning.has(self.id)
+            && context.ring.row(self.id).nodes().any(wants)
+    }
+
+    /// Sends the leader the accesses that it lacks. They are only hints, so they may get lost.
+    fn tell_accesses(&mut self, context: &mut Context<'_>) {
+        let Some(untold) = self.eviction.untold.as_mut().map(core::mem::take) else { return };
+        let is_open = |to: &NodeId| *to != context.config.node && !context.clogged(*to);
+        if let Some(leader) = self.raft.leader().filter(is_open) {
+            for hashes in untold.chunks(MOST_UNTOLD) {
+                message::send(&mut context.out.sends, leader.0, &Message::Accesses(self.id, hashes));
+            }
+        }
+    }
+
+    /// Takes the accesses that a follower has served.
+    pub(crate) fn on_accesses(&mut self, hashes: &[u8], context: &mut Context<'_>) -> Result<(), Malformed> {
+        self.eviction.victims.hear(hashes, context)
+    }
+
+    /// A read has run, with this many `hits`. The functions of OBJECT IDLETIME and FREQ know only
+    /// the store, so their `answer` is replaced here.
     #[cold]
-    pub(super) fn note_hit(
+    pub(super) fn note_read(
         &mut self,
         request: &Request<'_>,
+        hits: u64,
         answer: &mut Vec<u8>,
         context: &mut Context<'_>,
     ) {
         let Request { spec, keyspace, ref args, proto, .. } = *request;
+        let warms = command::counts_as_access(spec) && !Flaw::ReadsLeaveKeysCold.active(context.flaw);
+        if warms && !spec.is_plain {
+            self.note_accesses(request, context);
+        } else if warms && hits > 0 {
+            // This spares GET and its like a second lookup.
+            self.note_keys(context, |_, note| note(Key { keyspace, name: args.at(1) }));
+        }
         let Some(accesses) = &self.eviction.victims.accesses else { return };
-        if spec.id != IDLETIME && !(spec.id == FREQ && accesses.by_frequency) {
-            if !Flaw::ReadsLeaveKeysCold.active(context.flaw) {
-                self.note_accesses(request, context);
-            }
+        if hits == 0 || spec.id != IDLETIME && !(spec.id == FREQ && accesses.by_frequency) {
             return;
         }
         let key = command::keys_of(spec, args, keyspace).next().expect("the read has found it");

@@ -74,8 +74,8 @@ impl Replica {
             let waits = outcome == Outcome::Overdue;
             return if waits { Found::Overdue } else { self.read_later(request, reading, context) };
         }
-        if self.eviction.tracks_accesses() && found.get().hits > 0 {
-            self.note_hit(request, &mut bytes, context);
+        if self.eviction.tracks_accesses() {
+            self.note_read(request, found.get().hits, &mut bytes, context);
         }
         // With a share, replies are bounded by their real sizes.
         self.reads.finds.note(if context.sessions.room.is_limited() { 0 } else { bytes.len() });

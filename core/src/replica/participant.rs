@@ -12,13 +12,12 @@ use alloc::vec::Vec;
 use crate::bytes::Reader;
 use crate::command::{self, Draft, Piece, Queued, Step};
 use crate::config::Flaw;
-use crate::context::{Context, Origin, Request};
+use crate::context::{Context, Request};
 use crate::entry::{self, Kind};
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
 use crate::message::{Fate, Finding, Order, Query, Question, Report};
 use crate::replica::Replica;
 use crate::replica::drafting::Drafting;
-use crate::resp::Proto;
 use crate::store::LockSet;
 use crate::time::{Instant, Span};
 
@@ -348,13 +347,7 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
         asker.tell(drafting.report(number, store, context), context);
         replica.participant.round = None;
     }
-    if replica.eviction.tracks_accesses() {
-        command::each_command(&calls, |&Queued { spec, keyspace, args }| {
-            let (origin, proto, forwarded, local) = (Origin::None, Proto::Resp2, None, false);
-            let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
-            replica.note_accesses(&request, context);
-        });
-    }
+    replica.note_calls(&calls, context);
 }
 
 impl Replica {
@@ -365,12 +358,10 @@ impl Replica {
         }
     }
 
-    /// Whether a draft here can stand in for that of the leader. The leader has to see the calls if
-    /// it counts accesses.
+    /// Whether a draft here can stand in for that of the leader.
     pub(crate) fn may_draft(&self, batch: BatchId) -> bool {
         self.store.locks().is_some_and(|locks| locks.batch == batch)
             && !self.is_corrupt()
             && !self.scrub.has_dropped_keys()
-            && !self.eviction.tracks_accesses()
     }
 }

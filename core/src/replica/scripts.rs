@@ -97,11 +97,13 @@ impl Replica {
             return Applied::Later;
         }
         context.interpreter.calls.is_muted = !proposed;
+        self.ask_for_accesses(context);
         let (state, buffer) =
             ((&mut self.store, &mut *context.interpreter), &mut self.applying.arguments);
         let effects =
             self.scripts.write.resume(op, (applying, self.applied_stamp), state, buffer, reply);
         context.interpreter.calls.is_muted = false;
+        self.note_scripts(context);
         self.note_heap(self.scripts.write.heap(), context);
         if self.scripts.write.is_unfinished() {
             self.note_work(applying.steps);
@@ -134,7 +136,9 @@ impl Replica {
         let (mut run, command) =
             (ScriptRead::new(reading, self.scripts.earliest), &Queued { spec, keyspace, args });
         let items = context.config.limits.write_steps;
+        self.ask_for_accesses(context);
         let outcome = run.resume(command, items, &self.store, context.interpreter, reply);
+        self.note_scripts(context);
         self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
         reading.found.set(run.found.get());
         outcome
@@ -167,6 +171,7 @@ impl Replica {
                 self.scripts.earliest,
             )
         });
+        self.ask_for_accesses(context);
         // The replica may have lost its leadership since, and returned its reads.
         if let Some(read) = self.reads.numbered(number) {
             let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
@@ -177,6 +182,7 @@ impl Replica {
             let outcome =
                 run.resume(&command, limits.write_steps, &self.store, context.interpreter, reply);
             self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
+        self.note_scripts(context);
             match outcome {
                 Outcome::Long => {
                     self.note_heap(run.heap(), context);

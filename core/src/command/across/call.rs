@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::bytes::{Malformed, Reader, put_bytes};
+use crate::command::accessed::accessed_by;
 use crate::command::across::{copies, may_cross};
 use crate::command::budget::Budget;
 use crate::command::flush::FLUSHALL;
@@ -19,7 +20,7 @@ use crate::command::run::{Applying, Run, Stop};
 use crate::command::spec::Spec;
 use crate::command::table::resolve;
 use crate::command::transaction::{Queued, may_join};
-use crate::ids::{KEYSPACES, Keyspace, PartitionId};
+use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 use crate::message::{put_proto, take_proto};
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
@@ -131,6 +132,20 @@ pub(crate) fn each_command(calls: &[u8], mut visit: impl FnMut(&Queued<'_>)) {
     let mut buffer = ArgsBuffer::default();
     for call in Call::each(calls).filter(|call| call.action == Action::Run) {
         call.command(&mut buffer).iter().for_each(&mut visit);
+    }
+}
+
+/// Visits the keys that some calls make warmer. A copy stands for a read in another partition.
+pub(crate) fn accessed_by_calls(calls: &[u8], store: &Store, visit: &mut dyn FnMut(Key<'_>)) {
+    each_command(calls, |command| accessed_by(command, store, visit));
+    let mut buffer = ArgsBuffer::default();
+    for Call { action, keyspace, words, .. } in Call::each(calls) {
+        if matches!(action, Action::CopyValue | Action::CopySmall)
+            && let Some(name) = buffer.decode(words).ok().and_then(|words| words.get(0))
+            && store.get(Key { keyspace, name }).is_some()
+        {
+            visit(Key { keyspace, name });
+        }
     }
 }
 

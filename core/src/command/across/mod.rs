@@ -23,7 +23,7 @@ mod spread;
 
 pub(crate) use batch::{Batch, BatchLimits, Next};
 pub(super) use call::Command;
-pub(crate) use call::each_command;
+pub(crate) use call::{accessed_by_calls, each_command};
 pub(crate) use draft::{Draft, DraftLimits, Ran};
 pub(crate) use execution::{Execution, Host};
 pub(crate) use operations::{LOCKED, Step, meets_locks, refuses_locked};

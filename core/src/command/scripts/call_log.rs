@@ -1,19 +1,23 @@
-//! The calls of scripts, for MONITOR, `INFO commandstats` and ACL LOG.
+//! The calls of scripts, for MONITOR, `INFO commandstats`, ACL LOG and eviction.
 //!
 //! **Invariant: no script can tell what is noted here.** Replicas note different things.
 
 use alloc::vec::Vec;
 
 use crate::command::access::Denied;
+use crate::command::accessed::{access_hash, accessed_by};
 use crate::command::connection::{Denial, monitor_line_of};
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
+use crate::command::transaction::Queued;
 use crate::ids::Keyspace;
 use crate::resp::Args;
+use crate::store::Store;
 use crate::time::WallTime;
 
-/// A loop can make millions of calls. Further lines and different denials are dropped.
+/// A loop can make millions of calls. Further lines, accesses and different denials are dropped.
 const MOST_LINE_BYTES: usize = 1 << 20;
+const MOST_ACCESSES: usize = 64 << 10;
 const MOST_DENIALS: usize = 128;
 
 /// The calls of one script, or of all that have ended in a turn.
@@ -28,6 +32,9 @@ pub(crate) struct CallLog {
     pub(crate) lines: Vec<u8>,
     /// Each with how often it has happened.
     pub(crate) denials: Vec<(Denial, u64)>,
+    /// Under LRU or LFU: the secret for [`access_hash`], and the hashes of the keys that were used.
+    pub(crate) access_secret: Option<u64>,
+    pub(crate) accesses: Vec<u32>,
     /// The command of the present call, and whether it has passed the checks.
     open: Option<(CommandId, bool)>,
 }
@@ -65,6 +72,13 @@ impl CallLog {
         }
     }
 
+    /// It runs on the keys of a store.
+    pub(super) fn access(&mut self, call: &Queued<'_>, store: &Store) {
+        if let Some(secret) = self.access_secret.filter(|_| self.accesses.len() < MOST_ACCESSES) {
+            accessed_by(call, store, &mut |key| self.accesses.push(access_hash(key, secret)));
+        }
+    }
+
     /// It has its reply.
     pub(super) fn end(&mut self, reply: &[u8]) {
         if let Some((command, has_run)) = self.open.take() {
@@ -80,11 +94,12 @@ impl CallLog {
         core::mem::replace(self, Self { is_monitored, ..Self::default() })
     }
 
-    pub(super) fn append(&mut self, Self { counts, lines, denials, .. }: Self) {
+    pub(super) fn append(&mut self, Self { counts, lines, denials, accesses, .. }: Self) {
         if self.is_muted {
             return;
         }
         self.add_lines(|| lines);
+        self.accesses.extend(accesses);
         for counts in counts {
             self.add_counts(counts);
         }

@@ -330,6 +330,8 @@ impl Caller {
             // Without a guard, only a read begins while keys are locked.
             return Err(self.envelope.guard.map_or(Halt::Overdue, |_| Retry::Locked.into()).into());
         }
+        let call = &Queued { spec, keyspace: self.keyspace, args: *args };
+        self.log.access(call, access.store());
         self.chance = xxhash_rust::xxh3::xxh3_64(&self.chance.to_le_bytes());
         match spec.run {
             run::Run::Read(_) => Ok(self.read(spec, args, access, reply)?),

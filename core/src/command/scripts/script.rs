@@ -143,6 +143,7 @@ impl Script {
             caller.note_key(args.at(3));
         }
         caller.log.is_monitored = interpreter.calls.is_monitored;
+        caller.log.access_secret = interpreter.calls.access_secret;
         caller.ignores_locks = Flaw::ScriptPassesLock.active(interpreter.flaw);
         let loading = (is_function && callback.is_none()).then_some(loading);
         let flaw = interpreter.flaw;

@@ -28,12 +28,12 @@ impl LocalDrafts {
     pub(super) fn serve(
         &mut self,
         (id, batch): (BatchId, &mut Batch),
-        partitions: &Partitions,
-        context: &Context<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
     ) {
         let locked = batch.sites().iter().filter(|(_, site)| site.is_awaited() && site.round > 0);
         for partition in locked.map(|(partition, _)| *partition).collect::<Vec<_>>() {
-            let Some(replica) = partitions.replica(partition).filter(|it| it.may_draft(id)) else {
+            let Some(replica) = partitions.replica_mut(partition).filter(|it| it.may_draft(id)) else {
                 continue;
             };
             let own = self.drafts.entry(partition).or_insert_with(|| {
@@ -44,6 +44,9 @@ impl LocalDrafts {
             let (site, steps) = (&batch.sites()[&partition], context.config.limits.write_steps);
             let results =
                 own.as_mut().and_then(|it| run(it, site, (&replica.store, steps), &mut self.bytes));
+            if results.is_some() {
+                replica.note_calls(&site.calls, context);
+            }
             if results.is_none_or(|results| batch.take((partition, None), &results).is_err()) {
                 *own = None;
             }

@@ -92,6 +92,7 @@ const MESSAGES: &[Variant] = &[
     ([41, 41], 14, &[Fixed(24), Bytes]),  // Audience
     ([42, 42], 14, &[]),                  // AskAudience
     ([43, 43], 14, &[Rest]),              // Leading
+    ([44, 44], 14, &[Fixed(4), Rest]),    // Accesses
 ];
 
 const POLICY: Field = OneOf("policy", &[([0, 7], 5, &[])]);
