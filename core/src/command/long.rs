@@ -6,6 +6,7 @@
 //! copied, so this takes little time. Any thread can run it, with the same result as within a turn.
 //! KEYS and the patterns of SORT do not name their keys, so they borrow the whole keyspace.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cell::Cell;
 use core::ops::Range;
@@ -17,6 +18,7 @@ use crate::command::operation::{Command, command_of, names_its_keys};
 use crate::command::quota::Grant;
 use crate::command::run::{Applying, Found, Outcome, Reading, Refusal};
 use crate::command::scope::Scope;
+use crate::command::scripts::Rerun;
 use crate::command::sort::patterns;
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
@@ -41,6 +43,8 @@ pub struct LongCommand {
     most: usize,
     /// Milliseconds by which the time of the log is ahead of Unix time.
     skew: i64,
+    /// Only in the twin of an operation with scripts.
+    rerun: Option<Box<Rerun>>,
 }
 
 /// The arguments of a command.
@@ -175,6 +179,21 @@ impl LongCommand {
         Some(twin)
     }
 
+    /// The same for an operation with scripts. `store` has the keys that they have used.
+    pub(super) fn script_twin(
+        op: &[u8],
+        proto: Proto,
+        Applying { now, version, bug, .. }: Applying<'_>,
+        store: Store,
+        rerun: Rerun,
+    ) -> Self {
+        let command @ Command { spec, keyspace, budget, .. } = command_of(op).expect(STOPPED);
+        let state = State::Write { now, version, budget, room: command.room(&store), bug };
+        let args = OwnedArgs::Write { batch: op.to_vec(), operation: 0..op.len() };
+        let (most, rerun) = (usize::MAX, Some(rerun.into()));
+        Self { spec, keyspace, proto, args, store, state, most, skew: 0, rerun }
+    }
+
     /// A write that has stopped: an operation in a batch.
     pub fn write(
         batch: Vec<u8>,
@@ -203,7 +222,7 @@ impl LongCommand {
         if spec.id == KEYS || !patterns(spec, &words).is_empty() {
             store.lend(keyspace, &mut part);
         }
-        Self { spec, keyspace, proto, args, store: part, state, most: usize::MAX, skew: 0 }
+        Self { spec, keyspace, proto, args, store: part, state, most: usize::MAX, skew: 0, rerun: None }
     }
 
     /// Whether it borrows a keyspace, which should not change until it ends.
@@ -220,7 +239,7 @@ impl LongCommand {
     /// Its memory, without the values that it shares with its partition.
     pub(crate) fn own_memory(&self) -> usize {
         let (OwnedArgs::Read(args) | OwnedArgs::Write { batch: args, .. }) = &self.args;
-        let mut bytes = PART_BYTES + 3 * args.len();
+        let mut bytes = PART_BYTES + 3 * args.len() + self.rerun.as_deref().map_or(0, Rerun::memory);
         self.each_value(|_, value| {
             bytes += if is_shared(value) { 0 } else { value.content.bytes() }
         });
@@ -259,14 +278,27 @@ impl LongCommand {
 
     fn each_value(&self, mut visit: impl FnMut(Key<'_>, Value<'_>)) {
         let mut buffer = ArgsBuffer::default();
-        for key in needed_by(self.spec, &self.args.decode(&mut buffer), self.keyspace) {
+        for key in self.keys(&mut buffer) {
             self.store.get(key).into_iter().for_each(|value| visit(key, value));
         }
     }
 
-    /// Runs a twin, and drops its keys.
-    pub(crate) fn into_reply(self) -> Vec<u8> {
-        self.run().reply.expect("a write always has a reply")
+    fn keys<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Vec<Key<'a>> {
+        match &self.rerun {
+            Some(rerun) => rerun.keys().collect(),
+            None => needed_by(self.spec, &self.args.decode(buffer), self.keyspace),
+        }
+    }
+
+    /// Runs a twin, and drops its keys. `None` if its scripts have not repeated their reply.
+    pub(crate) fn into_reply(self) -> Option<Vec<u8>> {
+        let (Some(rerun), OwnedArgs::Write { batch, .. }, State::Write { now, version, bug, .. }) =
+            (&self.rerun, &self.args, self.state)
+        else {
+            return self.run().reply;
+        };
+        let applying = Applying { now, version, steps: usize::MAX, visited: &Cell::new(0), bug };
+        rerun.run(batch, applying, self.store, (self.proto, self.most))
     }
 
     /// Ends a read with an error.
@@ -287,14 +319,12 @@ impl LongCommand {
 
     /// Another store with its keys, which shares their pages.
     pub(crate) fn shared_keys(&self) -> Store {
-        let mut buffer = ArgsBuffer::default();
-        let args = self.args.decode(&mut buffer);
-        self.store.part(needed_by(self.spec, &args, self.keyspace).into_iter())
+        self.store.part(self.keys(&mut ArgsBuffer::default()).into_iter())
     }
 
     /// Runs the command.
     pub fn run(self) -> LongResult {
-        let Self { spec, keyspace, proto, args, mut store, state, most, skew } = self;
+        let Self { spec, keyspace, proto, args, mut store, state, most, skew, .. } = self;
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
         let command = Queued { spec, keyspace, args: args.decode(&mut buffer) };
         let (found, visited) = (Cell::new(Found::default()), &Cell::new(0));

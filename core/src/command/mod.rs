@@ -130,7 +130,7 @@ pub(crate) use scripts::{
     Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Retry,
     ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts, steps_of_turn,
 };
-pub(crate) use scripts::{FUNCTION_VIA, has_script, via_node};
+pub(crate) use scripts::{FUNCTION_VIA, Originals, has_script, via_node};
 pub use sort::{patterns, strays};
 pub(crate) use spanning::{Spanning, Stage, each_reply, may_span};
 pub use spec::Spec;

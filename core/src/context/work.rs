@@ -10,6 +10,7 @@ use crate::ids::{ClientId, NodeId, PartitionId};
 use crate::message::{Answer, Piece, Ticket, open_answer};
 use crate::outputs::{Work, WorkDone};
 use crate::ring::Change;
+use crate::session::LOST;
 
 /// A turn frees buffers up to this size by itself.
 const FREED_AT_ONCE: usize = 4 << 20;
@@ -118,10 +119,11 @@ pub(super) fn start_twin(
         if let Some(held) = held {
             held.push(Box::new(twin.shared_keys()));
         }
+        let reply = twin.into_reply().unwrap_or_else(|| LOST.to_vec());
         Done::Twin {
             name,
             origin,
-            bytes: origin.prepare(name.0, twin.into_reply(), <_>::default()),
+            bytes: origin.prepare(name.0, reply, <_>::default()),
         }
     }));
 }

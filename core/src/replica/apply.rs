@@ -356,7 +356,10 @@ impl Replica {
         };
         let state = (&mut self.store, arguments);
         match command::apply_within(op, applying, state, reply, before_return).expect(READABLE) {
-            Applied::Script => self.apply_script(op, applying, proposed, reply, context),
+            Applied::Script => {
+                let origin = receivers.origin(outbox, context);
+                self.apply_script(op, applying, proposed, (reply, origin), context)
+            }
             applied => applied,
         }
     }

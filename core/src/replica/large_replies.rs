@@ -9,16 +9,17 @@
 
 use alloc::boxed::Box;
 
-use crate::command::{self, Applying, LongCommand, Queued};
+use crate::command::{self, Applying, LongCommand, Originals, Queued};
 use crate::config::Flaw;
 use crate::context::read_queue::{push_twin, room_for};
 use crate::context::{Context, Origin};
 use crate::entry::Forwarded;
 use crate::replica::forwarding::LARGE_ANSWER;
 use crate::replica::{Outbox, Replica, Waiter};
-use crate::resp::Proto;
+use crate::resp::{Proto, Reply};
 use crate::session::LOST;
 use crate::store::{Store, Version};
+use crate::time::Stamp;
 
 /// A twin takes this many bytes at least, and as many times the bytes of its operation. A smaller
 /// reply is cheaper to keep.
@@ -42,7 +43,7 @@ impl Receivers<'_> {
     }
 
     /// The receiver itself. A write with a number of this node has it in the outbox.
-    fn origin(self, outbox: &mut Outbox, context: &Context<'_>) -> Origin {
+    pub(super) fn origin(self, outbox: &mut Outbox, context: &Context<'_>) -> Origin {
         let own = self.forwarded.filter(|it| it.is_of(context.config.node, context.life));
         own.and_then(|it| outbox.origin_of_write(it.sequence.number)).unwrap_or(self.waiter.origin)
     }
@@ -74,10 +75,40 @@ impl Twin {
         }
     }
 
+    /// Makes the twin of an operation with scripts that has just ended, if its reply is large.
+    #[cold]
+    pub(super) fn prepare_script(
+        &mut self,
+        op: &[u8],
+        (applying, stamp): (Applying<'_>, Stamp),
+        originals: Originals,
+        reply: &Reply<'_>,
+        store: &Store,
+    ) {
+        if reply.bytes_len() > LEAST_BYTES + OPERATION_COPIES * op.len() {
+            let twin = originals.into_twin(op, (applying, stamp), (reply.bytes(), reply.proto()), store);
+            self.0 = twin.map(|twin| (applying.version, Box::new(twin.within(reply.most()))));
+        }
+    }
+
     /// The twin of the write with this version.
     pub(super) fn take(&mut self, version: Version) -> Option<Box<LongCommand>> {
         self.0.take().filter(|(of, _)| *of == version).map(|(_, twin)| twin)
     }
+}
+
+/// Nothing shows how much a script will return. So it prepares for a twin only once its receiver
+/// has no room for any large reply.
+pub(super) fn originals_for(
+    origin: Origin,
+    op: &[u8],
+    store: &Store,
+    context: &Context<'_>,
+) -> Option<Box<Originals>> {
+    let room = &context.sessions.room;
+    let may_wait = room.is_limited() && !Flaw::WriteReplyNeverWaits.active(context.flaw);
+    (may_wait && origin != Origin::None && room_for(origin, context) <= room.small())
+        .then(|| Originals::new(op, store).into())
 }
 
 impl Replica {

@@ -18,11 +18,12 @@ use crate::command::{
     ScriptRead, ScriptWrite, UNKILLABLE,
 };
 use crate::config::{Size, planted};
-use crate::context::{Context, Request};
+use crate::context::{Context, Origin, Request};
 use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::audience::LoggedAudience;
 use crate::replica::changes::index_of;
+use crate::replica::large_replies::originals_for;
 use crate::resp::{ArgsBuffer, Bounded, Reply};
 use crate::time::{Instant, LogClock};
 
@@ -90,11 +91,14 @@ impl Replica {
         op: &[u8],
         applying: Applying<'_>,
         proposed: bool,
-        reply: &mut Bounded<'_>,
+        (reply, origin): (&mut Bounded<'_>, Origin),
         context: &mut Context<'_>,
     ) -> Applied {
         if !self.admits_script(self.scripts.write.is_unfinished(), context) {
             return Applied::Later;
+        }
+        if !self.scripts.write.is_unfinished() {
+            self.scripts.write.keep(originals_for(origin, op, &self.store, context));
         }
         context.interpreter.calls.is_muted = !proposed;
         self.ask_for_accesses(context);
@@ -108,7 +112,10 @@ impl Replica {
         if self.scripts.write.is_unfinished() {
             self.note_work(applying.steps);
         }
-        let Some(Effects { changed, mut published }) = effects else { return Applied::Later };
+        let Some(Effects { changed, mut published, originals }) = effects else { return Applied::Later };
+        if let Some(originals) = originals {
+            self.applying.twin.prepare_script(op, (applying, self.applied_stamp), *originals, reply, &self.store);
+        }
         let index = index_of(applying.version);
         if !planted!(ScriptWakesNobody, context.config.bug) {
             for name in &changed {

@@ -87,6 +87,11 @@ impl<'a> Reply<'a> {
         Self { most, end: self.bytes_len().saturating_add(most), ..self }
     }
 
+    /// All that its buffer holds.
+    pub(crate) fn bytes(&self) -> &[u8] {
+        self.out.as_deref().map_or(&[], Vec::as_slice)
+    }
+
     /// The bound in bytes.
     pub fn most(&self) -> usize {
         self.most

@@ -23,21 +23,26 @@ impl Store {
         let traces = self.traces_removals();
         // The setting decides which writes leave events, and the offset translates Unix times.
         for key in keys.chain([EVENTS_SETTING, OFFSET, TRACING, BUILT, RETENTION]) {
-            match self.entry(key) {
-                Some(entry @ Entry { content: Content::Text(Text::Whole(text)), .. })
-                    if text.len() > INLINE_MOST =>
-                {
-                    let content = self.shared_content(key);
-                    part.table_mut(key.keyspace).set(Entry { key: key.name, content, ..entry });
-                }
-                Some(entry) => part.put_entry(key, entry),
-                None => {}
-            }
+            part.share_key(key, self);
             if traces {
                 part.take_traces(key, self);
             }
         }
         part
+    }
+
+    /// Adds a key of another store to a part that lacks it.
+    pub(crate) fn share_key(&mut self, key: Key<'_>, from: &Self) {
+        match from.entry(key) {
+            Some(entry @ Entry { content: Content::Text(Text::Whole(text)), .. })
+                if text.len() > INLINE_MOST =>
+            {
+                let content = from.shared_content(key);
+                self.table_mut(key.keyspace).set(Entry { key: key.name, content, ..entry });
+            }
+            Some(entry) => self.put_entry(key, entry),
+            None => {}
+        }
     }
 
     /// Lets a part read all keys of a keyspace. Until [`Store::end_loan`], a write here would have

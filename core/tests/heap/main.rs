@@ -155,6 +155,31 @@ fn large_replies_to_writes_arrive_at_the_pace_of_their_reader() {
 }
 
 #[test]
+fn large_replies_to_scripts_arrive_at_the_pace_of_their_reader() {
+    // Its reply depends on a key that it changes, on the time, and on a key that it does not name.
+    const SCRIPT: &str = "return{redis.call('INCR',KEYS[1]),redis.call('TIME')[2]%10,\
+                          redis.call('PUBLISH','c','m'),redis.call('GET',ARGV[1])}";
+    let (_turn, mut cluster) = start();
+    for (place, is_in_multi) in [(0, false), (1, true), (3, false), (4, true)] {
+        let reader = cluster.connect((place, SLOW), move |at| {
+            let key = if at <= 300 { "missing" } else { "large" };
+            match (at, at % 3) {
+                (0, _) => Some("SET count 1000".into()),
+                (391.., _) => None,
+                (_, 1) if is_in_multi => Some("MULTI".into()),
+                (_, 0) if is_in_multi => Some("EXEC".into()),
+                _ => Some(format!("EVAL {SCRIPT} 1 count {key}")),
+            }
+        });
+        cluster.most_unread = 0;
+        cluster.run(5_000);
+        let (client, large) = (&cluster.clients[&reader], if is_in_multi { 30 } else { 90 });
+        assert_eq!((client.received / REPLY, client.is_closed), (large, false), "engine {place}");
+        assert!(cluster.most_unread <= SHARE + ITEM, "engine {place}: {}", cluster.most_unread);
+    }
+}
+
+#[test]
 fn a_leader_does_not_send_the_replies_of_clients_that_have_left() {
     let (_turn, mut cluster) = start();
     for place in 0..cluster.places() {

@@ -27,6 +27,12 @@ pub(in crate::command) fn reach(channel: Channel<'_>, store: &Store) -> Reach {
     channel.reach(own.map_or(0, |record| record.count), Record::each(&patterns))
 }
 
+/// Visits the keys that [`reach`] reads.
+pub(in crate::command) fn each_key(channel: Channel<'_>, mut visit: impl FnMut(Key<'_>)) {
+    Bucket::PATTERNS.with_key(&mut visit);
+    Bucket::of(channel.topic()).with_key(visit);
+}
+
 /// Applies an update of the log.
 pub(in crate::command) fn apply(update: Update<'_>, store: &mut Store, version: Version) {
     if !has_audience(store) {

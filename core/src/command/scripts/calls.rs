@@ -32,6 +32,7 @@ use crate::command::scripts::publish::{Publication, publish};
 use crate::command::scripts::redis_table::raise;
 use crate::command::scripts::script::MOST_MEMORY;
 use crate::command::scripts::shebang::Flags;
+use crate::command::scripts::twin::Originals;
 use crate::command::scripts::values::{Allowance, TooLarge, VALUE_BYTES, to_lua};
 use crate::command::sort::strays;
 use crate::command::sorted_sets::ScoreText;
@@ -83,6 +84,7 @@ pub(super) enum Access<'a> {
         applying: Applying<'a>,
         budget: &'a Budget,
         published: &'a mut Vec<Publication>,
+        originals: Option<&'a mut Originals>,
     },
     /// The keys are in other partitions, and the store has only the text of the script.
     Across {
@@ -332,6 +334,9 @@ impl Caller {
         }
         let call = &Queued { spec, keyspace: self.keyspace, args: *args };
         self.log.access(call, access.store());
+        if let Access::Write { store, originals: Some(originals), .. } = access {
+            originals.add(call, store);
+        }
         self.chance = xxhash_rust::xxh3::xxh3_64(&self.chance.to_le_bytes());
         match spec.run {
             run::Run::Read(_) => Ok(self.read(spec, args, access, reply)?),

@@ -8,6 +8,7 @@
 //! * `call_log`: its calls, for operators. `constant`: replies that must not depend on a node.
 //! * `clock`: the time that a run sees. `publish`: its messages.
 //! * `read`, `write`: a run as a read, or as an operation of the log. Both may span turns.
+//! * `twin`: a second run of such an operation, for a reply that had no room.
 //! * `across`: a run at the coordinator, on the keys of several partitions.
 //!
 //! **Invariant: a run depends on the store, the arguments, the stamp and the version alone.** Even
@@ -30,6 +31,7 @@ mod repeats;
 mod script;
 mod shebang;
 pub(super) mod texts;
+mod twin;
 mod values;
 mod write;
 
@@ -46,6 +48,8 @@ pub(crate) use repeats::{FUNCTION_VIA, via_node};
 pub(crate) use script::KILLED;
 pub(super) use texts::clear_scripts;
 pub(crate) use texts::{MOST_TEXT, NOT_BUSY, Sha, UNKILLABLE, keeps_script};
+pub(crate) use twin::Originals;
+pub(super) use twin::Rerun;
 pub(crate) use write::{Effects, ScriptWrite};
 
 use crate::command::cost::Growth;

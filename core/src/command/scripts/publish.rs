@@ -25,6 +25,9 @@ pub(super) fn publish(
 ) -> Result<usize, Halt> {
     access.claim(args.encoded_len() + 4 * VALUE_BYTES)?;
     let channel = Channel { name: args.at(1), is_shard: spec.name == "spublish" };
+    if let Access::Write { store, originals: Some(originals), .. } = access {
+        stored::each_key(channel, |key| originals.add_key(key, store));
+    }
     let (reach, published) = match access {
         Access::Read { .. } => return Err(Retry::AsWrite.into()),
         Access::Write { store, published, .. } => (stored::reach(channel, store), published),

@@ -7,6 +7,7 @@
 //! **Invariant: between turns, an unfinished operation is within a script, and the journal of the
 //! store is open.**
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::command::budget::Budget;
@@ -21,6 +22,7 @@ use crate::command::scripts::envelope::Retry;
 use crate::command::scripts::interpreter::Interpreter;
 use crate::command::scripts::publish::Publication;
 use crate::command::scripts::script::{Progress, Script};
+use crate::command::scripts::twin::Originals;
 use crate::command::scripts::{STEPS_AN_ITEM, steps_of_turn};
 use crate::command::transaction::{Queued, Transaction, answers_most, answers_too_long};
 use crate::config::{Flaw, planted};
@@ -38,6 +40,7 @@ pub(crate) struct Effects {
     /// The keys that they may have changed. Clients may wait for them.
     pub(crate) changed: Vec<Vec<u8>>,
     pub(crate) published: Vec<Publication>,
+    pub(crate) originals: Option<Box<Originals>>,
 }
 
 /// The progress of an operation for which [`crate::command::apply`] has returned
@@ -77,6 +80,12 @@ impl ScriptWrite {
     /// Bytes of the Lua heap of its paused script.
     pub(crate) fn heap(&self) -> u64 {
         self.paused.as_ref().map_or(0, |(script, _)| script.heap())
+    }
+
+    /// Says whether the next operation keeps the originals of its keys.
+    pub(crate) fn keep(&mut self, originals: Option<Box<Originals>>) {
+        assert!(!self.is_unfinished(), "no key has changed yet");
+        self.effects.originals = originals;
     }
 
     /// Begins the operation, or goes on with it. `None`: nothing is answered yet, and the next turn
@@ -149,6 +158,9 @@ impl ScriptWrite {
             } else if is_full && matches!(command.spec.run, Run::Read(_)) {
                 answers_too_long(most, own);
             } else {
+                if let Some(originals) = &mut self.effects.originals {
+                    originals.add(command, turn.store);
+                }
                 turn.save_keys_of(command);
                 let applying = Applying { steps: usize::MAX, ..turn.applying };
                 let budget = self.budget.as_ref().expect("the operation has begun");
@@ -200,8 +212,12 @@ impl ScriptWrite {
             }
         };
         let budget = self.budget.as_ref().expect("the operation has begun");
-        let access = &mut Access::Write { store, applying, budget, published: &mut published };
+        let originals = self.effects.originals.as_deref_mut();
+        let access = &mut Access::Write { store, applying, budget, published: &mut published, originals };
         let progress = script.resume(steps, access, reply);
+        if let Some(originals) = &mut self.effects.originals {
+            originals.note_heap(script.heap());
+        }
         if progress != Progress::Paused {
             script.report_calls(interpreter);
         }
