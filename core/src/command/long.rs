@@ -222,7 +222,17 @@ impl LongCommand {
         if spec.id == KEYS || !patterns(spec, &words).is_empty() {
             store.lend(keyspace, &mut part);
         }
-        Self { spec, keyspace, proto, args, store: part, state, most: usize::MAX, skew: 0, rerun: None }
+        Self {
+            spec,
+            keyspace,
+            proto,
+            args,
+            store: part,
+            state,
+            most: usize::MAX,
+            skew: 0,
+            rerun: None,
+        }
     }
 
     /// Whether it borrows a keyspace, which should not change until it ends.
@@ -239,7 +249,8 @@ impl LongCommand {
     /// Its memory, without the values that it shares with its partition.
     pub(crate) fn own_memory(&self) -> usize {
         let (OwnedArgs::Read(args) | OwnedArgs::Write { batch: args, .. }) = &self.args;
-        let mut bytes = PART_BYTES + 3 * args.len() + self.rerun.as_deref().map_or(0, Rerun::memory);
+        let mut bytes =
+            PART_BYTES + 3 * args.len() + self.rerun.as_deref().map_or(0, Rerun::memory);
         self.each_value(|_, value| {
             bytes += if is_shared(value) { 0 } else { value.content.bytes() }
         });

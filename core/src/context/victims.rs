@@ -10,8 +10,8 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::config::{Flaw, planted};
-use crate::context::accesses::Accesses;
 use crate::context::Context;
+use crate::context::accesses::Accesses;
 use crate::ids::{KEYSPACES, Keyspace};
 use crate::room::{Occupancy, Policy};
 use crate::store::{Candidate, Store};
@@ -100,7 +100,11 @@ impl Victims {
     }
 
     /// Takes the accesses that another replica has served: a hash of four bytes for each.
-    pub(crate) fn hear(&mut self, hashes: &[u8], context: &mut Context<'_>) -> Result<(), Malformed> {
+    pub(crate) fn hear(
+        &mut self,
+        hashes: &[u8],
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
         let (hashes, []) = hashes.as_chunks() else { return Err(Malformed) };
         if let Some(accesses) = &mut self.accesses {
             for hash in hashes {

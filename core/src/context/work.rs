@@ -120,11 +120,7 @@ pub(super) fn start_twin(
             held.push(Box::new(twin.shared_keys()));
         }
         let reply = twin.into_reply().unwrap_or_else(|| LOST.to_vec());
-        Done::Twin {
-            name,
-            origin,
-            bytes: origin.prepare(name.0, reply, <_>::default()),
-        }
+        Done::Twin { name, origin, bytes: origin.prepare(name.0, reply, <_>::default()) }
     }));
 }
 

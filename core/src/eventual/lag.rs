@@ -5,8 +5,9 @@
 //! the merge, for a limited time. No write waits for a peer that is known to be silent. Only the
 //! later commands of its own client wait with it.
 
+use crate::command::accessed_by;
 use crate::config::{Flaw, Timing};
-use crate::context::{Context, Request, always_answers_ok, victims, writes};
+use crate::context::{Context, Request, always_answers_ok, writes};
 use crate::crdt::Receiving;
 use crate::eventual::EventualReplica;
 use crate::eventual::comparison::Progress;
@@ -89,7 +90,7 @@ impl Hold {
         if !writes(request.spec) || always_answers_ok(request.spec, &request.args) {
             return false;
         }
-        victims::each_access(request, |key| {
+        accessed_by(&request.command(), view, &mut |key| {
             meets_expired |= view.get(key).is_some_and(|value| {
                 value.expires_at.is_some_and(|at| at <= now.wall)
                     || value.items(Kind::Hash).is_ok_and(|fields| fields.len_ended(now.wall) > 0)

@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 
 use super::{
-ACCESSES,     ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS, ASK_RING,
-    ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, Agreed, Answer, AppendEntries, AppendRefused,
+    ACCESSES, ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS,
+    ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, Agreed, Answer, AppendEntries, AppendRefused,
     AppendReply, AudienceReport, BLANK, CROWDED, DEPARTED, DIGEST, EVENTUAL, EventPlace, FORWARD,
     Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff, Heartbeat,
     INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADING,

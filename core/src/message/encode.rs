@@ -3,15 +3,15 @@
 use alloc::vec::Vec;
 
 use super::{
-ACCESSES,     ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS, ASK_RING,
-    ASK_SUBSCRIBERS, ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK,
-    CROWDED, DEPARTED, DIGEST, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT,
-    Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot,
-    InstallSnapshotReply, LEADING, LEADS, LED, MESSAGES_LOST, Message, NUMBERED_ROOM,
-    PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY,
-    RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply, STORED_USERS,
-    SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, memo,
-    query, room,
+    ACCESSES, ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS,
+    ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused,
+    AppendReply, BLANK, CROWDED, DEPARTED, DIGEST, FORWARD, Fate, Forward, HANDBACK, HANDOFF,
+    HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY,
+    InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED, MESSAGES_LOST, Message,
+    NUMBERED_ROOM, PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE,
+    REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply,
+    STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check,
+    eventual, memo, query, room,
 };
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{Index, NodeId, PartitionId, Term};

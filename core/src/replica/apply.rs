@@ -123,7 +123,9 @@ impl Replica {
                 if kind == Kind::Rest {
                     context.visited.update(|visited| visited + command::items_for(body.len()));
                 }
-                if kind == Kind::Rest || kind == Kind::Batch && self.raft.log.shared(index).is_none() {
+                if kind == Kind::Rest
+                    || kind == Kind::Batch && self.raft.log.shared(index).is_none()
+                {
                     self.applying.parts.extend_from_slice(body);
                 }
                 assert!(

@@ -196,7 +196,9 @@ impl Replica {
     /// Notes that a command uses its keys.
     #[cold]
     pub(super) fn note_accesses(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
-        self.note_keys(context, |store, note| command::accessed_by(&request.command(), store, note));
+        self.note_keys(context, |store, note| {
+            command::accessed_by(&request.command(), store, note);
+        });
     }
 
     /// The same for calls of a transaction across partitions.
@@ -233,7 +235,8 @@ impl Replica {
     }
 
     fn leader_wants_accesses(&self, context: &Context<'_>) -> bool {
-        let wants = |node| context.peers.rooms.of(node).is_some_and(|it| it.policy.needs_accesses());
+        let wants =
+            |node| context.peers.rooms.of(node).is_some_and(|it| it.policy.needs_accesses());
         context.ring.level() >= Level::RELEASE_0_5
             && context.partitioning.has(self.id)
             && context.ring.row(self.id).nodes().any(wants)
@@ -245,13 +248,21 @@ impl Replica {
         let is_open = |to: &NodeId| *to != context.config.node && !context.clogged(*to);
         if let Some(leader) = self.raft.leader().filter(is_open) {
             for hashes in untold.chunks(MOST_UNTOLD) {
-                message::send(&mut context.out.sends, leader.0, &Message::Accesses(self.id, hashes));
+                message::send(
+                    &mut context.out.sends,
+                    leader.0,
+                    &Message::Accesses(self.id, hashes),
+                );
             }
         }
     }
 
     /// Takes the accesses that a follower has served.
-    pub(crate) fn on_accesses(&mut self, hashes: &[u8], context: &mut Context<'_>) -> Result<(), Malformed> {
+    pub(crate) fn on_accesses(
+        &mut self,
+        hashes: &[u8],
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
         self.eviction.victims.hear(hashes, context)
     }
 
@@ -266,7 +277,8 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         let Request { spec, keyspace, ref args, proto, .. } = *request;
-        let warms = command::counts_as_access(spec) && !Flaw::ReadsLeaveKeysCold.active(context.flaw);
+        let warms =
+            command::counts_as_access(spec) && !Flaw::ReadsLeaveKeysCold.active(context.flaw);
         if warms && !spec.is_plain {
             self.note_accesses(request, context);
         } else if warms && hits > 0 {

@@ -86,7 +86,8 @@ impl Twin {
         store: &Store,
     ) {
         if reply.bytes_len() > LEAST_BYTES + OPERATION_COPIES * op.len() {
-            let twin = originals.into_twin(op, (applying, stamp), (reply.bytes(), reply.proto()), store);
+            let twin =
+                originals.into_twin(op, (applying, stamp), (reply.bytes(), reply.proto()), store);
             self.0 = twin.map(|twin| (applying.version, Box::new(twin.within(reply.most()))));
         }
     }

@@ -352,7 +352,12 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
 
 impl Replica {
     /// Another thread has run calls of a draft.
-    pub(crate) fn on_draft_done(&mut self, number: u64, draft: Box<Draft>, context: &mut Context<'_>) {
+    pub(crate) fn on_draft_done(
+        &mut self,
+        number: u64,
+        draft: Box<Draft>,
+        context: &mut Context<'_>,
+    ) {
         if let Some(Locked { drafting: Some(drafting), .. }) = &mut self.participant.locked {
             drafting.take_back(number, draft, &mut context.peers.rooms.drafted);
         }

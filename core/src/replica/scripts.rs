@@ -112,9 +112,17 @@ impl Replica {
         if self.scripts.write.is_unfinished() {
             self.note_work(applying.steps);
         }
-        let Some(Effects { changed, mut published, originals }) = effects else { return Applied::Later };
+        let Some(Effects { changed, mut published, originals }) = effects else {
+            return Applied::Later;
+        };
         if let Some(originals) = originals {
-            self.applying.twin.prepare_script(op, (applying, self.applied_stamp), *originals, reply, &self.store);
+            self.applying.twin.prepare_script(
+                op,
+                (applying, self.applied_stamp),
+                *originals,
+                reply,
+                &self.store,
+            );
         }
         let index = index_of(applying.version);
         if !planted!(ScriptWakesNobody, context.config.bug) {
@@ -189,7 +197,7 @@ impl Replica {
             let outcome =
                 run.resume(&command, limits.write_steps, &self.store, context.interpreter, reply);
             self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
-        self.note_scripts(context);
+            self.note_scripts(context);
             match outcome {
                 Outcome::Long => {
                     self.note_heap(run.heap(), context);

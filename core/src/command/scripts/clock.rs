@@ -98,7 +98,13 @@ mod tests {
                 (&mut Store::new(1), &Budget::new(1, Grant::ADMITTED), &Cell::new(0));
             let (now, version) = (WallTime(7), Version(1));
             let applying = Applying { now, version, steps: 1, visited, bug: Bug::None };
-            let access = &mut Access::Write { store, applying, budget, published: &mut Vec::new(), originals: None };
+            let access = &mut Access::Write {
+                store,
+                applying,
+                budget,
+                published: &mut Vec::new(),
+                originals: None,
+            };
             assert_eq!([(); 2].map(|()| Clock::new(Micros(7_500)).read(level, access)), times);
             assert_eq!(access.store().is_empty(), level == Level::BACKUPS);
         }

@@ -58,7 +58,8 @@ impl Originals {
     pub(crate) fn new(op: &[u8], store: &Store) -> Self {
         let mut buffer = ArgsBuffer::default();
         let Queued { spec, args, .. } = decode(op, &mut buffer);
-        let watched = (spec.scope == Scope::Exec).then(|| Transaction::parse(&args).expect(APPLIED).watched);
+        let watched =
+            (spec.scope == Scope::Exec).then(|| Transaction::parse(&args).expect(APPLIED).watched);
         let watched = watched.iter().flatten().map(|(key, _)| *key);
         let names = watched.clone().map(|key| (key.keyspace, key.name.to_vec())).collect();
         let mut part = store.part(watched.chain([SCRIPT_TIME, CLOSED]));
@@ -125,7 +126,8 @@ impl Rerun {
     ) -> Option<Vec<u8>> {
         store.import(&self.texts, applying.version).ok()?;
         let (state, mut bytes) = ((&mut store, &mut Interpreter::default()), Vec::new());
-        let (buffer, reply) = (&mut ArgsBuffer::default(), &mut Bounded::new(&mut bytes, proto, most));
+        let (buffer, reply) =
+            (&mut ArgsBuffer::default(), &mut Bounded::new(&mut bytes, proto, most));
         ScriptWrite::default().resume(op, (applying, self.stamp), state, buffer, reply)?;
         bytes.shrink_to_fit();
         (xxh3_64(&bytes) == self.reply_hash).then_some(bytes)
@@ -134,5 +136,9 @@ impl Rerun {
 
 fn decode<'a>(op: &'a [u8], buffer: &'a mut ArgsBuffer) -> Queued<'a> {
     let command = command_of(op).expect(APPLIED);
-    Queued { spec: command.spec, keyspace: command.keyspace, args: command.args(buffer).expect(APPLIED) }
+    Queued {
+        spec: command.spec,
+        keyspace: command.keyspace,
+        args: command.args(buffer).expect(APPLIED),
+    }
 }

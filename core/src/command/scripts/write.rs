@@ -213,7 +213,8 @@ impl ScriptWrite {
         };
         let budget = self.budget.as_ref().expect("the operation has begun");
         let originals = self.effects.originals.as_deref_mut();
-        let access = &mut Access::Write { store, applying, budget, published: &mut published, originals };
+        let access =
+            &mut Access::Write { store, applying, budget, published: &mut published, originals };
         let progress = script.resume(steps, access, reply);
         if let Some(originals) = &mut self.effects.originals {
             originals.note_heap(script.heap());

@@ -192,6 +192,7 @@ impl Clients {
             }
         }
         inbox.clear();
+        inbox.shrink_to(context.config.limits.snapshot_bytes);
         *context.inbox = inbox;
     }
 

@@ -33,7 +33,8 @@ impl LocalDrafts {
     ) {
         let locked = batch.sites().iter().filter(|(_, site)| site.is_awaited() && site.round > 0);
         for partition in locked.map(|(partition, _)| *partition).collect::<Vec<_>>() {
-            let Some(replica) = partitions.replica_mut(partition).filter(|it| it.may_draft(id)) else {
+            let Some(replica) = partitions.replica_mut(partition).filter(|it| it.may_draft(id))
+            else {
                 continue;
             };
             let own = self.drafts.entry(partition).or_insert_with(|| {
