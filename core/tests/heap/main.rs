@@ -193,3 +193,21 @@ fn a_leader_does_not_send_the_replies_of_clients_that_have_left() {
         assert!(cluster.traffic < 30 * REPLY, "engine {place}: {} bytes", cluster.traffic);
     }
 }
+
+#[test]
+fn the_parts_of_a_large_write_are_copied_only_once_all_are_committed() {
+    const BYTES: usize = 8 << 20;
+    let (_turn, mut cluster) = start();
+    let before = heap();
+    let set = |at| (at < 1).then(|| format!("SET huge {}", "v".repeat(BYTES)));
+    let writer = cluster.connect((0, FAST), set);
+    cluster.traffic = 0;
+    while cluster.traffic < 3 * BYTES / 2 {
+        cluster.run(5);
+    }
+    // The request, the batch, and most of it in three logs.
+    let grown = heap() - before;
+    assert!(grown < 5 * BYTES, "the heap has grown by {grown}");
+    cluster.run(2_000);
+    assert_eq!(cluster.clients[&writer].received, OK);
+}

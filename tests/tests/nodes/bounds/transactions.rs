@@ -1,9 +1,9 @@
 //! A command meets the same checks and limits in a transaction as outside of one.
 
 use driftless::answer::Answer;
-use driftless_tests::cluster::until;
+use driftless_tests::cluster::{Cluster, until};
 
-use crate::bounds::{Client, encoded, small_node};
+use crate::bounds::{CAP, Client, capped, encoded, serves, small_node};
 
 /// Sends commands at once, and returns the reply to the last one.
 fn last_reply(client: &mut Client, commands: &[&str]) -> Answer {
@@ -50,6 +50,28 @@ fn a_transaction_with_too_many_replies_still_changes_its_connection() {
     assert!(matches!(replies[2], Answer::Error(_)), "the replies have reached their limit");
     assert_eq!(replies[3..], [ok(), ok()]);
     assert_eq!(client.call(&["GET", "k"]), Answer::Bulk("v".into()));
+}
+
+#[test]
+fn all_partitions_of_a_transaction_share_one_result_limit() {
+    let cluster = Cluster::start_program(capped(), 1, &["--partitions", "32", "--fsync", "never"]);
+    serves(&cluster, 0);
+    let mut client = Client::to(cluster.address(0));
+    let keys: Vec<_> = (0..128).map(|number| format!("key{number}")).collect();
+    for key in &keys {
+        client.run(&["SET", key, &"x".repeat(32 << 10)]);
+    }
+    // Each partition has about 8 MB to return, which is half of the limit.
+    let names = vec![keys.join(" "); 60].join(" ");
+    let read = format!("MGET {names}");
+    let script = format!("EVAL return(redis.call('MGET',unpack(ARGV))) 0 {names}");
+    for commands in [&["MULTI", &read, "EXEC"][..], &["MULTI", "INCR n", &read, "EXEC"], &[&script]]
+    {
+        let reply = last_reply(&mut client, commands);
+        assert!(matches!(&reply, Answer::Error(text) if text.contains("too large")), "{reply:?}");
+    }
+    assert_eq!(client.call(&["EXISTS", "n"]), Answer::Integer(0));
+    assert!(cluster.most_memory(0) < CAP as u64 * 3 / 4, "{} bytes", cluster.most_memory(0));
 }
 
 #[test]

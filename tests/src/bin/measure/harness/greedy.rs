@@ -15,7 +15,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::routine::names;
 use super::run::catch;
-use super::workloads::greedy::{self, ALL, Behaviour, Greed, HANDS, Wave, Wrapping, pick};
+use super::workloads::greedy::{
+    self, ALL, AT_LIMITS, Behaviour, Greed, HANDS, Wave, Wrapping, pick,
+};
 use super::workloads::{Modest, Workload};
 use super::{Event, Launch, Nodes, Pace, Program, Run};
 use crate::Failure;
@@ -109,8 +111,8 @@ impl Greedy {
         words.join(" ")
     }
 
-    /// Three generated waves between two written ones. Behaviours that fill the nodes come last,
-    /// because full nodes refuse the writes of others.
+    /// Three generated waves and those at the limits, between two written ones. Behaviours that
+    /// fill the nodes come last, because full nodes refuse the writes of others.
     fn greeds(&self, seed: u32, chance: &mut Chance) -> Result<Vec<Greed>, String> {
         if !self.only.is_empty() {
             return self.only.iter().map(|name| greed(name, seed)).collect();
@@ -121,15 +123,17 @@ impl Greedy {
         drawn.sort_by_key(|behaviour| behaviour.fills);
         let [first, last] = [&drawn[..MIXED], &drawn[MIXED..]].map(|it| Greed::Written(it.into()));
         let generated = wrappings(seed).into_iter().map(|wrapping| hand(wrapping, seed));
-        Ok([first].into_iter().chain(generated).chain([last]).collect())
+        let at_limits = AT_LIMITS.map(|it| Greed::Written(it.into()));
+        Ok([first].into_iter().chain(generated).chain(at_limits).chain([last]).collect())
     }
 
     /// Returns the longest wait of a modest client.
     fn play(&self, seed: u32, program: &Program) -> Result<Duration, Failure> {
         let chance = &mut Chance::new(Seed::from_number(seed.into()), 0);
         // Only greedy keys have a TTL, so eviction excuses no loss.
+        // By default, only keyspace 0 has keys in several partitions.
         let flags = format!(
-            "--partitions {} --eventual {} --maxmemory-policy {}",
+            "--partitions {} --whole-keyspaces 1,3-15 --eventual {} --maxmemory-policy {}",
             ["1", "16"][seed as usize % 2],
             ["3", "0,3"][seed as usize / 2 % 2],
             pick(&["noeviction", "volatile-lru"], chance),
@@ -139,8 +143,12 @@ impl Greedy {
         let steady = NODES - usize::from(self.only.is_empty() && chance.chance(1, 3));
         let mut waves = Vec::new();
         for greed in self.greeds(seed, chance)? {
-            let few = if matches!(greed, Greed::Written(_)) { 0 } else { 2 };
-            let clients = self.clients.unwrap_or(pick(&CLIENTS[few..], chance));
+            let counts = match greed {
+                _ if greed.is_at_limits() => &[2, 10],
+                Greed::Written(_) => &CLIENTS[..],
+                Greed::Generated(..) => &CLIENTS[2..],
+            };
+            let clients = self.clients.unwrap_or(pick(counts, chance));
             waves.push(Wave { greed, clients, node: chance.up_to(steady as u64 - 1) as usize });
         }
         let switch = Arc::default();
@@ -238,8 +246,9 @@ fn greed(name: &str, seed: u32) -> Result<Greed, String> {
         return Ok(Greed::Generated(wrapping, rows.split('+').map(row).collect::<Result<_, _>>()?));
     }
     Wrapping::from_str(name, true).map(|wrapping| hand(wrapping, seed)).or_else(|_| {
-        let all = || ALL.iter().map(|it| it.name).collect::<Vec<_>>().join(", ");
-        let behaviour = |name| ALL.iter().copied().find(|it| it.name == name);
+        let known = || ALL.iter().chain(AT_LIMITS.into_iter().flatten());
+        let all = || known().map(|it| it.name).collect::<Vec<_>>().join(", ");
+        let behaviour = |name| known().copied().find(|it| it.name == name);
         let behaviours: Option<Vec<Behaviour>> = name.split('+').map(behaviour).collect();
         behaviours.map(Greed::Written).ok_or_else(|| format!("the behaviours are {}", all()))
     })

@@ -1,11 +1,12 @@
 //! Greedy behaviours that no single command shows. Each holder of memory has at least one row.
 //!
-//! In a request, `#` is a unique name, `<n>` is n KB of filler, and `;` separates commands.
+//! In a request, `#` is a unique name, `%` one that recurs, `<n>` is n KB of filler, `@n` are n
+//! keys of the ballast, and `;` separates commands.
 
+use driftless_sim::generate::Command;
 use redis::{Cmd, cmd};
 
-use super::generated::words;
-use super::load::{Door, Load, UNIQUE};
+use super::load::{Door, Load, RECURRING, UNIQUE};
 
 /// One way to make a node hold memory.
 #[derive(Clone, Copy, Debug)]
@@ -36,11 +37,12 @@ impl Behaviour {
     /// The loads of its clients.
     pub(super) fn loads(self, clients: usize) -> Vec<Load> {
         let commands = |text: &str| {
-            let text = text.replace('#', UNIQUE).replace('<', "«").replace('>', "»");
+            let text = text.replace('%', RECURRING).replace('#', UNIQUE);
+            let text = text.replace('<', "«").replace('>', "»");
             if self.door.is_raw() {
                 vec![vec![text.into()]]
             } else {
-                text.split_terminator(';').map(words).collect()
+                text.split_terminator(';').map(with_ballast).collect()
             }
         };
         let (opening, request) = (commands(self.opening), commands(self.request));
@@ -48,6 +50,11 @@ impl Behaviour {
         let load = Load { door: self.door, opening, request, times, reads: self.reads };
         let feeder = (!self.feed.is_empty()).then(|| redis(self.name, self.feed, 5_000).loads(1));
         [vec![load; clients], feeder.unwrap_or_default()].concat()
+    }
+
+    /// Whether it needs the ballast, and clients at all nodes.
+    pub(crate) fn is_at_limits(&self) -> bool {
+        AT_LIMITS.into_iter().flatten().any(|it| it.name == self.name)
     }
 
     const fn after(self, opening: &'static str) -> Self {
@@ -67,6 +74,24 @@ impl Behaviour {
     }
 }
 
+/// The words of a command, with keys in place of `@n`.
+fn with_ballast(text: &str) -> Command {
+    let expand = |word: &str| match word.strip_prefix('@').and_then(|count| count.parse().ok()) {
+        Some(count) => (0..count).map(|at| ballast_key(at).into()).collect(),
+        None => vec![word.into()],
+    };
+    text.split(' ').flat_map(expand).collect()
+}
+
+fn ballast_key(number: usize) -> String {
+    format!("ballast{number}")
+}
+
+/// Makes values of 1 MB in all partitions. They leave the keys room for one of the largest size.
+pub(super) fn ballast() -> impl Iterator<Item = Cmd> {
+    (0..64).map(|at| cmd("SET").arg(ballast_key(at)).arg("x".repeat(1 << 20)).clone())
+}
+
 /// Keyspace 0 has either kind, and this one always uses consensus.
 const CONSENSUS: &str = "SELECT 2";
 
@@ -74,6 +99,8 @@ const COPYING_SCRIPT: &str =
     "EVAL redis.call('SET',KEYS[2],redis.call('GET',KEYS[1]),'EX',900) 2 page {page}#";
 const HUNGRY_SCRIPT: &str =
     "EVAL local\tt={}for\ti=1,50\tdo\tt[i]=redis.sha1hex(i):rep(25000)end 1 #";
+const CHANGING_VALUES: &str = "SET % <1> EX 900;APPEND % <9>;SET % <100> EX 900;SET % x EX 900";
+const WIDE_SCRIPT: &str = "EVAL return\tredis.call('MGET',unpack(KEYS)) 64 @64";
 const HTTP_GET: &str = "GET /get/page HTTP/1.1\r\nhost: localhost\r\n\r\n";
 const HTTP_LIVE: &str = "GET /live HTTP/1.1\r\nhost: localhost\r\n\r\n";
 const HTTP_PUT: &str = "POST /put HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n\
@@ -98,6 +125,9 @@ pub(crate) const ALL: &[Behaviour] = &[
     redis("sudden-readers", "GET #;GET #;GET #;MGET page page page page #", 2_000).unread(),
     redis("long-reads", "HGETALL fields", 2_000).after(CONSENSUS).unread(),
     redis("replies-of-writes", "GETEX page PERSIST", 2_000).after(CONSENSUS).unread(),
+    redis("replies-of-scripts", "EVAL return\tredis.call('GETEX',KEYS[1]) 1 page", 2_000)
+        .after(CONSENSUS)
+        .unread(),
     redis("transactions", "SET k <256>", 4_000).after("SELECT 2;MULTI"),
     redis("watches", "WATCH {k}#<16>", 40_000).after(CONSENSUS),
     redis("blocked", "BLPOP #<512> 0", 1_000).after(CONSENSUS),
@@ -126,7 +156,19 @@ pub(crate) const ALL: &[Behaviour] = &[
     row("strangers", Door::Peers, "<1024>", 1),
     redis("large-keys", "SET # <512> EX 900", 1_000).filling(),
     redis("small-keys", "SET # <2> EX 900", 200_000).filling(),
+    redis("changing-values", CHANGING_VALUES, 20_000).filling(),
     redis("copies", "COPY page {page}#;SETRANGE # 1000000 x", 400).after(CONSENSUS).filling(),
     redis("copying-scripts", COPYING_SCRIPT, 600).after(CONSENSUS).filling(),
     redis("backups", "BACKUP BEGIN;BACKUP NEXT", 1).fed_by("SET # <128> EX 900").filling(),
+];
+
+/// Two waves for nodes that are nearly full: the largest requests, and results around their limit.
+pub(crate) const AT_LIMITS: [&[Behaviour]; 2] = [
+    &[redis("largest-values", "SET model <15360>;GET model", 100).after(CONSENSUS)],
+    &[
+        redis("wide-reads", "MULTI;MGET @64;EXEC;MGET @64", 100).after(CONSENSUS),
+        redis("wide-writes", "MULTI;INCR n;MGET @64;EXEC;BITOP OR all @64", 100).after(CONSENSUS),
+        redis("wide-scripts", WIDE_SCRIPT, 100).after(CONSENSUS),
+        redis("largest-results", "MULTI;INCR n;MGET @15;EXEC", 100).after(CONSENSUS),
+    ],
 ];

@@ -1,6 +1,6 @@
 //! What one greedy client sends, and its encoding for each protocol.
 //!
-//! In a word, `«»` stands for a unique name, and `«n»` for n KB of filler.
+//! In a word, `«»` stands for a unique name, `«%»` for one that recurs, and `«n»` for n KB of filler.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -13,6 +13,9 @@ use crate::harness::round::Doors;
 
 /// The mark for a unique name.
 pub(super) const UNIQUE: &str = "«»";
+/// The mark for one of so many names. Their number is a prime, so each command meets them all.
+pub(super) const RECURRING: &str = "«%»";
+const RECURRING_NAMES: u64 = 1_499;
 /// The digits of such a name.
 const DIGITS: usize = 10;
 
@@ -78,18 +81,20 @@ pub(super) struct Load {
 pub(super) enum Piece {
     Text(Vec<u8>),
     Filler(usize),
-    Name,
+    /// The next of this many names.
+    Name(u64),
 }
 
 impl Piece {
     pub(super) fn bytes(&self) -> Cow<'_, [u8]> {
-        static FILLER: LazyLock<Vec<u8>> = LazyLock::new(|| vec![b'x'; 8 << 20]);
+        static FILLER: LazyLock<Vec<u8>> = LazyLock::new(|| vec![b'x'; 16 << 20]);
         static NAMES: AtomicU64 = AtomicU64::new(0);
         match self {
             Self::Text(text) => text.into(),
             Self::Filler(bytes) => FILLER[..*bytes].into(),
-            Self::Name => {
-                format!("{:0DIGITS$}", NAMES.fetch_add(1, Ordering::Relaxed)).into_bytes().into()
+            Self::Name(count) => {
+                let number = NAMES.fetch_add(1, Ordering::Relaxed) % count;
+                format!("{number:0DIGITS$}").into_bytes().into()
             }
         }
     }
@@ -107,7 +112,8 @@ pub(super) fn pieces(word: &[u8]) -> Vec<Piece> {
     while let Some((text, marked)) = rest.split_once('«') {
         let size;
         (size, rest) = marked.split_once('»').expect("a mark ends");
-        let mark = size.parse().map_or(Piece::Name, |size: usize| Piece::Filler(size << 10));
+        let name = Piece::Name(if size == "%" { RECURRING_NAMES } else { u64::MAX });
+        let mark = size.parse().map_or(name, |size: usize| Piece::Filler(size << 10));
         all.extend([Piece::Text(text.into()), mark]);
     }
     all.push(Piece::Text(rest.into()));

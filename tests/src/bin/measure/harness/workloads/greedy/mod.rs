@@ -18,7 +18,7 @@ use driftless_tests::info::connect;
 use redis::{Cmd, Connection, RedisResult, Value, cmd};
 use xxhash_rust::xxh3::xxh3_64;
 
-pub(crate) use behaviours::{ALL, Behaviour};
+pub(crate) use behaviours::{ALL, AT_LIMITS, Behaviour};
 pub(crate) use generated::{HANDS, Wrapping};
 
 use super::modest::retry;
@@ -37,6 +37,12 @@ const SLICE: Duration = Duration::from_millis(20);
 pub(crate) enum Greed {
     Written(Vec<Behaviour>),
     Generated(Wrapping, Vec<&'static Row>),
+}
+
+impl Greed {
+    pub(crate) fn is_at_limits(&self) -> bool {
+        matches!(self, Self::Written(all) if all.iter().any(Behaviour::is_at_limits))
+    }
 }
 
 /// The greedy clients of one round.
@@ -75,6 +81,9 @@ impl Greedy {
                 let stock = behaviours::stock();
                 store(0, &stock[..1], connection)?;
                 store(2, &stock, connection)?;
+                if wave.greed.is_at_limits() {
+                    behaviours::ballast().try_for_each(|set| store(2, &[set], connection))?;
+                }
                 let each = (wave.clients / behaviours.len()).max(1);
                 return Ok(behaviours.iter().flat_map(|it| it.loads(each)).collect());
             }
@@ -99,7 +108,7 @@ impl Greedy {
         let is_here = match wave.greed {
             Greed::Generated(Wrapping::Alone, _) => leads(client),
             Greed::Generated(Wrapping::Forwarded, _) => !leads(client),
-            _ => client.number == wave.node,
+            _ => client.number == wave.node || wave.greed.is_at_limits(),
         };
         if is_here { loads.clone() } else { Vec::new() }
     }
@@ -109,9 +118,9 @@ impl Workload for Greedy {
     fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
         let before = self.present.take().map(|(wave, _)| wave.greed);
         let Some(wave) = self.waves.pop_front() else { return Ok(()) };
-        // Full nodes would refuse the large keys of a generated wave, and the writes after one.
-        let is_generated = |greed: &Greed| matches!(greed, Greed::Generated(..));
-        let flushes = before.is_some_and(|it| is_generated(&it) || is_generated(&wave.greed));
+        // Full nodes would refuse the large keys of such a wave, and the writes after one.
+        let needs_room = |it: &Greed| matches!(it, Greed::Generated(..)) || it.is_at_limits();
+        let flushes = before.is_some_and(|it| needs_room(&it) || needs_room(&wave.greed));
         let loads = client.call("storing large keys", |connection| {
             for keyspace in KEYSPACES.into_iter().filter(|_| flushes) {
                 store(keyspace, &[cmd("FLUSHDB")], connection)?;
