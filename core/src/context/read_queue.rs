@@ -198,9 +198,13 @@ fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> us
     if room.used() > room.most() && !is_paged { room.for_reply(0) } else { usize::MAX }
 }
 
-/// The size of a reply that a receiver may get now.
+/// The size of a reply that a receiver may get now. Behind a reply that waits here, a large one
+/// would only take the room of that.
 pub(crate) fn room_for(origin: Origin, context: &Context<'_>) -> usize {
-    context.sessions.room.for_reply(window(Way::of(origin), context))
+    let (way, flows) = (Way::of(origin), &context.read_queue.flows);
+    let waits =
+        origin.ticket().is_some_and(|it| flows.contains_key(&(way, it.client, it.generation)));
+    context.sessions.room.for_reply(if waits { 0 } else { window(way, context) })
 }
 
 /// Whether a command that has not begun should wait, because its reply will be large. Its partition

@@ -66,10 +66,10 @@ impl Applying {
         if self.parts.is_empty() { 0 } else { self.parts.capacity() }
     }
 
-    /// The bytes of the batch in parts that is not applied yet, and of the log behind it.
+    /// The entry before the batch in parts that is not applied yet, if there is one.
     #[inline]
-    pub(super) fn open_bytes(&self, log: &Log) -> u64 {
-        self.uncopied.map_or(0, |_| log.bytes_after(self.before.0))
+    pub(super) fn open_batch(&self) -> Option<Index> {
+        self.uncopied.map(|_| self.before.0)
     }
 
     /// Forgets the parts of a batch.

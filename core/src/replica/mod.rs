@@ -251,7 +251,7 @@ impl Replica {
     /// large batch.
     pub(crate) fn busy(&self, from: NodeId, writes: bool, context: &Context<'_>) -> bool {
         let (config, open) = (context.config, self.raft.log.bytes_after(self.raft.commit()));
-        let unsettled = open.max(self.applying.open_bytes(&self.raft.log));
+        let unsettled = self.applying.open_batch().map_or(open, |it| self.raft.log.bytes_after(it));
         let takes_no_write = self.batch.is_cut()
             || unsettled as usize + self.batch.bytes() > self.memory.portion.open_log;
         (writes && !self.memory.write_order.admits(from, !takes_no_write, context))

@@ -21,6 +21,7 @@
 mod answers;
 mod early;
 mod former;
+mod large_write;
 mod no_leader;
 mod outbox;
 mod queue;

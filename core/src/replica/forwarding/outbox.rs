@@ -16,6 +16,7 @@ use crate::message::{Answer, Fate, Forward, Sequence};
 use crate::replica::Replica;
 use crate::replica::channels::repeat_latest_change;
 use crate::replica::forwarding::early::EarlyReplies;
+use crate::replica::forwarding::large_write::AwaitedBatch;
 use crate::replica::forwarding::no_leader::{NO_LEADER, why_no_leader};
 use crate::replica::forwarding::queue::{Queue, Resend};
 use crate::replica::submissions::patience_with;
@@ -46,6 +47,7 @@ pub(crate) struct Outbox {
     quiet_since: Instant,
     quiet_rounds: u32,
     probes: Probes,
+    awaited_batch: AwaitedBatch,
     answer_budget: AnswerBudget,
     /// The leader that other nodes have named, if this node holds no replica.
     hint: Option<(NodeId, Term)>,
@@ -74,6 +76,7 @@ impl Default for Outbox {
             quiet_since: Instant::default(),
             quiet_rounds: 0,
             probes: Probes::default(),
+            awaited_batch: AwaitedBatch::default(),
             answer_budget: AnswerBudget::new(FIRST_ANSWERS, 1),
             hint: None,
             ask: 0,
@@ -201,7 +204,9 @@ impl Outbox {
         while self.queue.unpaced() < most && self.has_room(context) {
             let Some((next, _)) = self.queue.peek() else { return };
             let is_first = self.queue.flying() == 0;
-            if !context.may_forward(target.0, next.args.len(), is_first) {
+            if !context.may_forward(target.0, next.args.len(), is_first)
+                || self.awaited_batch.holds(next.args.len(), replica, context)
+            {
                 return self.pause_until = Some(context.now.mono.plus(Span::millis(1)));
             }
             if is_first {

@@ -41,6 +41,10 @@ impl WriteOrder {
         let (due, until) = (now.plus(patience), now.plus(Span(2 * patience.0)));
         let mut line = self.0.borrow_mut();
         line.retain(|it| now < it.until);
+        if !has_room {
+            // A node with a large write asks again only once there is room.
+            line.iter_mut().for_each(|it| it.until = until);
+        }
         let owed = line.first().filter(|it| it.due <= now).map(|it| it.node);
         let has_turn = has_room && owed.is_none_or(|owed| owed == node);
         if has_turn {

@@ -100,7 +100,7 @@ const COPYING_SCRIPT: &str =
 const HUNGRY_SCRIPT: &str =
     "EVAL local\tt={}for\ti=1,50\tdo\tt[i]=redis.sha1hex(i):rep(25000)end 1 #";
 const CHANGING_VALUES: &str = "SET % <1> EX 900;APPEND % <9>;SET % <100> EX 900;SET % x EX 900";
-const WIDE_SCRIPT: &str = "EVAL return\tredis.call('MGET',unpack(KEYS)) 64 @64";
+const WIDE_SCRIPT: &str = "EVAL return\tredis.call('MGET',unpack(KEYS)) 192 @64 @64 @64";
 const HTTP_GET: &str = "GET /get/page HTTP/1.1\r\nhost: localhost\r\n\r\n";
 const HTTP_LIVE: &str = "GET /live HTTP/1.1\r\nhost: localhost\r\n\r\n";
 const HTTP_PUT: &str = "POST /put HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n\
@@ -166,8 +166,9 @@ pub(crate) const ALL: &[Behaviour] = &[
 pub(crate) const AT_LIMITS: [&[Behaviour]; 2] = [
     &[redis("largest-values", "SET model <15360>;GET model", 100).after(CONSENSUS)],
     &[
-        redis("wide-reads", "MULTI;MGET @64;EXEC;MGET @64", 100).after(CONSENSUS),
-        redis("wide-writes", "MULTI;INCR n;MGET @64;EXEC;BITOP OR all @64", 100).after(CONSENSUS),
+        redis("wide-reads", "MULTI;MGET @64 @64 @64;EXEC;MGET @64", 100).after(CONSENSUS),
+        redis("wide-writes", "MULTI;INCR n;MGET @64 @64 @64;EXEC;BITOP OR all @64", 100)
+            .after(CONSENSUS),
         redis("wide-scripts", WIDE_SCRIPT, 100).after(CONSENSUS),
         redis("largest-results", "MULTI;INCR n;MGET @15;EXEC", 100).after(CONSENSUS),
     ],
