@@ -217,7 +217,9 @@ impl Lines {
     /// A node begins a frame. Forgets its earlier ones of more than `most` bytes: they have lost a
     /// piece, unless the network reorders messages.
     pub(crate) fn drop_large_unfinished(&mut self, from: NodeId, number: u64, most: usize) {
-        self.line(from).arriving.retain(|it| it.number >= number || it.bytes.capacity() <= most);
+        let memory =
+            |it: &Arriving| it.bytes.capacity() + it.ahead.values().map(Vec::len).sum::<usize>();
+        self.line(from).arriving.retain(|it| it.number >= number || memory(it) <= most);
     }
 
     /// Forgets all frames to and from a node, because their connection is gone.

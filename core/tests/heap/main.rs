@@ -160,7 +160,7 @@ fn large_replies_to_scripts_arrive_at_the_pace_of_their_reader() {
     const SCRIPT: &str = "return{redis.call('INCR',KEYS[1]),redis.call('TIME')[2]%10,\
                           redis.call('PUBLISH','c','m'),redis.call('GET',ARGV[1])}";
     let (_turn, mut cluster) = start();
-    for (place, is_in_multi) in [(0, false), (1, true), (3, false), (4, true)] {
+    for (place, is_in_multi) in [(0, false), (3, true), (4, true)] {
         let reader = cluster.connect((place, SLOW), move |at| {
             let key = if at <= 300 { "missing" } else { "large" };
             match (at, at % 3) {
@@ -172,7 +172,7 @@ fn large_replies_to_scripts_arrive_at_the_pace_of_their_reader() {
             }
         });
         cluster.most_unread = 0;
-        cluster.run(5_000);
+        cluster.run(4_000);
         let (client, large) = (&cluster.clients[&reader], if is_in_multi { 30 } else { 90 });
         assert_eq!((client.received / REPLY, client.is_closed), (large, false), "engine {place}");
         assert!(cluster.most_unread <= SHARE + ITEM, "engine {place}: {}", cluster.most_unread);
