@@ -247,7 +247,9 @@ impl Context<'_> {
     #[inline]
     pub(crate) fn may_forward(&self, node: NodeId, bytes: usize, is_first: bool) -> bool {
         let room = &self.sessions.room;
-        let held = self.peers.unsent(node) + self.lines.held(node) + self.out.sends.len(node.0);
+        let lines =
+            if bytes > room.small() { self.lines.held(node) } else { self.lines.unsent(node) };
+        let held = self.peers.unsent(node) + lines + self.out.sends.len(node.0);
         held < self.config.limits.snapshot_bytes
             || !room.is_limited()
             || (is_first && bytes <= room.small())

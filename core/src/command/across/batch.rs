@@ -39,6 +39,8 @@ pub(crate) struct Batch {
     limits: BatchLimits,
     /// Whether some transactions have had to leave it, or have failed alone.
     was_bisected: bool,
+    /// Whether its only transaction has outgrown [`BatchLimits::at_once`].
+    is_serial: bool,
 }
 
 /// The most bytes of calls and results in a batch. If it is shared, its Lua heaps count too.
@@ -47,6 +49,8 @@ pub(crate) struct BatchLimits {
     /// For one transaction, and for several.
     pub(crate) alone: usize,
     pub(crate) shared: usize,
+    /// For one transaction, as long as all engines of a node run their calls at the same time.
+    pub(crate) at_once: usize,
 }
 
 impl Batch {
@@ -62,7 +66,8 @@ impl Batch {
         let seed = transactions.first().map_or(0, |it| it.seed);
         let terms = Terms { partitioning, level, is_whole, most: 0, tells_most: false, seed, flaw };
         let rounds = Rounds::new(terms);
-        let mut batch = Self { transactions, rounds, limits, was_bisected: false };
+        let mut batch =
+            Self { transactions, rounds, limits, was_bisected: false, is_serial: false };
         batch.restart();
         batch
     }
@@ -70,8 +75,9 @@ impl Batch {
     /// Forgets all calls.
     pub(crate) fn restart(&mut self) {
         self.transactions.iter_mut().for_each(Execution::restart);
-        let (BatchLimits { alone, shared }, terms) = (self.limits, self.rounds.terms);
-        let most = if self.transactions.len() > 1 { alone.min(shared) } else { alone };
+        let (BatchLimits { alone, shared, at_once }, terms) = (self.limits, self.rounds.terms);
+        let single = if self.is_serial { alone } else { at_once };
+        let most = if self.transactions.len() > 1 { alone.min(shared) } else { single };
         let tells_most = most < alone && terms.level >= Level::RELEASE_0_4;
         let is_whole = terms.is_whole || self.roams();
         self.rounds = Rounds::new(Terms { is_whole, most, tells_most, ..terms });
@@ -101,6 +107,16 @@ impl Batch {
     /// The bytes of calls and results that it may hold.
     pub(crate) fn most(&self) -> usize {
         self.rounds.terms.most
+    }
+
+    /// Whether each round has to go to one engine after the other.
+    pub(crate) fn is_serial(&self) -> bool {
+        self.is_serial
+    }
+
+    /// Whether it needs no further results, because it has to restart anyway.
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.rounds.is_too_large()
     }
 
     /// How many transactions the next batch should have at most, if this one `had` that limit.
@@ -156,7 +172,9 @@ impl Batch {
     /// next batches, until one is alone. The batch has to restart.
     pub(crate) fn bisect(&mut self, error: &str) {
         self.was_bisected = true;
+        let may_grow = error == TOO_LARGE && self.limits.at_once < self.limits.alone;
         match &mut self.transactions[..] {
+            [_] if may_grow && !self.is_serial => self.is_serial = true,
             [alone] => *alone = Execution::refused(error),
             _ => self.transactions.truncate(self.transactions.len() / 2),
         }

@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::transactions::local::LocalDrafts;
 use crate::engine::transactions::send;
-use crate::ids::{BatchId, PartitionId};
+use crate::ids::{BatchId, EngineId, PartitionId};
 use crate::message::{Order, Report};
 use crate::replica::submissions::patience_with;
 use crate::ring::Level;
@@ -33,6 +33,8 @@ pub(super) struct Attempt {
     tells_gap: bool,
     /// The participants that owe results, and when each was last heard.
     awaited: BTreeMap<PartitionId, Instant>,
+    /// In a serial batch: the engine whose participants have got the round.
+    asked: Option<EngineId>,
     /// When the round began or was last known to run, and when it is sent again.
     begun: Instant,
     resend_at: Instant,
@@ -54,6 +56,7 @@ impl Attempt {
             local: LocalDrafts::default(),
             tells_gap: false,
             awaited: BTreeMap::new(),
+            asked: None,
             begun: Instant(0),
             resend_at: Instant(0),
             way: Span(0),
@@ -117,13 +120,22 @@ impl Attempt {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Option<Instant> {
+        if self.batch.is_serial() && (self.batch.is_too_large() || self.error.is_some()) {
+            return None;
+        }
+        if self.asked != self.next_engine(context) {
+            self.begun = context.now.mono;
+            self.awaited.values_mut().for_each(|heard_at| *heard_at = self.begun);
+            self.resend(partitions, context);
+        }
         let (now, timing) = (context.now.mono, &context.config.timing);
         let is_late = |id| now >= self.begun.plus(self.way).plus(patience_with(id, context));
         let silence = Span(timing.election_timeout.0 + 2 * self.way.0);
         let waits_for =
             |id| slow.contains_key(id) && !Flaw::SlowParticipantFails.active(context.flaw);
         let is_silent = |id, heard_at| now.since(heard_at) >= silence && !waits_for(id);
-        let silent = self.awaited.iter().filter(|(id, at)| is_late(**id) || is_silent(*id, **at));
+        let asked = self.awaited.iter().filter(|(id, _)| is_asked(**id, self.asked, context));
+        let silent = asked.filter(|(id, at)| is_late(**id) || is_silent(*id, **at));
         self.failed.extend(silent.map(|(id, _)| *id));
         if self.awaited.is_empty() || !self.failed.is_empty() || self.error.is_some() {
             return None;
@@ -137,11 +149,21 @@ impl Attempt {
     fn resend(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let pause = Span(context.config.timing.election_timeout.0 / 6);
         self.resend_at = context.now.mono.plus(pause).plus(self.way);
+        self.asked = self.next_engine(context);
         for id in self.awaited.keys() {
+            if !is_asked(*id, self.asked, context) {
+                continue;
+            }
             let site = &self.batch.sites()[id];
             let (batch, number, locks, calls) = (self.id, site.round, &site.locks, &site.calls);
             send(*id, Order::Round { batch, number, locks, calls }, partitions, context);
         }
+    }
+
+    /// The drafts of each engine may return a whole result. So a serial batch asks them in turn.
+    fn next_engine(&self, context: &Context<'_>) -> Option<EngineId> {
+        let engines = self.awaited.keys().map(|id| id.engine(context.config.engines));
+        if self.batch.is_serial() { engines.min() } else { None }
     }
 
     /// Goes on after a round has ended, one way or another.
@@ -162,4 +184,8 @@ impl Attempt {
         }
         Next::Restart
     }
+}
+
+fn is_asked(id: PartitionId, asked: Option<EngineId>, context: &Context<'_>) -> bool {
+    asked.is_none_or(|engine| id.engine(context.config.engines) == engine)
 }

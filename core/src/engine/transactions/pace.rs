@@ -78,8 +78,11 @@ impl Pace {
 /// The bounds of a batch that begins now.
 pub(super) fn limits(context: &Context<'_>) -> BatchLimits {
     let is_ignored = Flaw::BatchIgnoresRoom.active(context.flaw);
+    let alone = most_across(context.config.limits.result_bytes, context.ring.level());
+    let engines = if context.sessions.room.is_limited() { context.config.engines } else { 1 };
     BatchLimits {
-        alone: most_across(context.config.limits.result_bytes, context.ring.level()),
+        alone,
+        at_once: alone / usize::from(engines),
         shared: if is_ignored { usize::MAX } else { context.sessions.room.portion() },
     }
 }

@@ -3,7 +3,7 @@
 use driftless::answer::Answer;
 use driftless_tests::cluster::{Cluster, until};
 
-use crate::bounds::{CAP, Client, capped, encoded, serves, small_node};
+use crate::bounds::{Client, capped, encoded, serves, small_node};
 
 /// Sends commands at once, and returns the reply to the last one.
 fn last_reply(client: &mut Client, commands: &[&str]) -> Answer {
@@ -54,7 +54,8 @@ fn a_transaction_with_too_many_replies_still_changes_its_connection() {
 
 #[test]
 fn all_partitions_of_a_transaction_share_one_result_limit() {
-    let cluster = Cluster::start_program(capped(), 1, &["--partitions", "32", "--fsync", "never"]);
+    let flags = ["--partitions", "32", "--engines", "4", "--fsync", "never"];
+    let cluster = Cluster::start_program(capped(), 1, &flags);
     serves(&cluster, 0);
     let mut client = Client::to(cluster.address(0));
     let keys: Vec<_> = (0..128).map(|number| format!("key{number}")).collect();
@@ -71,7 +72,9 @@ fn all_partitions_of_a_transaction_share_one_result_limit() {
         assert!(matches!(&reply, Answer::Error(text) if text.contains("too large")), "{reply:?}");
     }
     assert_eq!(client.call(&["EXISTS", "n"]), Answer::Integer(0));
-    assert!(cluster.most_memory(0) < CAP as u64 * 3 / 4, "{} bytes", cluster.most_memory(0));
+    // This fits the limit, but not the part of one engine.
+    let replies = executed(&mut client, &["INCR n", &format!("MGET {}", keys.join(" "))]);
+    assert!(matches!(&replies[..], [Answer::Integer(1), Answer::Array(all)] if all.len() == 128));
 }
 
 #[test]

@@ -83,8 +83,9 @@ fn with_ballast(text: &str) -> Command {
     text.split(' ').flat_map(expand).collect()
 }
 
+/// None of 16 partitions has more than five, so each alone could return its own three times.
 fn ballast_key(number: usize) -> String {
-    format!("ballast{number}")
+    format!("ballast:{number}")
 }
 
 /// Makes values of 1 MB in all partitions. They leave the keys room for one of the largest size.
