@@ -5,6 +5,7 @@
 #![expect(clippy::unnecessary_wraps, reason = "the functions of commands have one type")]
 
 pub mod access;
+mod accessed;
 mod across;
 mod audience;
 mod bitmaps;
@@ -78,6 +79,8 @@ mod users;
 mod uses;
 mod watch;
 
+pub(crate) use accessed::{access_hash, accessed_by, counts_as_access};
+pub(crate) use across::accessed_by_calls;
 pub(crate) use across::{
     Batch, BatchLimits, Draft, DraftLimits, Execution, Host, LOCKED, LongPiece, Next, Pass, Piece,
     Ran, ReadAcross, Site, Step, TOO_LARGE, UNAVAILABLE, each_command, may_cross, meets_locks,
@@ -136,7 +139,9 @@ pub(crate) use scripts::{
     ReturnedMessages, ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts,
     steps_of_turn,
 };
-pub(crate) use scripts::{FUNCTION_VIA, ITEMS_OF_CALLS, has_script, is_confined, via_node};
+pub(crate) use scripts::{
+    FUNCTION_VIA, ITEMS_OF_CALLS, Originals, has_script, is_confined, via_node,
+};
 pub(crate) use sort::sort_as_read;
 pub use sort::{patterns, strays};
 pub(crate) use spanning::{Spanning, Stage, each_reply, may_span};

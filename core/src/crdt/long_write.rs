@@ -9,13 +9,13 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::effort::{self, Task};
 use crate::command::{
     Applying, Budget, Notes, Queued, Spec, Stop, items_for, keys_of, names_its_keys,
 };
 use crate::config::Bug;
 use crate::crdt::Crdt;
 use crate::dots::Actor;
+use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{ArgsBuffer, Bound, Proto, Reply};
 use crate::rope::Bytes;
@@ -73,14 +73,24 @@ pub(crate) struct WriteApart {
 impl LongWrite {
     /// A write has stopped before one of its commands.
     #[cold]
-    pub(super) fn new(write: &Queued<'_>, proto: Proto, progress: Progress, steps: usize) -> Box<Self> {
+    pub(super) fn new(
+        write: &Queued<'_>,
+        proto: Proto,
+        progress: Progress,
+        steps: usize,
+    ) -> Box<Self> {
         let (mut commands, mut header) = (VecDeque::new(), Vec::new());
         let reply = &mut Reply::new(&mut header, proto);
         _ = write.unfold(reply, |&Queued { spec, keyspace, args }, place, reply| {
             if place >= progress.place {
                 let mut bytes = Vec::with_capacity(args.encoded_len());
                 args.put(&mut bytes);
-                commands.push_back(Command { spec, keyspace, args: bytes.into(), proto: reply.proto() });
+                commands.push_back(Command {
+                    spec,
+                    keyspace,
+                    args: bytes.into(),
+                    proto: reply.proto(),
+                });
             }
             Ok(())
         });
@@ -106,7 +116,7 @@ impl Progress {
     ) -> Result<Vec<u8>, Stop<'static>> {
         let mut bytes = Vec::new();
         let reply = &mut self.reply.resume(&mut bytes);
-reply.set_proto(proto);
+        reply.set_proto(proto);
         if command.runs_after(self.answered, reply) {
             run((command, self.place), target, applying, &mut self.budget, reply)?;
         }
@@ -147,7 +157,8 @@ impl WriteApart {
         let applying = Applying { now: *now, version: *version, steps, visited, bug: *bug };
         let (command, target) =
             (self.command.queued(&mut buffer), (&mut self.part, &mut self.notes));
-        self.reply = self.progress.run((&command, self.command.proto), target, applying).expect(UNLIMITED);
+        self.reply =
+            self.progress.run((&command, self.command.proto), target, applying).expect(UNLIMITED);
     }
 
     /// Another store with its keys, which shares their pages.
@@ -211,7 +222,10 @@ impl Crdt {
         let keys = || keys_of(spec, &args, keyspace);
         // To hand over many keys takes as long as to write them.
         let may_leave = names_its_keys(spec, &args) && keys().nth(steps).is_none();
-        let _task = effort::begin(|| if may_leave { Task::EventualWrite } else { Task::EventualTransaction });
+        let _task =
+            effort::begin(
+                || if may_leave { Task::EventualWrite } else { Task::EventualTransaction },
+            );
         let (steps, visited) = (if may_leave { steps } else { usize::MAX }, &Cell::new(0));
         let applying @ Applying { now, version, bug, .. } =
             self.begin_command(&queued, steps, visited);

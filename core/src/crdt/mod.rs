@@ -91,7 +91,9 @@ pub(crate) use sweep::Keeps;
 pub use sweep::{Sweep, Swept};
 
 use crate::bytes::Malformed;
-use crate::command::{Applying, Budget, EXEC, Grant, Merging, Notes, Queued, Spec, Stop, items_for};
+use crate::command::{
+    Applying, Budget, EXEC, Grant, Merging, Notes, Queued, Spec, Stop, items_for,
+};
 use crate::config::{EngineConfig, Flaw};
 use crate::crdt::entry::OpenBatch;
 use crate::crdt::history::History;

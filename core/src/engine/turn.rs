@@ -253,6 +253,9 @@ impl Turn<'_> {
             Message::PauseReplies(on) => context.hear_pause(Way::Node(from), on),
             Message::Crowded(bar) => clients.memory.evicted += crowding::hear(bar, context),
             Message::Withdrawn(id, reads) => departed::withdraw(from, id, reads, context),
+            Message::Accesses(id, hashes) => {
+                partitions.replica_mut(id).map_or(Ok(()), |it| it.on_accesses(hashes, context))?;
+            }
             Message::AskLeads => leads::list(from, partitions, context),
             Message::Leads { life, pairs } => {
                 heartbeats.leads.answered(from);
@@ -369,8 +372,12 @@ impl Turn<'_> {
             }
             Done::Draft { partition, number, draft } => {
                 if let Some(replica) = partitions.replica_mut(partition) {
-                    replica.on_draft_done(number, draft);
-                    partitions.touch(partition);
+                    replica.on_draft_done(number, draft, context);
+                }
+                for id in context.peers.rooms.long_drafts.end().into_iter().chain([partition]) {
+                    if partitions.replica(id).is_some() {
+                        partitions.touch(id);
+                    }
                 }
             }
             Done::EventualWrite { partition, write } => {

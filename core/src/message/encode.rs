@@ -5,15 +5,15 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::{
-    ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS, ASK_RING,
-    ASK_SUBSCRIBERS, ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK,
-    CROWDED, DEPARTED, DIGEST, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT,
-    Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot,
-    InstallSnapshotReply, LEADING, LEADS, LED, MESSAGES_LOST, Message, NUMBERED_ROOM,
-    PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY,
-    RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply, STORED_USERS,
-    SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, memo,
-    query, room,
+    ACCESSES, ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS,
+    ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused,
+    AppendReply, BLANK, CROWDED, DEPARTED, DIGEST, FORWARD, Fate, Forward, HANDBACK, HANDOFF,
+    HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY,
+    InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED, MESSAGES_LOST, Message,
+    NUMBERED_ROOM, PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE,
+    REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply,
+    STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check,
+    eventual, memo, query, room,
 };
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -147,6 +147,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::PauseReplies(is_on) => put_fields(buffer, PAUSE_REPLIES, &[(*is_on).into()], &[]),
         Message::Crowded(bar) => put_fields(buffer, CROWDED, &bar.to_le_bytes(), &[]),
         Message::Withdrawn(id, reads) => put_fields(buffer, WITHDRAWN, &id.0.to_le_bytes(), reads),
+        Message::Accesses(id, hashes) => put_fields(buffer, ACCESSES, &id.0.to_le_bytes(), hashes),
         Message::Departed(number) => put_fields(buffer, DEPARTED, &number.to_le_bytes(), &[]),
         Message::AskUsers => begin(buffer, ASK_USERS),
         Message::StoredUsers(bytes) => put_opaque(buffer, STORED_USERS, bytes),

@@ -9,6 +9,7 @@ use crate::ids::PartitionId;
 use crate::message::Report;
 use crate::outputs::Work;
 use crate::replica::apart::LongCommands;
+use crate::room::Drafted;
 use crate::rope::{Bytes, Payload, Rope};
 use crate::store::Store;
 use crate::time::Instant;
@@ -57,10 +58,6 @@ impl Drafting {
         matches!(self.last, Ran::Long)
     }
 
-    pub(super) fn is_apart(&self) -> bool {
-        matches!(self.draft, Place::Apart(_))
-    }
-
     /// Bytes of the results that it keeps for the coordinator.
     pub(super) fn result_bytes(&self) -> usize {
         self.results.len()
@@ -89,7 +86,9 @@ impl Drafting {
         self.last = draft.run(store, &mut context.peers.rooms.drafted, steps);
         if let Ran::Done(results) = &mut self.last {
             self.results = Bytes::from(core::mem::take(results)).into();
-        } else if matches!(self.last, Ran::Long) {
+        }
+        let (others, room) = (&mut context.peers.rooms.long_drafts, context.sessions.room.share());
+        if matches!(self.last, Ran::Long) && others.admit(partition, draft.most(), room / 2) {
             draft.prepare(store);
             let number = long.begin(context);
             // Beside another borrower, the draft comes back without progress, and tries again.
@@ -108,8 +107,9 @@ impl Drafting {
     }
 
     /// Takes the draft back from another thread, unless it is of other locks.
-    pub(super) fn take_back(&mut self, number: u64, draft: Box<Draft>) {
+    pub(super) fn take_back(&mut self, number: u64, mut draft: Box<Draft>, all: &mut Drafted) {
         if matches!(self.draft, Place::Apart(own) if own == number) {
+            draft.book(all);
             self.draft = Place::Here(draft);
         }
     }

@@ -15,15 +15,16 @@ use core::hint::cold_path;
 
 use crate::budget::Holder;
 use crate::command::{
-    self, Applied, Applying, CommandId, Effects, ITEMS_OF_CALLS, LongCall, Micros, NOT_BUSY, Outcome, Queued,
-    Reading, ScriptRead, ScriptWrite, UNKILLABLE,
+    self, Applied, Applying, CommandId, Effects, ITEMS_OF_CALLS, LongCall, Micros, NOT_BUSY,
+    Outcome, Queued, Reading, ScriptRead, ScriptWrite, UNKILLABLE,
 };
 use crate::config::{Flaw, Size, planted};
-use crate::context::{Context, Request};
+use crate::context::{Context, Origin, Request};
 use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::audience::LoggedAudience;
 use crate::replica::changes::index_of;
+use crate::replica::large_replies::originals_for;
 use crate::resp::{ArgsBuffer, Bounded, Reply};
 use crate::time::{Instant, LogClock};
 
@@ -103,14 +104,18 @@ impl Replica {
         op: &[u8],
         applying: Applying<'_>,
         proposed: bool,
-        reply: &mut Bounded<'_>,
+        (reply, origin): (&mut Bounded<'_>, Origin),
         context: &mut Context<'_>,
     ) -> Applied {
         let (was_paused, before) = (self.scripts.has_write(), applying.visited.get());
         if !self.admits_script(was_paused, context) {
             return Applied::Later;
         }
+        if !self.scripts.write.is_unfinished() {
+            self.scripts.write.keep(originals_for(origin, op, &self.store, context));
+        }
         context.interpreter.calls.is_muted = !proposed;
+        self.ask_for_accesses(context);
         let (state, buffer) =
             ((&mut self.store, &mut *context.interpreter), &mut self.applying.arguments);
         let stays = Flaw::LongCallStays.active(context.flaw);
@@ -118,13 +123,25 @@ impl Replica {
         let when = (applying, self.applied_stamp);
         let effects = self.scripts.write.resume(op, when, steps, state, buffer, reply);
         context.interpreter.calls.is_muted = false;
+        self.note_scripts(context);
         self.note_heap(self.scripts.write.heap(), context);
         if self.scripts.write.is_unfinished() {
             self.snapshot.replay_items += applying.steps as u64;
             self.backlog.note_visited(applying.steps.saturating_mul(ITEMS_OF_CALLS));
             self.long_commands.call_apart(self.id, self.scripts.write.detour(), context);
         }
-        let Some(Effects { changed, mut published }) = effects else { return Applied::Later };
+        let Some(Effects { changed, mut published, originals }) = effects else {
+            return Applied::Later;
+        };
+        if let Some(originals) = originals {
+            self.applying.twin.prepare_script(
+                op,
+                (applying, self.applied_stamp),
+                *originals,
+                reply,
+                &self.store,
+            );
+        }
         self.backlog.note_visited((applying.visited.get() - before).saturating_mul(ITEMS_OF_CALLS));
         if was_paused && self.scripts.has_reads() {
             // Ends the turn. A read could never begin if each turn ended within a script.
@@ -156,8 +173,10 @@ impl Replica {
         }
         let (mut run, command) =
             (ScriptRead::new(reading, self.scripts.earliest), &Queued { spec, keyspace, args });
+        self.ask_for_accesses(context);
         let limits = &context.config.limits;
         let outcome = run.resume(command, limits, &self.store, context.interpreter, reply);
+        self.note_scripts(context);
         self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
         reading.found.set(run.found.get());
         outcome
@@ -190,6 +209,7 @@ impl Replica {
                 self.scripts.earliest,
             )
         });
+        self.ask_for_accesses(context);
         // The replica may have lost its leadership since, and returned its reads.
         if let Some(read) = self.reads.numbered(number) {
             let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
@@ -199,6 +219,7 @@ impl Replica {
             let reply = &mut Bounded::new(&mut bytes, read.proto, limits.result_bytes);
             let outcome = run.resume(&command, limits, &self.store, context.interpreter, reply);
             self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
+            self.note_scripts(context);
             match outcome {
                 Outcome::Long => {
                     self.note_heap(run.heap(), context);

@@ -203,6 +203,7 @@ impl Clients {
             }
         }
         inbox.clear();
+        inbox.shrink_to(context.config.limits.snapshot_bytes);
         *context.inbox = inbox;
     }
 

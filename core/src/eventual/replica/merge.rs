@@ -2,13 +2,13 @@
 
 use alloc::borrow::Cow;
 
-use crate::eventual::log::BatchBytes;
 use super::EventualReplica;
 use crate::bytes::Malformed;
 use crate::config::planted;
 use crate::context::Context;
 use crate::crdt::{actor_of_batch, batch_stores};
 use crate::eventual::lag::receiving;
+use crate::eventual::log::BatchBytes;
 use crate::ids::NodeId;
 use crate::message::Eventual;
 
@@ -36,7 +36,8 @@ impl EventualReplica {
         bytes: Cow<'_, [u8]>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-let bytes = BatchBytes::new(bytes, context); let batch = bytes.as_ref();
+        let bytes = BatchBytes::new(bytes, context);
+        let batch = bytes.as_ref();
         if context.peers.rooms.is_overfull() && batch_stores(batch)? {
             // R19: anti-entropy brings its removals, and its data once there is memory.
             return Ok(());

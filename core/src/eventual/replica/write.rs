@@ -2,12 +2,12 @@
 
 use alloc::boxed::Box;
 
-use crate::dots::Dot;
 use super::EventualReplica;
 use crate::command::{self, Grant};
 use crate::context::read_queue::lacks_room;
 use crate::context::{Context, Done, Request};
 use crate::crdt::{WriteApart, Writing};
+use crate::dots::Dot;
 use crate::eventual::log::BatchBytes;
 use crate::eventual::steps_of;
 use crate::outputs::Work;
@@ -92,7 +92,7 @@ impl EventualReplica {
         });
         if self.waiters.has_open() && !self.crdt.is_writing() {
             let last = Dot { actor: self.crdt.actor(), sequence: self.sequence() };
-self.waiters.close(self.log.last(), last);
+            self.waiters.close(self.log.last(), last);
         }
     }
 

@@ -17,6 +17,7 @@ use crate::message::{Answer, Fate, Forward, Sequence};
 use crate::replica::Replica;
 use crate::replica::channels::repeat_latest_change;
 use crate::replica::forwarding::early::EarlyReplies;
+use crate::replica::forwarding::large_write::AwaitedBatch;
 use crate::replica::forwarding::no_leader::{NO_LEADER, why_no_leader};
 use crate::replica::forwarding::queue::{Queue, Resend};
 use crate::replica::submissions::patience_with;
@@ -47,6 +48,7 @@ pub(crate) struct Outbox {
     quiet_since: Instant,
     quiet_rounds: u32,
     probes: Probes,
+    awaited_batch: AwaitedBatch,
     answer_budget: AnswerBudget,
     window: turns::Window,
     /// The leader that other nodes have named, if this node holds no replica.
@@ -76,6 +78,7 @@ impl Default for Outbox {
             quiet_since: Instant::default(),
             quiet_rounds: 0,
             probes: Probes::default(),
+            awaited_batch: AwaitedBatch::default(),
             answer_budget: AnswerBudget::new(FIRST_ANSWERS, 1),
             window: turns::Window::default(),
             hint: None,
@@ -204,7 +207,9 @@ impl Outbox {
         while self.queue.unpaced() < most && self.has_room(context) {
             let Some((next, _)) = self.queue.peek() else { return };
             let is_first = self.queue.flying() == 0;
-            if !context.may_forward(target.0, next.args.len(), is_first) {
+            if !context.may_forward(target.0, next.args.len(), is_first)
+                || self.awaited_batch.holds(next.args.len(), replica, context)
+            {
                 return self.pause_until = Some(context.now.mono.plus(Span::millis(1)));
             }
             if is_first {

@@ -1,9 +1,9 @@
 //! A command meets the same checks and limits in a transaction as outside of one.
 
 use driftless::answer::Answer;
-use driftless_tests::cluster::until;
+use driftless_tests::cluster::{Cluster, until};
 
-use crate::bounds::{Client, encoded, small_node};
+use crate::bounds::{Client, capped, encoded, serves, small_node};
 
 /// Sends commands at once, and returns the reply to the last one.
 fn last_reply(client: &mut Client, commands: &[&str]) -> Answer {
@@ -50,6 +50,31 @@ fn a_transaction_with_too_many_replies_still_changes_its_connection() {
     assert!(matches!(replies[2], Answer::Error(_)), "the replies have reached their limit");
     assert_eq!(replies[3..], [ok(), ok()]);
     assert_eq!(client.call(&["GET", "k"]), Answer::Bulk("v".into()));
+}
+
+#[test]
+fn all_partitions_of_a_transaction_share_one_result_limit() {
+    let flags = ["--partitions", "32", "--engines", "4", "--fsync", "never"];
+    let cluster = Cluster::start_program(capped(), 1, &flags);
+    serves(&cluster, 0);
+    let mut client = Client::to(cluster.address(0));
+    let keys: Vec<_> = (0..128).map(|number| format!("key{number}")).collect();
+    for key in &keys {
+        client.run(&["SET", key, &"x".repeat(32 << 10)]);
+    }
+    // Each partition has about 8 MB to return, which is half of the limit.
+    let names = vec![keys.join(" "); 60].join(" ");
+    let read = format!("MGET {names}");
+    let script = format!("EVAL return(redis.call('MGET',unpack(ARGV))) 0 {names}");
+    for commands in [&["MULTI", &read, "EXEC"][..], &["MULTI", "INCR n", &read, "EXEC"], &[&script]]
+    {
+        let reply = last_reply(&mut client, commands);
+        assert!(matches!(&reply, Answer::Error(text) if text.contains("too large")), "{reply:?}");
+    }
+    assert_eq!(client.call(&["EXISTS", "n"]), Answer::Integer(0));
+    // This fits the limit, but not the part of one engine.
+    let replies = executed(&mut client, &["INCR n", &format!("MGET {}", keys.join(" "))]);
+    assert!(matches!(&replies[..], [Answer::Integer(1), Answer::Array(all)] if all.len() == 128));
 }
 
 #[test]

@@ -92,6 +92,7 @@ const MESSAGES: &[Variant] = &[
     ([41, 41], 14, &[Fixed(24), Bytes]),  // Audience
     ([42, 42], 14, &[]),                  // AskAudience
     ([43, 43], 14, &[Rest]),              // Leading
+    ([44, 44], 14, &[Fixed(4), Rest]),    // Accesses
 ];
 
 const POLICY: Field = OneOf("policy", &[([0, 7], 5, &[])]);
@@ -110,7 +111,7 @@ const QUESTION: Field = OneOf(
         ([4, 4], 0, &[Fixed(34)]),                                  // Replicas
         ([5, 5], 0, &[Fixed(33), Within(&[IfAny(&[Command])])]),    // Elements
         ([6, 6], 0, &[Fixed(16)]),                                  // Received
-        ([9, 9], 12, &[OneOf("order", ORDERS)]),                 // Transaction
+        ([9, 9], 12, &[OneOf("order", ORDERS)]),                    // Transaction
         ([7, 7], 10, &[Fixed(18)]),                                 // Changes
         ([10, 10], 13, &[Fixed(16)]),                               // Kept
         ([11, 11], 14, &[Fixed(53), Within(&[IfAny(&[Command])])]), // Elements, with a rank
