@@ -221,15 +221,19 @@ impl Turn<'_> {
         Ok(())
     }
 
+    /// Until this life is on disk, the recovered log may be lost, so nothing is promised. And
+    /// before its first heartbeat, `from` may know of a later life here.
+    fn listens_to(&self, from: NodeId) -> bool {
+        let shared = &self.engine.shared;
+        shared.begun && shared.peers.peer(from).is_some_and(|peer| peer.life != Life(0))
+    }
+
     fn on_message(&mut self, from: NodeId, message: &Message<'_>) -> Result<(), Malformed> {
-        let Engine { shared, partitions, clients, heartbeats, ring, planner, .. } =
-            &mut *self.engine;
-        // Until this life is on disk, the recovered log may be lost, so nothing is promised.
-        // And before its first heartbeat, `from` may know of a later life here.
-        let known = shared.peers.peer(from).is_some_and(|peer| peer.life != Life(0));
-        if !(shared.begun && known || matches!(message, Message::Heartbeat(_))) {
+        if !(self.listens_to(from) || matches!(message, Message::Heartbeat(_))) {
             return Ok(());
         }
+        let Engine { shared, partitions, clients, heartbeats, ring, planner, .. } =
+            &mut *self.engine;
         let context = &mut shared.context(self.out);
         match *message {
             Message::AppendEntries(AppendEntries { partition, .. })

@@ -1,6 +1,7 @@
 //! What one greedy client sends, and its encoding for each protocol.
 //!
-//! In a word, `«»` stands for a unique name, `«%»` for one that recurs, and `«n»` for n KB of filler.
+//! In a word, `«»` stands for a unique name, `«%»` for one that recurs, and `«n»` for n KB of
+//! filler.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
