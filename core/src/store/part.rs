@@ -180,6 +180,10 @@ impl Store {
             if let Some(entry) = from.entry(witness)
                 && self.get(witness) != from.get(witness)
             {
+                if self.has_open_journal() {
+                    // A rollback must undo the traces of a call, wherever that has run.
+                    self.save(witness);
+                }
                 self.put_entry(witness, entry);
             }
         }
@@ -193,5 +197,35 @@ impl Store {
         // Blocks and pages that another thread uses are not changed in place.
         let body = entry.content.to_body();
         self.table_mut(key.keyspace).set(Entry { key: key.name, content: body.content(), ..entry });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Rollback;
+
+    #[test]
+    fn a_rollback_undoes_a_removal_in_a_part_like_one_in_place() {
+        let (key, version) = (Key { keyspace: Keyspace(0), name: b"key" }, Version(3));
+        for rollback in [Rollback::Exact, Rollback::Rewrite] {
+            let [in_place, apart] = [false, true].map(|is_apart| {
+                let mut store = Store::new(7);
+                store.begin_tracing_removals(Version(1));
+                store.set(key, b"value", None, Version(2));
+                store.open_journal(version);
+                store.save(key);
+                if is_apart {
+                    let mut part = store.part([key].into_iter());
+                    part.remove(key, version);
+                    store.rejoin(&mut part, version, [key].into_iter());
+                } else {
+                    store.remove(key, version);
+                }
+                store.undo_journal(rollback);
+                store.digest()
+            });
+            assert_eq!(in_place, apart, "{rollback:?}");
+        }
     }
 }
