@@ -159,7 +159,7 @@ pub struct Limits {
     pub append_bytes: usize,
     /// Bytes of entries that are sent to a follower and not acknowledged yet.
     pub in_flight_bytes: usize,
-    /// Bytes of uncommitted entries of a partition, before it is Busy.
+    /// Bytes of uncommitted entries of a partition, before it is Busy for writes.
     pub uncommitted_bytes: usize,
     /// Bytes of entries that a partition keeps in memory for slow followers. A follower that needs
     /// older entries gets them from the disk, or a snapshot.

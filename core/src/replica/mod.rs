@@ -254,9 +254,11 @@ impl Replica {
         let unsettled = self.applying.open_batch().map_or(open, |it| self.raft.log.bytes_after(it));
         let takes_no_write = self.batch.is_cut()
             || unsettled as usize + self.batch.bytes() > self.memory.portion.open_log;
+        // A read adds nothing to the log, but it may be held.
+        let uncommitted = open as usize + self.batch.bytes() + self.submissions.bytes;
+        let queued = self.held.bytes() + if writes { uncommitted } else { 0 };
         (writes && !self.memory.write_order.admits(from, !takes_no_write, context))
-            || open as usize + self.batch.bytes() + self.held.bytes() + self.submissions.bytes
-                > config.limits.uncommitted_bytes
+            || queued > config.limits.uncommitted_bytes
             || self.recalled.bytes() > config.limits.outbox_bytes
             || self.reads.len() + self.channels.len() + self.held.len()
                 >= config.limits.waiting_reads
