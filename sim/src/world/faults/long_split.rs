@@ -1,7 +1,7 @@
 //! A split of the cluster that lasts, with some nodes down. Every node that may stand in has to
 //! take eventual writes in it.
 
-use driftless_core::ring::{NodeRole, State};
+use driftless_core::ring::{Migration, NodeRole, State};
 use driftless_core::{Engine, NodeId};
 
 use crate::check::eventual::KEPT;
@@ -70,7 +70,7 @@ pub(in crate::world) fn split_for_long(world: &mut World) {
 /// Tries to write through a node until that succeeds.
 fn await_write(world: &mut World, node: usize) {
     let most = world.machines.now + SERVES;
-    while world.violation().is_none() && may_stand_in(world, node) {
+    while world.violation().is_none() && may_stand_in(world, node) && is_open(world, node) {
         if probe(world, node, most) {
             return world.counts.coverage.reach(Situation::WrittenInSplit);
         }
@@ -79,6 +79,12 @@ fn await_write(world: &mut World, node: usize) {
         }
         world.run_until(world.machines.now + 100 * MS);
     }
+}
+
+/// Whether no migration forbids writes at a node. A late request may mark one just before the
+/// split, which then keeps the operator from ending it.
+fn is_open(world: &World, node: usize) -> bool {
+    all_engines(world, node, |engine| engine.ring().migration() != Migration::ReadOnly)
 }
 
 fn knows_users(world: &World, node: usize) -> bool {
