@@ -68,6 +68,7 @@ mod snapshot;
 mod sweep;
 #[cfg(test)]
 mod tests;
+mod upkeep;
 mod view;
 mod write;
 
@@ -107,7 +108,7 @@ use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Bounded, Reply};
 use crate::ring::Level;
-use crate::store::{Pass, Store};
+use crate::store::Store;
 use crate::time::WallTime;
 
 /// The circumstances of a write.
@@ -554,50 +555,5 @@ impl Crdt {
     fn free(&mut self, steps: usize) {
         self.state.view.store.free(steps);
         self.state.shelf.stores_mut().into_iter().for_each(|store| store.free(steps));
-    }
-
-    /// Moves the next parts of its stores.
-    pub(crate) fn defragment(&mut self, pass: &mut Pass) {
-        let State { shelf, view, .. } = &mut self.state;
-        let mut stores = shelf.stores_mut();
-        pass.each(stores.len() + 1, |at, pass| {
-            if let Some(store) = stores.get_mut(at) {
-                return store.defragment(None, pass);
-            }
-            let [long, ..] = &mut stores;
-            view.store.defragment(Some(long), pass);
-        });
-    }
-
-    /// Compares about `bytes` of memory with its hashes, and leaves the rest of them. Rebuilds a
-    /// corrupt view.
-    pub fn verify(&mut self, bytes: &mut usize) -> Verified {
-        let State { shelf, view, .. } = &mut self.state;
-        while let Some(store) = shelf.stores_mut().into_iter().nth(self.verifying) {
-            let Some(is_intact) = store.verify(bytes) else { return Verified::Going };
-            if !is_intact {
-                self.verifying = 0;
-                return Verified::CorruptRecords;
-            }
-            self.verifying += 1;
-        }
-        let Some(is_intact) = view.store.verify(bytes) else { return Verified::Going };
-        if !is_intact {
-            self.finish_change();
-            self.state.view.rebuild(&self.state.shelf);
-        }
-        self.verifying = 0;
-        Verified::Round
-    }
-
-    /// Takes corrupt records as they are, because no other replica can replace them.
-    pub fn accept_records(&mut self) {
-        self.state.shelf.stores_mut().into_iter().for_each(Store::accept_keys);
-    }
-
-    /// Corrupts the value of a key as failing memory does: in the view, or else the string in the
-    /// records. Returns whether there was a byte to corrupt. For tests and simulations.
-    pub fn spoil(&mut self, key: Key<'_>, in_view: bool) -> bool {
-        if in_view { self.state.view.store.spoil(key, false) } else { self.state.shelf.spoil(key) }
     }
 }

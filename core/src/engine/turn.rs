@@ -257,9 +257,7 @@ impl Turn<'_> {
             Message::PauseReplies(on) => context.hear_pause(Way::Node(from), on),
             Message::Crowded(bar) => clients.memory.evicted += crowding::hear(bar, context),
             Message::Withdrawn(id, reads) => departed::withdraw(from, id, reads, context),
-            Message::Accesses(id, hashes) => {
-                partitions.replica_mut(id).map_or(Ok(()), |it| it.on_accesses(hashes, context))?;
-            }
+            Message::Accesses(id, hashes) => partitions.on_accesses(id, hashes, context)?,
             Message::AskLeads => leads::list(from, partitions, context),
             Message::Leads { life, pairs } => {
                 heartbeats.leads.answered(from);
@@ -281,11 +279,7 @@ impl Turn<'_> {
             Message::AskSubscribers { partition, term } => {
                 context.list_subscribers(from, partition, term);
             }
-            Message::Subscribers(list) => {
-                partitions.try_replica(list.partition, context, |replica, context| {
-                    replica.on_subscribers(from, &list, context)
-                })?;
-            }
+            Message::Subscribers(list) => partitions.on_subscribers(from, &list, context)?,
             Message::Published(published) => context.on_published(from, &published),
             Message::Audience(report) => clients.audience.take(from, report, context)?,
             Message::AskAudience => clients.audience.answer(from, context),

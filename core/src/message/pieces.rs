@@ -249,7 +249,7 @@ impl Lines {
     /// For each node, the memory of these frames. A frame is freed only after its last piece.
     pub(crate) fn answers(&self) -> impl Iterator<Item = usize> {
         self.by_node.iter().map(|line| {
-            let is_answer = matches!(line.frames.front(), Some((_, false)));
+            let is_answer = line.frames.front().is_some_and(|frame| !frame.is_command);
             line.unsent - line.commands + if is_answer { line.sent } else { 0 }
         })
     }

@@ -18,7 +18,7 @@ use crate::bytes::Malformed;
 use crate::context::Context;
 use crate::eventual::EventualPartition;
 use crate::ids::{NodeId, PartitionId};
-use crate::message::{Answer, Forward};
+use crate::message::{Answer, Forward, SubscriberList};
 use crate::placement::Partitioning;
 use crate::replica::{Replica, forwarding, has_room_on_disk};
 use crate::store::Pass;
@@ -247,6 +247,26 @@ impl Partitions {
                 replica.defragment(pass);
             }
         });
+    }
+
+    pub(super) fn on_accesses(
+        &mut self,
+        id: PartitionId,
+        hashes: &[u8],
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        self.replica_mut(id).map_or(Ok(()), |replica| replica.on_accesses(hashes, context))
+    }
+
+    pub(super) fn on_subscribers(
+        &mut self,
+        from: NodeId,
+        list: &SubscriberList<'_>,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        self.try_replica(list.partition, context, |replica, context| {
+            replica.on_subscribers(from, list, context)
+        })
     }
 
     /// Takes a command that another node has forwarded.

@@ -47,7 +47,7 @@ impl LocalDrafts {
             let results =
                 own.as_mut().and_then(|it| run(it, site, (&replica.store, steps), &mut self.bytes));
             if results.is_some() {
-                replica.note_calls(&site.calls, context);
+                replica.note_calls(&site.calls.to_vec(), context);
             }
             if results.is_none_or(|results| batch.take((partition, None), &results).is_err()) {
                 *own = None;
