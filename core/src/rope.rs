@@ -34,6 +34,12 @@ impl Rope {
         self.len() == 0
     }
 
+    pub(crate) fn clear(&mut self) {
+        self.shared.clear();
+        self.shared_len = 0;
+        self.tail.clear();
+    }
+
     /// Its end, to which encoders append.
     pub(crate) fn tail(&mut self) -> &mut Vec<u8> {
         &mut self.tail
@@ -202,7 +208,7 @@ mod tests {
 
     #[test]
     fn a_rope_has_the_bytes_of_its_parts_however_it_is_cut() {
-        let all = Bytes::from_iter((0..1_300).map(|at| (at % 251) as u8));
+        let all: Bytes = (0..251_u8).cycle().take(1_300).collect();
         let mut rope = Rope::default();
         for part in [0..10, 10..400, 400..700, 700..720, 720..1_290, 1_290..1_300] {
             rope.push(all.slice(part));

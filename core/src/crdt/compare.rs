@@ -28,11 +28,12 @@ use crate::crdt::draft::hash_of;
 use crate::crdt::entry::{Entry, VERSION};
 use crate::crdt::orphans::deciding;
 use crate::crdt::position::{ALL_RANGES, Position};
-use crate::crdt::record::{Cell, Form, Record, Records};
+use crate::crdt::record::{Cell, Form, Record, Records, put_length};
 use crate::crdt::rules::{Source, State};
 use crate::crdt::shelf::Shelf;
 use crate::dots::{Dot, Seen};
 use crate::ids::Key;
+use crate::rope::Rope;
 
 /// The most sums in a request.
 const SUMS: usize = 64;
@@ -123,15 +124,10 @@ impl Request {
     }
 }
 
-/// Appends the piece that answers a request. It has about `most` bytes, and at least one cell.
-pub(super) fn answer(
-    state: &State,
-    request: &[u8],
-    most: usize,
-    out: &mut Vec<u8>,
-) -> Result<(), Malformed> {
+/// The piece that answers a request. It has about `most` bytes, and at least one cell.
+pub(super) fn answer(state: &State, request: &[u8], most: usize) -> Result<Rope, Malformed> {
     let request = Request::decode(request)?;
-    let (mut lists, mut end) = (Vec::new(), request.span.end);
+    let (mut lists, mut end) = (Rope::default(), request.span.end);
     for range in request.differences(&state.shelf) {
         let span = Position::within(&request.span, range);
         let reached = list(state, span.clone(), &request.seen, most, &mut lists);
@@ -140,25 +136,28 @@ pub(super) fn answer(
             break;
         }
     }
-    put_u8(out, VERSION);
-    request.span.start.put(out);
-    end.put(out);
-    out.extend_from_slice(&lists);
-    Ok(())
+    let mut piece = Rope::default();
+    put_u8(piece.tail(), VERSION);
+    request.span.start.put(piece.tail());
+    end.put(piece.tail());
+    piece.append(&lists);
+    Ok(piece)
 }
 
-/// Appends the list of a span within one range, until `out` has `most` bytes. Returns how far the
+/// Appends the list of a span within one range, until `lists` has `most` bytes. Returns how far the
 /// list goes.
 fn list(
     state: &State,
     span: Range<Position>,
     seen: &Seen,
     most: usize,
-    out: &mut Vec<u8>,
+    lists: &mut Rope,
 ) -> Position {
+    let shared = lists.len() - lists.tail().len();
+    let out = lists.tail();
     put_u16(out, span.start.range());
     put_u32(out, 0);
-    let (start, mut deltas, mut unknown) = (out.len(), Vec::new(), Vec::new());
+    let (start, mut deltas, mut unknown) = (out.len(), Rope::default(), Rope::default());
     let (shelf, mut covering) = (&state.shelf, None);
     let reached = shelf.walk(span, |cell, records| {
         unknown.clear();
@@ -170,16 +169,19 @@ fn list(
             }
         }
         if !unknown.is_empty() {
-            Delta { cell, removed: Dots::default(), added: Records(&unknown) }.put(&mut deltas);
+            Delta::put_start(cell, Dots::default(), deltas.tail());
+            put_length(deltas.tail(), unknown.len());
+            deltas.append(&unknown);
             if state.keeps_ends {
-                put_deadlines(shelf, (cell, records), seen, &mut covering, &mut deltas);
+                put_deadlines(shelf, (cell, records), seen, &mut covering, deltas.tail());
             }
         }
-        out.len() + deltas.len() < most
+        shared + out.len() + deltas.len() < most
     });
     let hashes = out.len() - start;
     patch_u32(out, start - 4, hashes as u32);
-    put_bytes(out, &deltas);
+    put_bytes(out, &[]);
+    lists.fill(&deltas);
     reached
 }
 

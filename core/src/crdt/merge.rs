@@ -15,6 +15,7 @@ use crate::crdt::rules::Source;
 use crate::crdt::write::Writer;
 use crate::crdt::{Crdt, Position, Taken};
 use crate::dots::{Dot, Seen};
+use crate::rope::Rope;
 use crate::time::WallTime;
 
 /// The circumstances of a merge.
@@ -99,7 +100,12 @@ impl Crdt {
 
     /// Appends the piece that answers a request. It ends with the cell that reaches `most_bytes`.
     pub fn piece(&self, ask: &[u8], most_bytes: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
-        compare::answer(&self.state, ask, most_bytes, out)
+        self.share_piece(ask, most_bytes).map(|piece| piece.copy_to(out))
+    }
+
+    /// The same without a copy of long strings.
+    pub(crate) fn share_piece(&self, ask: &[u8], most_bytes: usize) -> Result<Rope, Malformed> {
+        compare::answer(&self.state, ask, most_bytes)
     }
 
     /// Takes the piece that answers the request at a position (R11). `summary` is what the source

@@ -255,6 +255,13 @@ impl<'a> Record<'a> {
         out[start] |= IS_APART;
     }
 
+    /// The reverse: appends a value that is apart, up to its `len` bytes.
+    pub(super) fn put_before(self, len: usize, out: &mut Vec<u8>) {
+        put_u8(out, self.0[0] & !IS_APART);
+        out.extend_from_slice(&self.0[1..self.body_at()]);
+        put_length(out, len);
+    }
+
     /// Whether it removes all lower records of its key or keyspace (R5).
     #[inline]
     pub(super) fn is_floor(self) -> bool {

@@ -13,8 +13,9 @@ use alloc::vec::Vec;
 
 use crate::config::EngineConfig;
 use crate::crdt::draft::{Draft, Head, Part, Tally, oldest_leftover};
-use crate::crdt::record::{Cell, Content, Rank, Record, Records};
+use crate::crdt::record::{Cell, Rank, Record, Records};
 use crate::ids::{KEYSPACES, Key, Keyspace};
+use crate::rope::Rope;
 use crate::store::{Due, Field, Items, Kind, Store, Text, Value, Version};
 use crate::time::{Stamp, WallTime};
 
@@ -171,12 +172,13 @@ impl Shelf {
     }
 
     /// Appends a record of a cell for another replica, with all bytes of its value.
-    pub(super) fn put_whole(&self, cell: Cell<'_>, record: Record<'_>, out: &mut Vec<u8>) {
+    pub(super) fn put_whole(&self, cell: Cell<'_>, record: Record<'_>, out: &mut Rope) {
         if record.is_apart() {
             let text = self.text(cell, record);
-            Content::Value(Kind::String, text, record.deadline()).put(record.rank(), out);
+            record.put_before(text.len(), out.tail());
+            text.share_from(0, out);
         } else {
-            out.extend_from_slice(record.bytes());
+            out.tail().extend_from_slice(record.bytes());
         }
     }
 

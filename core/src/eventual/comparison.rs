@@ -22,8 +22,9 @@ use crate::event::Event;
 use crate::eventual::log::Log;
 use crate::eventual::rounds::Offer;
 use crate::ids::{NodeId, PartitionId};
-use crate::message::Eventual;
+use crate::message::{Eventual, Message};
 use crate::room::{Lack, Resource};
+use crate::store::Text;
 use crate::time::Instant;
 
 /// The most sections that ask at once. A source of an earlier release answers all of them in one
@@ -312,9 +313,15 @@ impl SentPieces {
                 Eventual::NoPiece { comparison, ever: false }
             }
             Some(crdt) => {
-                crdt.piece(ask, most, &mut piece)?;
-                let arrives = now.plus(config.way_of((unsent + piece.len()) as u64));
+                let rope = crdt.share_piece(ask, most)?;
+                let arrives = now.plus(config.way_of((unsent + rope.len()) as u64));
                 self.last.insert(from, (request, arrives.plus(config.timing.patience)));
+                if rope.len() / 2 > most.max(Text::WHOLE_MOST) {
+                    let head = Eventual::PieceOfRange { comparison, piece: &[] };
+                    context.lines.push_sharing(from, &Message::Eventual(id, head), rope);
+                    return Ok(());
+                }
+                rope.copy_to(&mut piece);
                 Eventual::PieceOfRange { comparison, piece: &piece }
             }
         };

@@ -451,7 +451,7 @@ impl EventualPartition {
             }
             (_, None) => {}
             (Eventual::Batch(batch), Some(replica)) => {
-                replica.on_batch(from, batch.into(), context)?
+                replica.on_batch(from, batch.into(), context)?;
             }
             (Eventual::BatchReply { actor, through }, Some(replica)) => {
                 replica.on_batch_reply(from, actor, through);

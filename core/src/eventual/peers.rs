@@ -151,7 +151,7 @@ impl RowPeers {
             if context.begun && context.peers.connected(node) && !context.clogged(node) {
                 match batch {
                     BatchBytes::Plain(bytes) => {
-                        context.send_eventual(node, id, Eventual::Batch(bytes))
+                        context.send_eventual(node, id, Eventual::Batch(bytes));
                     }
                     BatchBytes::Shared(bytes) => {
                         let message = Message::Eventual(id, Eventual::Batch(&[]));

@@ -1,7 +1,6 @@
 //! A piece: the writes of a batch in one partition. They run at the time of the locks, and so
 //! repeat their draft.
 
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
 use core::ops::Range;
@@ -17,8 +16,8 @@ use crate::command::run::Applying;
 use crate::config::Bug;
 use crate::ids::{BatchId, Key, Keyspace, PartitionId};
 use crate::resp::{ArgsBuffer, Reply};
-use crate::rope::{Bytes, Rope};
-use crate::store::{Blocks, Content, KeySet, Store, Text, Version};
+use crate::rope::Rope;
+use crate::store::{Content, KeySet, Store, Text, Version};
 use crate::time::WallTime;
 
 /// Begins the name of the hidden key with a participant's piece. Its id follows.
@@ -59,15 +58,8 @@ impl<'a> Piece<'a> {
     pub(crate) fn share_kept(store: &Store, partition: PartitionId, batch: BatchId) -> Rope {
         let text = with_key(partition, |key| store.get(key)).and_then(|it| it.text().ok());
         let mut rope = Rope::default();
-        match text.filter(|text| batch_of(*text) == Some(batch)) {
-            None => {}
-            Some(Text::Whole(bytes)) => rope.tail().extend_from_slice(&bytes[BatchId::BYTES..]),
-            Some(text @ Text::Blocks(_)) => {
-                let blocks = Arc::new(text.to_blocks());
-                for (start, _) in text.placed(BatchId::BYTES, text.len()) {
-                    rope.push(Bytes::from_owner(BlockAt { blocks: Arc::clone(&blocks), start }));
-                }
-            }
+        if let Some(text) = text.filter(|text| batch_of(*text) == Some(batch)) {
+            text.share_from(BatchId::BYTES, &mut rope);
         }
         rope
     }
@@ -141,18 +133,6 @@ impl<'a> Piece<'a> {
                 (call.command(&mut buffer)?, Budget::new(Budget::UNBOUNDED, Grant::ADMITTED));
             runner.run((&call, &command), store, (applying, &budget), &mut Reply::nowhere())
         })
-    }
-}
-
-/// The contiguous bytes of a long string from a place on.
-struct BlockAt {
-    blocks: Arc<Blocks>,
-    start: usize,
-}
-
-impl AsRef<[u8]> for BlockAt {
-    fn as_ref(&self) -> &[u8] {
-        self.blocks.text().range(self.start, usize::MAX).next().unwrap_or_default()
     }
 }
 

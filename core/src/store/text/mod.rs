@@ -2,6 +2,7 @@
 //! the string holds the same blocks. A write copies only the blocks that it changes.
 
 mod block;
+mod shared;
 mod sparse;
 
 use alloc::sync::Arc;

@@ -323,3 +323,14 @@ fn wait_ends_after_a_refused_write_and_a_flush_keeps_its_level() {
     three.run(2_900 * MS);
     assert_eq!(three.answers(0), "+OK\r\n");
 }
+
+#[test]
+fn a_comparison_brings_a_long_string_with_its_ttl() {
+    let mut three = start(1, 3, Limits::default());
+    let value = "0123456789".repeat(30_000);
+    three.stop(2);
+    assert_eq!(ask(&mut three, 0, &format!("SET k {value} EX 900; MSET a 1 b 2")), "+OK +OK");
+    three.start(2);
+    three.run(5_000 * MS);
+    assert!(ask(&mut three, 2, "GET k; PERSIST k; DBSIZE") == format!("$300000 {value} :1 :3"));
+}
