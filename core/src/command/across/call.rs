@@ -164,8 +164,10 @@ pub(crate) fn each_command(calls: &[u8], mut visit: impl FnMut(&Queued<'_>)) {
 pub(crate) fn accessed_by_calls(calls: &[u8], store: &Store, visit: &mut dyn FnMut(Key<'_>)) {
     each_command(calls, |command| accessed_by(command, store, visit));
     let mut buffer = ArgsBuffer::default();
-    for Call { action, keyspace, words, .. } in Call::each(calls) {
-        if matches!(action, Action::CopyValue | Action::CopySmall)
+    for call @ Call { action, keyspace, words, .. } in Call::each(calls) {
+        if matches!(action, Action::Derive) {
+            call.command(&mut buffer).iter().for_each(|command| accessed_by(command, store, visit));
+        } else if matches!(action, Action::CopyValue | Action::CopySmall)
             && let Some(name) = buffer.decode(words).ok().and_then(|words| words.get(0))
             && store.get(Key { keyspace, name }).is_some()
         {
