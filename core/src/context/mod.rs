@@ -193,6 +193,7 @@ impl Context<'_> {
 
     /// Whether a command is a WATCH that has to wait for the founding. Until then, removed keys
     /// leave no traces, so it would miss a key that is created and removed again.
+    #[inline]
     pub(crate) fn is_early_watch(&self, spec: &Spec) -> bool {
         let is_early = || self.ring.epoch().0 == 0 && self.ring.level() < Level::RELEASE_0_3;
         spec.id == WATCH && is_early() && !Flaw::WatchBeforeFounding.active(self.flaw)

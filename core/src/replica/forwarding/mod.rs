@@ -76,6 +76,7 @@ pub(crate) fn dispatch(
     let is_next = accepts
         && outbox.may_be_passed()
         && !(write && (replica.is_proposing() || replica.is_held()))
+        && !context.is_early_watch(request.spec)
         && replica.backlog.has_room(context.config.node, request.spec, context);
     if write
         && moves_element(request.origin, request.spec)

@@ -37,6 +37,10 @@ impl Outbox {
         while !(replica.may_hold() && self.waits_for_claim(replica, context))
             && let Some((next, _)) = self.queue.peek()
         {
+            // The engine of its client has stored the founded ring sooner than this one.
+            if context.is_early_watch(next.spec) {
+                return;
+            }
             if !replica.backlog.has_room(node, next.spec, context) {
                 if self.await_backlog(context) {
                     continue;
