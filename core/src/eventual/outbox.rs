@@ -254,12 +254,14 @@ impl Outbox {
         let late_at = context.now.mono.plus(self.usual_silence(node, context));
         while !(self.is_alone && self.flying > 0)
             && self.answer_budget.fits(self.flying - self.paced.len(), 0, budget)
-            && let (Some(item), Some(attempt)) = (self.items.get(self.sent), &mut self.attempt)
+            && let (Some(item), Some(attempt)) = (self.items.get_mut(self.sent), &mut self.attempt)
             && context.may_forward(node, item.args.len(), self.flying == 0)
         {
             if !item.is_done {
-                let Item { level, proto, keyspace, ref args, .. } = *item;
                 let until = context.peers.wall_of(node, late_at).filter(|_| item.is_repeatable);
+                // If the receiver's clock is unknown, this copy has no deadline and is never late.
+                item.is_repeatable = until.is_some();
+                let Item { level, proto, keyspace, ref args, .. } = *item;
                 let command = Command {
                     receiver: life,
                     life: context.life,
