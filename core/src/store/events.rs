@@ -136,9 +136,9 @@ impl Events {
         self.noted.push(KeyEvent { place, ..event });
     }
 
-    /// Adds the events of another store, which are later.
+    /// Adds the events of another store, which are later. Their write may have begun here.
     pub(super) fn append(&mut self, other: &mut Self) {
-        self.noted.append(&mut other.noted);
+        other.noted.drain(..).for_each(|event| self.push(event));
     }
 }
 
