@@ -19,8 +19,6 @@ const RETRY_AFTER: Span = Span::millis(500);
 const GROWTH_PART: usize = 16;
 /// All clients that are no suspects together weigh less than this part of the missed memory.
 const INNOCENT_PART: usize = 8;
-/// An allocator rounds the keys up by about this part.
-const ROUNDING_PART: usize = 8;
 /// The half-life of recent commands, while the books explain the heap.
 const HALF_LIFE: Span = Span::millis(10_000);
 
@@ -43,8 +41,10 @@ impl Suspects {
     /// Closes the heaviest ones, if that is due. Returns their number.
     pub(super) fn close(&mut self, context: &mut Context<'_>) -> u64 {
         let (heap, now) = (context.books.heap(), context.now.mono);
-        let explained = heap.reserve() + heap.booked.by(Holder::Keys) / ROUNDING_PART;
-        if !heap.is_critical() || heap.unbooked() <= explained {
+        // Other causes get the benefit of the doubt until a quarter of the reserve is left.
+        let has_time = heap.overdraft() < heap.reserve() / 4 * 3;
+        let blames_keys = heap.booked.by(Holder::Keys) > context.books.budget().share(Holder::Keys);
+        if !heap.is_critical() || heap.unbooked() <= heap.reserve() || has_time && blames_keys {
             (self.floor, self.due) = Default::default();
             self.age(context);
             return 0;
@@ -59,9 +59,7 @@ impl Suspects {
         let engines = usize::from(context.config.engines);
         let floor = heap.unbooked() / INNOCENT_PART / engines / clients.len().max(1);
         self.floor = Some(floor);
-        if context.books.is_defragmenting()
-            && heap.limit.saturating_sub(heap.held) > 2 * heap.margin()
-        {
+        if has_time && context.books.is_defragmenting() {
             // Gaps between values may explain the heap, so the suspects only wait.
             return 0;
         }
