@@ -1,12 +1,14 @@
 //! The limits of this node's memory and disk, and what each engine uses of them.
 
+mod ceiling;
+
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use driftless_core::budget::{Budget, Heap, Holder};
 use driftless_core::room::{Capacity, Policy, Usage};
 use driftless_core::{EngineId, Instant};
 
-use crate::memory::Ceiling;
+use crate::capacity::ceiling::Ceiling;
 use crate::settings::Settings;
 use crate::system::{self, Bound};
 

@@ -1,6 +1,5 @@
 //! The node's part of the memory budget: the shares of its own buffers, and the sum of all books.
 
-mod ceiling;
 mod messages;
 mod meter;
 mod pool;
@@ -12,7 +11,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use driftless_core::EngineId;
 use driftless_core::budget::{Budget, Held, Holder, Report};
 
-pub(crate) use ceiling::Ceiling;
 pub(crate) use messages::Messages;
 pub(crate) use meter::{Kept, Meter, Metered};
 pub(crate) use pool::{Claim, MODEST_BYTES, Need, Owner, Pool};

@@ -2,7 +2,6 @@
 //! clients. A seed chooses the cluster and the waves, but not the timing.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,6 +10,7 @@ use std::time::{Duration, Instant};
 use clap::ValueEnum;
 use driftless_core::rng::{Chance, Seed};
 use driftless_tests::process::processor_time;
+use driftless_tests::ulimit::write_script;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::routine::names;
@@ -270,9 +270,7 @@ fn capped(program: &Path, allocator: Allocator) -> Result<PathBuf, Failure> {
     let program = program.canonicalize().map_err(|it| format!("{}: {it}", program.display()))?;
     let path = std::env::temp_dir().join(format!("driftless-capped-{}", std::process::id()));
     let flag = if matches!(allocator, Allocator::System) { "-d" } else { "-m" };
-    let limits = format!("ulimit -c 0 && ulimit {flag} {}", CAP >> 10);
-    fs::write(&path, format!("#!/bin/sh\n{limits} && exec '{}' \"$@\"\n", program.display()))?;
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
+    write_script(&program, &format!("{flag} {}", CAP >> 10), &path)?;
     Ok(path)
 }
 

@@ -16,7 +16,7 @@ const FIRST_REST: Span = Span::millis(10_000);
 
 /// The limit that the process leaves for the keys of a cache.
 #[derive(Debug, Default)]
-pub(crate) struct Ceiling {
+pub(super) struct Ceiling {
     /// The bytes of keys that fit, once they have not.
     fitting: Option<usize>,
     shortage: Option<Shortage>,
@@ -41,13 +41,13 @@ struct Lasting {
 
 impl Ceiling {
     /// The limit, if there is one.
-    pub(crate) fn limit(&self) -> Option<u64> {
+    pub(super) fn limit(&self) -> Option<u64> {
         self.fitting.map(|keys| Occupancy::limit_that_keeps(keys as u64))
     }
 
     /// Takes a measurement at which no engine defragments. Keys within `share` are not to blame,
     /// so they go only if writes would stop otherwise. Returns whether it has lowered the limit.
-    pub(crate) fn note(&mut self, heap: &Heap, share: usize, now: Instant) -> bool {
+    pub(super) fn note(&mut self, heap: &Heap, share: usize, now: Instant) -> bool {
         let (keys, unbooked) = (heap.booked.by(Holder::Keys), heap.unbooked());
         let mark = heap.limit - if keys > share { heap.reserve() } else { heap.reserve() / 2 };
         let fits = mark.saturating_sub(unbooked + 2 * heap.margin());
