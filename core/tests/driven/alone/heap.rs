@@ -1,7 +1,9 @@
 //! A node whose heap is nearly full.
 
+use driftless_core::ClientId;
 use driftless_core::budget::{Heap, Held, Holder};
 use driftless_core::config::Limits;
+use driftless_core::resp::ArgsBuffer;
 use driftless_core::room::{Capacity, Policy, Resource, Usage};
 
 use crate::alone::node::{Files, Node};
@@ -55,4 +57,24 @@ fn futile_defragmentation_rests_until_the_gap_widens() {
         });
     assert_eq!(begins, [true, false, true, true, false, true, false]);
     assert_eq!(node.ask(&["GET", "k"]), "$1\r\nv\r\n");
+}
+
+#[test]
+fn a_suspect_is_closed_after_the_defragmentation_though_it_asks_in_every_turn() {
+    let mut node = node_with(Heap::default(), Usage::default());
+    node.ask(&["MULTI"]);
+    assert_eq!(node.ask(&["SET", "k", &"x".repeat(3 << 20)]), "+QUEUED\r\n");
+    let heap = Heap::new(LIMIT, LIMIT / 32 * 29, Held::default());
+    node.turn(|turn| turn.heap(heap));
+    assert_eq!(node.engine.evicted_clients(), 0);
+    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let ping = buffer.compose(&mut bytes, &[b"PING"]);
+    for _ in 0..5 {
+        node.skip(100);
+        node.turn(|turn| {
+            turn.heap(heap);
+            _ = turn.request(ClientId(0), &ping);
+        });
+    }
+    assert_eq!(node.engine.evicted_clients(), 1);
 }

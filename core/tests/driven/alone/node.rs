@@ -115,6 +115,11 @@ impl Node {
         self.out.replies.drain(|_, bytes| replies.extend_from_slice(bytes));
     }
 
+    /// Lets time pass without a turn.
+    pub(crate) fn skip(&mut self, milliseconds: u64) {
+        self.now += milliseconds * MS;
+    }
+
     pub(crate) fn run(&mut self, milliseconds: u64) {
         let until = self.now + milliseconds * MS;
         while self.now < until {
