@@ -11,6 +11,7 @@ use crate::config::{Size, planted};
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::ids::PartitionId;
+use crate::replica::feed;
 use crate::ring::Change;
 use crate::time::{Instant, Span};
 
@@ -79,7 +80,9 @@ impl Strays {
         }
         self.period_ends = context.now.mono.plus(Span(2 * context.config.timing.rebalance_after.0));
         partitions.each(context, |partition, context| {
-            let node = partition.replica.as_mut().and_then(|it| it.demand.end_period(it.commands));
+            let Some(replica) = &mut partition.replica else { return false };
+            let node = replica.demand.end_period(replica.commands);
+            let node = node.filter(|_| !feed::needs_leader(replica.raft(), context));
             wishes.extend(node.and_then(|node| context.ring.wish_for_leader(partition.id, node)));
             false
         });

@@ -473,6 +473,18 @@ pub(crate) fn lacks(id: PartitionId, raft: &Raft, index: Index, wal: &Wal) -> u6
     if index < raft.log.before() { wal.stored_bytes(id, index).max(in_memory) } else { in_memory }
 }
 
+/// Whether a follower is catching up, or may soon return to do so. Only this leader keeps the files
+/// for that, so a successor would have to begin a copy.
+pub(crate) fn needs_leader(raft: &Raft, context: &Context<'_>) -> bool {
+    raft.followers().any(|node| {
+        if context.peers.connected(node) {
+            raft.lacks(node).is_none()
+        } else {
+            !context.peers.steady(node, context.now.mono, patience(context.config))
+        }
+    })
+}
+
 /// The term of an entry, if the leader can send all later ones.
 fn term_at(id: PartitionId, raft: &Raft, index: Index, wal: &Wal) -> Option<Term> {
     raft.log.term(index).or_else(|| wal.stored_term(id, index))
