@@ -96,6 +96,7 @@ impl Clients<'_> {
             (0..machines.nodes.len()).any(|other| !is_calm(node, other, since, machines));
         let around = Surroundings {
             is_disturbed,
+            has_stranded_events: machines.partitions().any(|id| strands_events(id, machines)),
             is_crowded: within_budget::applies(&self.options.limits),
             announces_flushes: machines.rings.newest().level() >= Level::RELEASE_0_3,
         };
@@ -104,6 +105,15 @@ impl Clients<'_> {
             self.report_violation(stays_connected::NAME, what);
         }
     }
+}
+
+/// Whether a partition has lost its majority before a replica has applied all that is committed.
+fn strands_events(id: PartitionId, machines: &Machines) -> bool {
+    let voters = machines.rings.newest().row(id).voters();
+    let nodes = voters.iter().filter_map(|it| machines.nodes.get(it.0 as usize - 1));
+    let running = nodes.filter(|node| node.up).count();
+    let mut views = (0..machines.nodes.len()).filter_map(|node| machines.view(node, id));
+    2 * running <= voters.len() && views.any(|it| it.role != Role::Leader && it.applied < it.commit)
 }
 
 fn is_calm(node: usize, other: usize, since: Time, machines: &Machines) -> bool {

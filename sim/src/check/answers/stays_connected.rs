@@ -58,6 +58,8 @@ struct Leader {
 pub(crate) struct Surroundings {
     /// Messages of the client's node were lost, late or out of order.
     pub(crate) is_disturbed: bool,
+    /// Crashes have deposed a leader while a long write held up the events of later entries.
+    pub(crate) has_stranded_events: bool,
     /// Greedy clients compete for a small share of memory.
     pub(crate) is_crowded: bool,
     /// Before release 0.3.0, a leader cannot tell a flush from a gap in its changes.
@@ -157,7 +159,7 @@ impl StaysConnected {
             || self.has_killed
             || around.is_crowded
             || asked.login && self.has_changed_users
-            || asked.messages && around.is_disturbed
+            || asked.messages && (around.is_disturbed || around.has_stranded_events)
             || asked.broadcast && around.is_disturbed
             || asked.broadcast && self.has_flushed && !around.announces_flushes
             || self.may_miss_changes(now, client);
