@@ -323,6 +323,10 @@ impl Replica {
                 ask_at: now,
             });
             if !known.listed && context.peers.seems(peer.node, now, Peers::connected) {
+                if known.ask_at < known.wait_until && known.ask_at.plus(PATIENCE) <= now {
+                    // No command has waited, so a lost request was not repeated in its time.
+                    known.asked_since = now;
+                }
                 // It is slow, not gone. Without its list, its subscribers would be closed.
                 let latest = known.asked_since.plus(Span(context.config.timing.patience.0 / 2));
                 known.wait_until = known.wait_until.max(now.plus(PATIENCE).min(latest));
