@@ -84,7 +84,7 @@ impl Driver {
         self.demand.note(demanded, self.heap.is_short());
         let books = self.engine.books();
         heap.inspect(|heap| {
-            settings.capacities.note_heap(self.id, heap, books.is_defragmenting(), now)
+            settings.capacities.note_heap(self.id, heap, books.is_defragmenting(), now);
         });
         self.clients.measure_sockets(books.budget().share(Holder::Input), now);
         let news = heap.filter(|heap| heap.may_be_fragmented() || books.heap().may_be_fragmented());
