@@ -320,7 +320,9 @@ impl Feed {
         let (Some(copy), Follower { partition, node }) = (&self.copy, self.to) else { return };
         let (raft, store) = (&mut *leader.raft, &mut *leader.contents.store);
         let follower = raft.follower(node).expect("a feed has a follower");
-        let behind = lacks(partition, raft, copy.index(), context.wal);
+        // No newer copy could spare the follower the entries that are not committed.
+        let after = |index| lacks(partition, raft, index, context.wal);
+        let behind = after(copy.index()).saturating_sub(after(raft.commit()));
         let waits = self.is_present(context.peers)
             || (copy.memory(store) as u64 <= part_of_share(leader.replicas, context)
                 && !Flaw::PauseRestartsCopy.active(context.flaw));
