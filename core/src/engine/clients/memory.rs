@@ -105,7 +105,7 @@ impl Clients {
         room.take(memory.commands.saturating_sub(before) as usize * COMMAND_BYTES);
         let is_due = now >= memory.due.0 || room.used() >= memory.due.1;
         if is_due
-            || memory.has_refused
+            || room.is_tight()
             || memory.wake.is_some()
             || memory.owes_receipt
             || context.read_queue.has_waiting()

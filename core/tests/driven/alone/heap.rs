@@ -63,7 +63,7 @@ fn futile_defragmentation_rests_until_the_gap_widens() {
 fn a_suspect_is_closed_after_the_defragmentation_though_it_asks_in_every_turn() {
     let mut node = node_with(Heap::default(), Usage::default());
     node.ask(&["MULTI"]);
-    assert_eq!(node.ask(&["SET", "k", &"x".repeat(3 << 20)]), "+QUEUED\r\n");
+    assert_eq!(node.ask(&["GET", &"x".repeat(3 << 20)]), "+QUEUED\r\n");
     let heap = Heap::new(LIMIT, LIMIT / 32 * 29, Held::default());
     node.turn(|turn| turn.heap(heap));
     assert_eq!(node.engine.evicted_clients(), 0);

@@ -100,7 +100,7 @@ fn the_send_buffers_of_stalled_subscribers_stay_small_and_count() {
     (0..10).for_each(|_| publisher.run(&["PUBLISH", "news", &message]));
     let held = until("the sockets are measured", || {
         let held = Info::ask(&cluster.url(0)).unwrap().number("driftless_held_output");
-        (held > SUBSCRIBERS * (48 << 10)).then_some(held)
+        (held > SUBSCRIBERS * (20 << 10)).then_some(held)
     });
     assert!(held < SUBSCRIBERS * (256 << 10), "{held} bytes");
     for subscriber in &mut subscribers {
