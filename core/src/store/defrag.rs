@@ -173,7 +173,7 @@ mod tests {
         }
         for (key, kind) in keys[3..].iter().zip([Kind::Set, Kind::Set, Kind::SortedSet]) {
             store.edit(*key, kind, None, Version(2), &mut |items| {
-                (0..500).for_each(|number| _ = items.put(format!("{number:012}").as_bytes()));
+                (0..500).for_each(|number| items.put(format!("{number:012}").as_bytes()));
             });
         }
         let state = |store: &Store| {

@@ -272,11 +272,15 @@ fn write_with_journal(chance: &mut Chance, version: u64, stores: &mut [Store], m
     match chance.up_to(2) {
         0 => {}
         1 => {
-            stores.iter_mut().for_each(|store| store.undo_journal(rollback));
+            for store in &mut stores {
+                store.undo_journal(rollback);
+            }
             *model = at_savepoint;
         }
         _ => {
-            stores.iter_mut().for_each(|store| store.withdraw_journal(rollback));
+            for store in &mut stores {
+                store.withdraw_journal(rollback);
+            }
             assert!(rollback == Rollback::Rewrite || stores[0].digest() == digest);
             *model = at_start;
         }

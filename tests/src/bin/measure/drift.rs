@@ -61,6 +61,7 @@ impl Drift {
         Ok(outcomes.into_iter().collect::<Result<(), _>>()?)
     }
 
+    #[expect(clippy::cast_sign_loss, reason = "sizes are positive")]
     fn play(&self, cluster: &Cluster, is_store: bool) -> Result<String, Failure> {
         let (begun, mut client) = (Instant::now(), Client::new(connect(&cluster.url(0))?));
         let mut slowest = Duration::ZERO;

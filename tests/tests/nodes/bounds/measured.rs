@@ -49,9 +49,8 @@ fn takes_growing_values(arguments: &[&str]) {
     let mut keys: Vec<usize> = (0..7_000).collect();
     for size in [9_000, 11_000, 13_000, 15_000, 18_000, 23_000] {
         let deleted = keys.split_off(60_000_000 / size);
-        client.run(&Vec::from_iter(
-            ["DEL".into()].into_iter().chain(deleted.iter().map(usize::to_string)),
-        ));
+        let names = deleted.iter().map(usize::to_string);
+        client.run(&["DEL".into()].into_iter().chain(names).collect::<Vec<String>>());
         assert_eq!(write(&mut client, &keys, size), None, "at {size} bytes");
         keys = keys.chunks(20).flat_map(|chunk| &chunk[1..]).copied().collect();
     }
@@ -73,7 +72,7 @@ fn a_cache_that_outgrows_its_process_evicts() {
     let arguments =
         ["--maxmemory", "1gb", "--maxmemory-policy", "allkeys-lru", "--patience-ms", "20000"];
     let (cluster, mut client) = node(&arguments);
-    assert_eq!(write(&mut client, &Vec::from_iter(0..10_000), 30_000), None);
+    assert_eq!(write(&mut client, &(0..10_000).collect::<Vec<_>>(), 30_000), None);
     assert!(cluster.most_memory(0) <= CAP as u64, "{} bytes", cluster.most_memory(0));
     let kept = Info::ask(&cluster.url(0)).unwrap().number("used_memory");
     assert!(kept > CAP as u64 / 3, "only {kept} bytes are left");
@@ -82,7 +81,7 @@ fn a_cache_that_outgrows_its_process_evicts() {
 #[test]
 fn a_node_restarts_with_all_that_it_has_taken() {
     let (mut cluster, mut client) = node(&["--maxmemory", "1gb", "--patience-ms", "1000"]);
-    let refusal = write(&mut client, &Vec::from_iter(0..9_000), 32 << 10);
+    let refusal = write(&mut client, &(0..9_000).collect::<Vec<_>>(), 32 << 10);
     assert!(matches!(&refusal, Some(Answer::Error(it)) if it.starts_with("OOM")), "{refusal:?}");
     fits_and_restarts(&mut cluster);
 }
