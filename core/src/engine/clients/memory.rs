@@ -246,8 +246,9 @@ impl Memory {
             matches!(spec.scope, Scope::Exec | Scope::Unsubscribe(_))
                 || matches!(spec.name, "discard" | "unwatch" | "reset" | "quit")
         });
-        let is_unbounded =
-            spec.is_some_and(|spec| kind_of(spec) == Kind::Read && !can_run_later(spec, args));
+        let is_unbounded = spec.is_some_and(|spec| {
+            kind_of(spec) == Kind::Read && spec.name != "dbsize" && !can_run_later(spec, args)
+        });
         let own = holding(client, context);
         let holds = if frees { own.unread } else { own.total() };
         let bytes = args.bytes_len() + args.len() * NAME_BYTES;

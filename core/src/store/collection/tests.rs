@@ -272,13 +272,13 @@ fn write_with_journal(chance: &mut Chance, version: u64, stores: &mut [Store], m
     match chance.up_to(2) {
         0 => {}
         1 => {
-            for store in &mut stores {
+            for store in stores.iter_mut() {
                 store.undo_journal(rollback);
             }
             *model = at_savepoint;
         }
         _ => {
-            for store in &mut stores {
+            for store in stores.iter_mut() {
                 store.withdraw_journal(rollback);
             }
             assert!(rollback == Rollback::Rewrite || stores[0].digest() == digest);

@@ -29,6 +29,7 @@ fn a_critical_heap_stops_growing_writes_and_evicts_no_key() {
     assert_eq!(node.engine.full(), Some(Resource::Memory));
     assert!(node.ask(&["SET", "l", "v"]).starts_with("-OOM"));
     assert_eq!(node.ask(&["GET", "k"]), "$1\r\nv\r\n");
+    assert_eq!(node.ask(&["DBSIZE"]), ":1\r\n");
     node.turn(|turn| turn.heap(Heap::default()));
     node.run(200);
     assert_eq!(node.ask(&["SET", "l", "v"]), "+OK\r\n");
