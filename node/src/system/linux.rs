@@ -60,7 +60,8 @@ pub(crate) fn buffered(socket: BorrowedFd<'_>) -> Option<Buffered> {
 
 /// Lets a socket take no more bytes while this many wait to be sent. Its window stays as it is.
 pub(crate) fn limit_unsent(socket: BorrowedFd<'_>, bytes: u32) {
-    _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(bytes);
+    #[cfg(not(madsim))]
+    let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(bytes);
 }
 
 /// The memory of a process, unless it has ended.
