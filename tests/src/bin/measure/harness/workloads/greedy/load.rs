@@ -14,7 +14,7 @@ use crate::harness::round::Doors;
 
 /// The mark for a unique name.
 pub(super) const UNIQUE: &str = "«»";
-/// The mark for one of so many names. Their number is a prime, so each command meets them all.
+/// The mark for a name from a fixed set. Its size is a prime, so each command meets all names.
 pub(super) const RECURRING: &str = "«%»";
 const RECURRING_NAMES: u64 = 1_499;
 /// The digits of such a name.
