@@ -7,7 +7,7 @@ use driftless::answer::Answer;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::info::Info;
 
-use crate::bounds::{CAP, Client, encoded, limited, serves};
+use crate::bounds::{CAP, Client, SEND_BUFFER, encoded, limited, serves};
 
 /// One node with the shipped allocator, which keeps pages apart by the size of their values.
 fn node(arguments: &[&str]) -> (Cluster, Client) {
@@ -101,7 +101,7 @@ fn the_send_buffers_of_stalled_subscribers_stay_small_and_count() {
         let held = Info::ask(&cluster.url(0)).unwrap().number("driftless_held_output");
         (held > SUBSCRIBERS * (20 << 10)).then_some(held)
     });
-    assert!(held < SUBSCRIBERS * (256 << 10), "{held} bytes");
+    assert!(held < SUBSCRIBERS * SEND_BUFFER as u64, "{held} bytes");
     for subscriber in &mut subscribers {
         assert!((0..10).all(|_| subscriber.answer().1 > message.len()));
     }

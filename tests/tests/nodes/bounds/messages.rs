@@ -6,7 +6,7 @@ use driftless::answer::Answer;
 use driftless_tests::cluster::{Cluster, until};
 
 use crate::bounds::crowds::figure;
-use crate::bounds::{CAP, Client, LARGE, encoded, small_node};
+use crate::bounds::{CAP, Client, LARGE, SEND_BUFFER, encoded, small_node};
 
 const SUBSCRIBERS: usize = 32;
 const MESSAGES: usize = 14;
@@ -71,7 +71,8 @@ fn a_message_is_held_once_for_all_its_subscribers() {
     }
     let held = || figure(&cluster, "driftless_held_output");
     let counted = until("the messages are counted", || Some(held()).filter(|it| *it >= LARGE));
-    assert!(counted < 2 * (MESSAGES + 1) * LARGE, "each engine counts them once: {counted}");
+    let most = 2 * (MESSAGES + 1) * LARGE + SUBSCRIBERS * SEND_BUFFER;
+    assert!(counted < most, "each engine counts them once: {counted}");
     for subscriber in &mut subscribers {
         for (is_shard, text) in &messages {
             subscriber.hears(*is_shard, text);

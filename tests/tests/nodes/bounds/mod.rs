@@ -30,6 +30,8 @@ const BOUND: usize = 1 << 20;
 const LARGE: usize = 600 << 10;
 const REPEATS: usize = 500;
 const _: () = assert!(LARGE * REPEATS > CAP);
+/// The most that the kernel holds for a client that reads nothing. It counts as output.
+const SEND_BUFFER: usize = 256 << 10;
 
 /// A script that runs the program within [`CAP`].
 fn capped() -> &'static Path {
