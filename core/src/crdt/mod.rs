@@ -59,6 +59,7 @@ mod inspect;
 mod long_write;
 mod merge;
 mod orphans;
+mod patches;
 mod position;
 mod purge;
 mod record;
@@ -100,6 +101,7 @@ use crate::crdt::entry::OpenBatch;
 use crate::crdt::history::History;
 use crate::crdt::long_write::{LongWrite, Progress};
 use crate::crdt::merge::LongMerge;
+use crate::crdt::patches::Patched;
 use crate::crdt::rules::State;
 use crate::crdt::sweep::Sweeper;
 use crate::crdt::write::Writer;
@@ -153,6 +155,7 @@ pub struct Crdt {
     batch: OpenBatch,
     notes: Notes,
     noted: Noted,
+    patched: Patched,
     merge: Option<LongMerge>,
     long_write: Option<Box<LongWrite>>,
     late_reply: Vec<u8>,
@@ -208,6 +211,7 @@ impl Crdt {
             batch,
             notes,
             noted,
+            patched: Patched::default(),
             merge: None,
             long_write: None,
             late_reply: Vec::new(),
@@ -318,6 +322,7 @@ impl Crdt {
         reply: &mut Reply<'_>,
     ) {
         self.write_with(&Queued { spec, keyspace, args: *args }, at, Grant::ADMITTED, reply);
+        self.record_patches();
         if self.long_write.is_some() {
             self.finish_write();
             self.record(at.steps);
@@ -345,7 +350,10 @@ impl Crdt {
         room: Grant,
         reply: &mut Reply<'_>,
     ) {
-        self.finish_change();
+        let open_before = self.open_bytes();
+        if self.is_busy() || self.patched.concerns(write) {
+            self.finish_change();
+        }
         let _task = effort::begin(|| match write.spec.id {
             EXEC => Task::EventualTransaction,
             _ => Task::EventualWrite,
@@ -366,10 +374,12 @@ impl Crdt {
             let target = (&mut self.state.view.store, &mut self.notes);
             long_write::run((command, place), target, applying, &mut budget, reply)?;
             items += long_write::items_in(command) + visited.get();
+            self.postpone_patch(write);
             cells += self.record(at.steps);
             Ok(())
         });
-        let copied = items_for(write.args.bytes_len() + budget.claimed());
+        let added = self.open_bytes().saturating_sub(open_before);
+        let copied = items_for(write.args.bytes_len().max(added));
         at.visited.set(at.visited.get() + cells.max(1) + copied);
         if done.is_err() {
             let answered = reply.bytes_len() - start.unwrap_or_default();
@@ -465,7 +475,13 @@ impl Crdt {
 
     /// Whether writes or sweeps have changed records since the last batch.
     pub fn has_open_batch(&self) -> bool {
-        !self.batch.is_empty()
+        !self.batch.is_empty() || !self.patched.is_empty()
+    }
+
+    /// The bytes of that batch, which one long string may exceed.
+    #[inline]
+    pub(crate) fn open_bytes(&self) -> usize {
+        self.batch.len() + self.patched.further_bytes()
     }
 
     /// Ends the open batch, if there is one, and passes it to `each`. A large one is cut between
@@ -476,6 +492,7 @@ impl Crdt {
 
     /// The same, but `each` gets to own a batch with a long value.
     pub(crate) fn give_batch(&mut self, most_bytes: usize, each: &mut dyn FnMut(Cow<'_, [u8]>)) {
+        self.record_patches();
         // A transaction that writes little stays in one batch, even if it pauses.
         let waits = self.long_write.is_some() && self.batch.len() <= most_bytes;
         if self.has_open_batch() && !waits {
@@ -529,6 +546,7 @@ impl Crdt {
 
     /// Takes a large change `steps` cells further, and frees some memory.
     pub fn work(&mut self, steps: usize) {
+        self.record_patches();
         let recorded = self.record(steps.max(1));
         self.state.purge(steps.max(1) - recorded);
         self.resume_write();
@@ -545,6 +563,7 @@ impl Crdt {
 
     #[inline]
     fn finish_change(&mut self) {
+        self.record_patches();
         if self.long_write.is_some() {
             self.finish_write();
         }

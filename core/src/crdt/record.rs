@@ -104,7 +104,7 @@ const FIXED: usize = 1 + Rank::BYTES;
 const DEADLINE: usize = 8;
 const AMOUNT: usize = 16;
 /// A longer string is stored apart. A store copies shorter ones anyway.
-const SHORT_MOST: usize = 4096;
+pub(super) const SHORT_MOST: usize = 4096;
 
 /// The content of a record that is about to be written.
 #[derive(Clone, Copy, Debug)]

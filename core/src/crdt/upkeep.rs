@@ -8,6 +8,7 @@ use crate::store::{Pass, Store};
 impl Crdt {
     /// Moves the next parts of its stores.
     pub(crate) fn defragment(&mut self, pass: &mut Pass) {
+        self.record_patches();
         let State { shelf, view, .. } = &mut self.state;
         let mut stores = shelf.stores_mut();
         pass.each(stores.len() + 1, |at, pass| {

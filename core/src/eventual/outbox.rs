@@ -4,7 +4,8 @@
 //! Commands leave in attempts, of which a replica takes a prefix (see
 //! [`Receiver`](crate::context::Receiver)). The next attempt begins only when none is on its way.
 //! So commands take effect in their order. A client whose write has to wait for a replica that lags
-//! is *deferred*: all its commands step aside for a while, and then queue again.
+//! is *deferred*: all its commands step aside for a while, and then queue again. In a queue that
+//! does not drain, clients take turns.
 //!
 //! **Invariant: a write that a replica may have taken is sent again only if it replaces whole keys
 //! and always answers OK, and only once that replica would refuse it as late.** So no copy of it
@@ -100,6 +101,8 @@ pub(super) struct Outbox {
     /// The commands of deferred clients, and when they queue again.
     deferred: BTreeMap<Client, Vec<Item>>,
     resume_at: Instant,
+    /// When the commands that still wait are sorted into turns.
+    turns_at: Instant,
     /// The number of items at the front that the attempt has passed, and of those not done.
     sent: usize,
     flying: usize,
@@ -131,6 +134,7 @@ impl Default for Outbox {
             first: 0,
             deferred: BTreeMap::new(),
             resume_at: Instant(0),
+            turns_at: Instant(0),
             sent: 0,
             flying: 0,
             paced: BTreeSet::new(),
@@ -193,6 +197,9 @@ impl Outbox {
             is_repeatable: planted!(is_harmless, context.config.bug, TakenWriteRepeated => writes(spec)),
             is_done,
         };
+        if self.items.is_empty() {
+            self.turns_at = context.now.mono.plus(context.config.timing.resend_every);
+        }
         match self.deferred.get_mut(&item.client()) {
             Some(earlier) => earlier.push(item),
             None => self.items.push_back(item),
@@ -215,6 +222,30 @@ impl Outbox {
         }
         self.deferred.entry(client).or_default().splice(..0, own);
         self.remove_done();
+    }
+
+    /// Now and then, moves the first command of each client before all second ones, and so on. So a
+    /// deep pipeline delays others only by one of its commands. All get new ids, as in `defer`.
+    pub(super) fn take_turns(&mut self, context: &Context<'_>) {
+        if self.sent > 0 || context.now.mono < self.turns_at {
+            return;
+        }
+        assert_eq!(self.flying, 0, "only a command that was sent is on its way");
+        self.turns_at = context.now.mono.plus(context.config.timing.resend_every);
+        let mut counts = BTreeMap::<Client, usize>::new();
+        let turn_of = |item: &Item| {
+            let count = counts.entry(item.client()).or_default();
+            *count += usize::from(!item.is_done);
+            *count
+        };
+        let turns: Vec<usize> = self.items.iter().map(turn_of).collect();
+        if !turns.is_sorted() {
+            self.first += turns.len() as u64;
+            let mut sorted: Vec<_> = turns.into_iter().zip(self.items.drain(..)).collect();
+            sorted.sort_by_key(|(turn, _)| *turn);
+            self.items.extend(sorted.into_iter().map(|(_, item)| item));
+            self.remove_done();
+        }
     }
 
     fn resume(&mut self) {

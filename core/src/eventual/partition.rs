@@ -151,6 +151,9 @@ impl EventualPartition {
             return false;
         }
         let (way, mut buffer) = (self.way(context), ArgsBuffer::default());
+        if matches!(way, Way::Here | Way::To(_)) {
+            self.outbox.take_turns(context);
+        }
         match way {
             Way::Here => {
                 while self.has_time(context.config)
@@ -231,7 +234,7 @@ impl EventualPartition {
         let mut is_held = false;
         let fate = match self.replica.as_mut().filter(takes) {
             None => Fate::NotLeader,
-            Some(replica) if replica.has_room(config) && !is_swamped(from, context) => {
+            Some(replica) if replica.takes_forwarded(config) && !is_swamped(from, context) => {
                 is_held = replica.holds(&request, context);
                 if is_held { Fate::Busy } else { Fate::Done }
             }

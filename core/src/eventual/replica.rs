@@ -130,7 +130,17 @@ impl EventualReplica {
         !self.crdt.is_busy()
             && !self.loan.is_out()
             && !self.snapshots.is_salvage()
-            && self.log.has_room(config.limits.uncommitted_bytes.min(self.open_log))
+            && self.log.has_room(self.most_unsynced(config))
+    }
+
+    /// Whether this turn may also run a command of another node. Even a short one can fill a batch.
+    pub(super) fn takes_forwarded(&self, config: &EngineConfig) -> bool {
+        let most = self.most_unsynced(config).max(config.limits.forwarded_bytes);
+        self.has_room(config) && self.crdt.open_bytes() < most
+    }
+
+    fn most_unsynced(&self, config: &EngineConfig) -> usize {
+        config.limits.uncommitted_bytes.min(self.open_log)
     }
 
     /// Whether this turn may also run a command of this node's clients.
@@ -216,7 +226,7 @@ impl EventualReplica {
         if self.backlog.is_empty() && self.has_room(context.config) {
             return self.take_batch(from, batch, context);
         }
-        self.backlog.push(from, batch, context.config.limits.uncommitted_bytes.min(self.open_log));
+        self.backlog.push(from, batch, self.most_unsynced(context.config));
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 use driftless_core::config::Limits;
 use driftless_core::engine::{frames, kind_of_frame};
 use driftless_core::placement::KeyspaceSet;
-use driftless_core::{Event, NodeId, PartitionId};
+use driftless_core::{ClientId, Event, NodeId, PartitionId};
 
 use crate::three_nodes::three::{MS, Three};
 
@@ -333,4 +333,66 @@ fn a_comparison_brings_a_long_string_with_its_ttl() {
     three.start(2);
     three.run(5_000 * MS);
     assert!(ask(&mut three, 2, "GET k; PERSIST k; DBSIZE") == format!("$300000 {value} :1 :3"));
+}
+
+/// Sends commands within one turn.
+fn pipeline(three: &mut Three, at: usize, commands: impl IntoIterator<Item = impl AsRef<str>>) {
+    let words = |it: &str| it.split(' ').map(String::from).collect::<Vec<_>>();
+    three.nodes[at].pipeline.extend(commands.into_iter().map(|it| words(it.as_ref())));
+    three.turn(at, |_| ());
+}
+
+#[test]
+fn pipelined_appends_send_a_long_string_once() {
+    let mut three = start(1, 3, Limits::default());
+    assert_eq!(ask(&mut three, 0, "SETRANGE k 49999 x"), ":50000");
+    sent(&mut three, &[]);
+    pipeline(&mut three, 0, ["APPEND k y", "INCR n"].repeat(100));
+    three.run(100 * MS);
+    let bytes: usize = three.nodes[0].sent.iter().map(|(_, bytes)| bytes.len()).sum();
+    assert!(bytes < 2 * 100_000, "{bytes} bytes for two peers");
+    assert!(three.answers(0).ends_with(":50100\r\n:100\r\n"));
+    assert_eq!(ask(&mut three, 1, "STRLEN k; GET n"), ":50100 $3 100");
+}
+
+#[test]
+fn writes_behind_an_append_to_a_long_string_reach_peers_and_the_disk() {
+    let mut three = start(1, 3, Limits::default());
+    for (writes, expected) in [
+        ("SETRANGE k 4999 z", "$2 zy :-1"),
+        ("EXPIREAT k 9000000000", "$2 xy :9000000000"),
+        ("EXPIREAT k 9000000000; APPEND k z", "$2 yz :9000000000"),
+        ("DEL a k", "$0  :-2"),
+        ("SET k 1; INCR k", "$1 2 :-1"),
+        ("FLUSHDB; APPEND k z", "$1 z :-1"),
+        ("MULTI; APPEND k z; EXEC", "$2 yz :-1"),
+    ] {
+        ask(&mut three, 0, "DEL k; SETRANGE k 4999 x");
+        pipeline(&mut three, 0, format!("APPEND k y; {writes}").split("; "));
+        three.run(100 * MS);
+        three.start(0);
+        for at in 0..3 {
+            let found = ask(&mut three, at, "GETRANGE k -2 -1; EXPIRETIME k");
+            assert_eq!(found, expected, "{writes}, at {at}");
+        }
+    }
+}
+
+#[test]
+fn a_deep_pipeline_of_costly_writes_takes_turns_with_other_clients() {
+    for is_forwarded in [false, true] {
+        let limits = Limits { uncommitted_bytes: 8 << 10, write_steps: 1, ..Limits::default() };
+        let mut three = start(1, 2, Limits { forwarded_bytes: 64 << 10, ..limits });
+        let (at, modest) = ((outsider(&three) + usize::from(!is_forwarded)) % 3, ClientId(1));
+        three.sync_takes = 50 * MS;
+        pipeline(&mut three, at, (0..200).map(|key| format!("SETRANGE k{key} 19999 x")));
+        three.turn(at, |turn| turn.client_opened(modest));
+        three.request(at, modest, &["SET", "a", "1"]);
+        three.run(600 * MS);
+        assert_eq!(three.answers_to(at, modest), "+OK\r\n");
+        let early = three.answers(at);
+        assert!(early.lines().count() < 100, "each batch is bounded: {early}");
+        three.run(20_000 * MS);
+        assert_eq!(early + &three.answers(at), ":20000\r\n".repeat(200));
+    }
 }
