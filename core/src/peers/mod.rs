@@ -7,6 +7,7 @@
 mod contact;
 mod disks;
 mod drafts;
+mod order;
 mod rooms;
 
 use alloc::vec::Vec;
@@ -21,6 +22,7 @@ use crate::time::{Instant, Now, Span, WallTime};
 use contact::Contact;
 use disks::PeerDisk;
 pub(crate) use disks::{DiskReport, SnapshotStage};
+use order::NewestHeartbeat;
 use rooms::Rooms;
 
 /// One other node.
@@ -30,6 +32,7 @@ pub(crate) struct Peer {
     pub(crate) contact: Contact,
     /// The latest life of the node that was heard.
     pub(crate) life: Life,
+    pub(crate) newest: NewestHeartbeat,
     /// The epoch of its ring.
     pub(crate) epoch: Epoch,
     /// When a message from it last arrived.
@@ -161,6 +164,7 @@ impl Peers {
             contact,
             epoch: Epoch(0),
             life: Life(0),
+            newest: NewestHeartbeat::default(),
             heard: None,
             alive: false,
             stalled: false,

@@ -248,11 +248,11 @@ impl Heartbeats {
     pub(in crate::engine) fn on_heartbeat(
         &mut self,
         from: NodeId,
-        heartbeat: Heartbeat<'_>,
+        mut heartbeat: Heartbeat<'_>,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let now = context.now.mono;
+        let (now, timing) = (context.now.mono, &context.config.timing);
         context.peers.set_asked(from, heartbeat.needs, now);
         let peer = context.peers.peer_mut(from).expect("a node is met before it is heard");
         let known = peer.life;
@@ -260,6 +260,13 @@ impl Heartbeats {
             // The heartbeat is from an earlier life of the node, or the node has forgotten later
             // ones. Then the next heartbeat from here tells it.
             return;
+        }
+        let is_newest = peer.newest.advance(heartbeat.life, heartbeat.wall, now, timing);
+        if is_newest {
+            peer.disk.note(heartbeat.disk, heartbeat.stalled, now, timing);
+        } else {
+            // A stale report must not depose a leader.
+            (heartbeat.hears, heartbeat.stalled) = (peer.hears, peer.stalled);
         }
         let restarted = heartbeat.life > known;
         let (deaf, cured) = (peer.hears && !heartbeat.hears, !peer.hears && heartbeat.hears);
@@ -271,7 +278,6 @@ impl Heartbeats {
         peer.life = heartbeat.life;
         let newly_stalled = heartbeat.stalled && !peer.stalled;
         peer.stalled = heartbeat.stalled;
-        peer.disk.note(heartbeat.disk, heartbeat.stalled, now, &context.config.timing);
         peer.hears = heartbeat.hears;
         peer.users = heartbeat.users;
         peer.doubted = false;
@@ -280,14 +286,7 @@ impl Heartbeats {
         if lost && (known != Life(0) || context.sessions.channels.has_subscribers()) {
             context.on_lost_messages(from);
         }
-        context.peers.some_skip_syncs |= heartbeat.skips_syncs;
-        context.peers.note_links(from, heartbeat.direct, heartbeat.unlinked);
-        let (own, timing) = (Now { mono: now, wall: self.wall }, &context.config.timing);
-        if context.peers.believes(from, heartbeat.wall, own, timing)
-            || Flaw::LateHeartbeatSetsClock.active(context.flaw)
-        {
-            context.peers.clock(from, heartbeat.wall, now);
-        }
+        self.note_surroundings(from, &heartbeat, context);
         if restarted && known != Life(0) {
             context.out.events.push(Event::PeerRestarted { node: from });
         }
@@ -311,7 +310,27 @@ impl Heartbeats {
         if cured {
             partitions.each(context, |partition, _| partition.peer_cured(from));
         }
-        self.leads.compare(from, heartbeat.leads, partitions, context);
+        if is_newest {
+            self.leads.compare(from, heartbeat.leads, partitions, context);
+        }
+    }
+
+    /// Takes what a heartbeat says about the syncs, the links and the clock of its sender.
+    fn note_surroundings(
+        &self,
+        from: NodeId,
+        heartbeat: &Heartbeat<'_>,
+        context: &mut Context<'_>,
+    ) {
+        let now = context.now.mono;
+        context.peers.some_skip_syncs |= heartbeat.skips_syncs;
+        context.peers.note_links(from, heartbeat.direct, heartbeat.unlinked);
+        let (own, timing) = (Now { mono: now, wall: self.wall }, &context.config.timing);
+        if context.peers.believes(from, heartbeat.wall, own, timing)
+            || Flaw::LateHeartbeatSetsClock.active(context.flaw)
+        {
+            context.peers.clock(from, heartbeat.wall, now);
+        }
     }
 
     /// Sends a first heartbeat to a new run of a node. Before that heartbeat, the node takes
