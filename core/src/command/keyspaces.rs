@@ -15,7 +15,7 @@ use crate::command::spec::flag::{FAST, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Spec};
 use crate::command::table::CommandId;
 use crate::command::texts;
-use crate::ids::{KEYSPACES, Key, Keyspace};
+use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
@@ -151,8 +151,13 @@ pub(crate) fn keyspaces_of<'a, 'b>(
 /// Whether a command is a SWAPDB that would change several partitions.
 pub(crate) fn swaps_apart(spec: &Spec, args: &Args<'_>, partitioning: &Partitioning) -> bool {
     spec.id == SWAPDB
-        && swapped(args).is_some_and(|[first, second]| {
-            let home = partitioning.whole(first);
-            first != second && (home.is_none() || home != partitioning.whole(second))
-        })
+        && swapped(args).is_some_and(|[first, second]| first != second)
+        && home_of_swap(args, partitioning).is_none()
+}
+
+/// The partition that a SWAPDB changes, if it changes exactly one.
+pub(crate) fn home_of_swap(args: &Args<'_>, partitioning: &Partitioning) -> Option<PartitionId> {
+    let [first, second] = swapped(args)?;
+    let home = partitioning.whole(first)?;
+    (first != second && partitioning.whole(second) == Some(home)).then_some(home)
 }

@@ -106,7 +106,8 @@ pub(crate) use guard::{Guard, broken_guard};
 pub use import::{Import, Imported, RING_IMPORT};
 pub(crate) use key_range::{KEYRANGE, KEYRANGE_STEP, RangeQuery};
 pub(crate) use keyspaces::{
-    MOVE, MOVE_APART, SWAP_APART, SWAPDB, crosses_keyspaces, keyspaces_of, swaps_apart,
+    MOVE, MOVE_APART, SWAP_APART, SWAPDB, crosses_keyspaces, home_of_swap, keyspaces_of,
+    swaps_apart,
 };
 pub(crate) use likeness::Likeness;
 pub(crate) use long::{Identity, can_run_later};

@@ -69,3 +69,18 @@ fn they_are_refused_where_they_could_not_be_atomic() {
         ],
     );
 }
+
+#[test]
+fn a_transaction_swaps_keyspaces_of_one_partition() {
+    // Keyspaces 1 and 5 share a partition, and keyspace 2 lies in another.
+    let cluster = Cluster::start(1, &["--partitions", "4"]);
+    let mut client = open(&cluster, 0, 1);
+    let swap = [("MULTI", "ok"), ("SWAPDB 1 5", "QUEUED")];
+    check(&mut client, &[("SET a 1", "ok")]);
+    check(&mut client, &swap);
+    check(&mut client, &[("EXISTS a", "QUEUED"), ("EXEC", "int(0)"), ("SELECT 2", "ok")]);
+    check(&mut client, &swap);
+    check(&mut client, &[("SET b 1", "QUEUED"), ("EXEC", "nothing was done")]);
+    check(&mut client, &swap);
+    check(&mut client, &[("EXEC", "ok"), ("SELECT 1", "ok"), ("EXISTS a", "int(1)")]);
+}

@@ -17,7 +17,7 @@ use crate::command::connection::{
 use crate::command::spec::flag::{NO_AUTH, NO_MULTI};
 use crate::command::{
     Collected, EXEC_RO, Merge, Retry, SWAPDB, Scope, Spec, answers_most, answers_too_long,
-    may_cross, may_join,
+    home_of_swap, may_cross, may_join,
 };
 use crate::config::Flaw;
 use crate::context::Context;
@@ -477,6 +477,12 @@ fn home_of(
     let is_eventual = ring.eventual_keyspaces().has(keyspace) && uses_keys(spec);
     let partitioning =
         if is_eventual { ring.partitioning_for(keyspace) } else { ring.partitioning() };
+    if spec.id == SWAPDB
+        && !is_eventual
+        && let Some(home) = home_of_swap(args, partitioning)
+    {
+        return Ok(Home::Consensus(home));
+    }
     let home = partition_of(spec, args, keyspace, partitioning);
     if let Err(error) = home
         && !is_eventual
