@@ -206,6 +206,11 @@ impl Replica {
         self.note_keys(context, |store, note| command::accessed_by_calls(calls, store, note));
     }
 
+    /// Whether the eviction policy needs to know which keys are used.
+    pub(crate) fn tracks_accesses(&self) -> bool {
+        self.eviction.tracks_accesses()
+    }
+
     /// Tells the scripts that begin next whether to list the keys that they use.
     pub(super) fn ask_for_accesses(&self, context: &mut Context<'_>) {
         let calls = &mut context.interpreter.calls;

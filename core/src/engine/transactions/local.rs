@@ -46,7 +46,7 @@ impl LocalDrafts {
             let (site, steps) = (&batch.sites()[&partition], context.config.limits.write_steps);
             let results =
                 own.as_mut().and_then(|it| run(it, site, (&replica.store, steps), &mut self.bytes));
-            if results.is_some() {
+            if results.is_some() && replica.tracks_accesses() {
                 replica.note_calls(&site.calls.to_vec(), context);
             }
             if results.is_none_or(|results| batch.take((partition, None), &results).is_err()) {
