@@ -1,13 +1,13 @@
 //! Commands that wait for the founded ring, because only that says whether their keys are
-//! colocated, whether they may lie in several partitions, whether WATCH can trace them, and whether
-//! the cluster needs an upgrade for them.
+//! colocated, whether they run as a transaction across partitions, whether WATCH can trace them,
+//! and whether the cluster needs an upgrade for them.
 
 use crate::command::access::level_of_rules;
-use crate::command::{Scope, Spec, claims_idle};
+use crate::command::{Scope, Spec, claims_idle, is_flush, may_join};
 use crate::context::Context;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
-use crate::engine::clients::router::homes_of;
-use crate::ids::{ClientId, Epoch};
+use crate::engine::clients::router::partition_of;
+use crate::ids::Epoch;
 use crate::resp::Args;
 use crate::ring::Level;
 use crate::time::{Instant, Span};
@@ -25,10 +25,10 @@ impl Founding {
     /// Such a command waits, and is refused if the ring has not come in time.
     #[inline(always)]
     pub(super) fn check(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
-        let Offered { client, spec, args, .. } = *command;
+        let Offered { spec, args, .. } = *command;
         if context.ring.epoch() > Epoch(0)
             || !(needs_list(spec, args, context)
-                || needs_level(client, spec, args, context)
+                || needs_level(command, context)
                 || needs_upgrade(spec, args, context)
                 || context.is_early_watch(spec))
         {
@@ -60,19 +60,28 @@ fn needs_upgrade(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
 
 /// Whether a command makes a transaction across partitions, which the founding may allow.
 #[inline]
-fn needs_level(client: ClientId, spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
+fn needs_level(command: &Offered<'_>, context: &Context<'_>) -> bool {
+    let Offered { client, spec, args, queues, .. } = *command;
     let Context { ring, partitioning, .. } = *context;
-    if ring.is_fixed() || partitioning.partitions() == 1 {
+    if ring.is_fixed() || partitioning.partitions() == 1 || command.eventual.is_some() {
         return false;
+    }
+    if is_flush(spec) {
+        // Other nodes may know the ring already, and run transactions that it must not split.
+        return true;
     }
     let Some(client) = context.sessions.client(client) else { return false };
     let connection = &client.connection;
-    let queues = connection.queues(spec);
     let joined = connection.transaction.as_ref().filter(|_| queues || spec.name == "watch");
     let keyspace = joined.filter(|_| queues).map_or(connection.keyspace, |it| it.keyspace);
     let is_split = !queues && matches!(spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
-    let mut homes =
-        homes_of(spec, args, keyspace, partitioning).chain(joined.and_then(|it| it.partition));
-    !(is_split || connection.in_cluster_mode || ring.eventual_keyspaces().has(keyspace))
-        && homes.next().is_some_and(|first| homes.any(|home| home != first))
+    if is_split || connection.in_cluster_mode || ring.eventual_keyspaces().has(keyspace) {
+        return false;
+    }
+    match partition_of(spec, args, keyspace, partitioning) {
+        Ok(Some(home)) => joined.and_then(|it| it.partition).is_some_and(|other| other != home),
+        // Without keys, it uses those of all partitions.
+        Ok(None) => queues && may_join(spec),
+        Err(_) => true,
+    }
 }
