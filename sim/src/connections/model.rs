@@ -1,6 +1,7 @@
 //! Shows answers and logs to the model of all commands.
 
-use driftless_core::NodeId;
+use driftless_core::ring::Level;
+use driftless_core::{Epoch, NodeId};
 
 use crate::check::as_modelled::{self, Finding, Missed, Reader};
 use crate::check::{Moment, strictly_serializable};
@@ -34,7 +35,9 @@ impl Clients<'_> {
     /// An answer for any client leaves a node.
     pub(crate) fn ask_model(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
         self.connections.model.must_cross = self.must_cross();
-        self.connections.model.level = self.machines.rings.all().map(|it| it.level()).min();
+        // Commands that depend on the level wait for the founding.
+        let founded = self.machines.rings.since(Epoch(1)).next();
+        self.connections.model.level = Some(founded.map_or(Level::SPOKEN, |ring| ring.level()));
         pending.sent.spec.inspect(|it| self.connections.harm.closes.answered(client, it, answer));
         let stale = self.staleness(client).unwrap_or_default();
         let (state, rows) = (&mut self.connections.clients[client], &mut self.counts.rows);

@@ -188,6 +188,9 @@ impl AsModelled {
         rows: &mut RowCounts,
     ) -> Result<(), Finding> {
         self.follow_ring(at, *engine.ring().partitioning());
+        let flushes_cross = self.must_cross
+            && self.level >= Some(Level::RELEASE_0_4)
+            && self.partitionings.iter().all(|it| it.0.partitions() > 1);
         let all = engine.partitions().filter(|_| is_thorough);
         for view in engine.finished().iter().copied().chain(all).filter_map(|id| engine.view(id)) {
             let id = view.partition;
@@ -199,6 +202,13 @@ impl AsModelled {
             for applied in &applied {
                 applied.work.requests.iter().for_each(|request| rows.logged(request.spec));
                 if applied.work.requests.iter().any(|it| KEYSPACES.contains(&it.keyspace)) {
+                    let Work { requests, is_transaction } = &applied.work;
+                    if flushes_cross
+                        && !is_transaction
+                        && requests[0].spec.name.starts_with("flush")
+                    {
+                        return Err((NAME, format!("a flush runs in p{} without locks", id.0)));
+                    }
                     rows.modelled += 1;
                     rows.unsure += u64::from(applied.is_unsure);
                 }
