@@ -15,6 +15,8 @@ const LIMIT: usize = 16 * within_budget::SHARE;
 const GAPS: usize = 1 << 30;
 /// A heap keeps its size for this long.
 const PERIOD: Time = 700 * MS;
+/// The same in half of the seeds with a limit. That outlasts the patience of commands.
+const LONG_PERIOD: Time = 7_000 * MS;
 
 /// What a driver measures now, if its engine does not know that yet. In every other seed, the
 /// heap is fragmented at times. With greedy clients, it also reaches into its reserve.
@@ -27,7 +29,8 @@ pub(crate) fn new_heap(
     if options.seed % 2 == 1 {
         return None;
     }
-    let period = (machines.now / PERIOD) << 8 | node as u64;
+    let length = if has_limit && options.seed % 4 == 2 { LONG_PERIOD } else { PERIOD };
+    let period = (machines.now / length) << 8 | node as u64;
     let heap = if has_limit {
         let chance = &mut Chance::new(Seed::from_number(options.seed), stream::HEAPS + period);
         let held = chance.between(LIMIT as u64 / 4 * 3, LIMIT as u64) as usize;
