@@ -5,6 +5,7 @@ use crate::excuse::Excuse;
 use crate::meetings::Meetings;
 use crate::rare::{NodeState, Rare, Request, Requests};
 use crate::tally::Tally;
+use crate::window::{Hits, Windows};
 
 /// A rare situation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -190,11 +191,11 @@ impl Situation {
 
 /// How often each situation was reached, and which features have met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Coverage([u64; Situation::ALL.len()], Meetings, Tally, Requests);
+pub struct Coverage([u64; Situation::ALL.len()], Meetings, Tally, Requests, Windows);
 
 impl Default for Coverage {
     fn default() -> Self {
-        Self([0; _], Meetings::default(), Tally::EMPTY, Requests::default())
+        Self([0; _], Meetings::default(), Tally::EMPTY, Requests::default(), Windows::EMPTY)
     }
 }
 
@@ -222,6 +223,7 @@ impl Coverage {
         self.1.add(&others.1);
         self.2.add(&others.2);
         self.3.add(&others.3);
+        self.4.add(&others.4);
     }
 
     /// Each reason for an excuse, with the number of operations that it has covered.
@@ -243,12 +245,21 @@ impl Coverage {
         self.3.count(kind, state);
     }
 
-    /// The names of the situations, rare states and kinds of requests whose count is 0.
+    /// What has hit each window.
+    pub fn windows(&self) -> &Windows {
+        &self.4
+    }
+
+    pub(crate) fn hits_mut(&mut self, window: usize) -> &mut Hits {
+        &mut self.4.0[window]
+    }
+
+    /// The names of the situations, rare states, kinds of requests and windows whose count is 0.
     pub fn never_reached(&self) -> Vec<String> {
         let situations = self.iter().filter(|(it, _)| *it != Situation::Drilled);
         let situations = situations.map(|(it, count)| (format!("{it:?}"), count));
         let states = self.rare_states().map(|(it, count)| (format!("{it:?}"), count));
-        let all = situations.chain(states).chain(self.3.named());
+        let all = situations.chain(states).chain(self.3.named()).chain(self.4.named());
         all.filter(|(_, count)| *count == 0).map(|(name, _)| name).collect()
     }
 

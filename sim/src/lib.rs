@@ -37,6 +37,7 @@ pub mod shrink;
 pub mod swarm;
 mod tally;
 pub mod trace;
+pub mod window;
 mod workload;
 pub mod world;
 

@@ -40,6 +40,14 @@ impl<T> Queue<T> {
         self.events.pop()
     }
 
+    /// Lets the next wanted event happen at `at`, or sooner. Returns the time that it has gained.
+    pub(crate) fn hasten(&mut self, at: Time, is_wanted: impl Fn(&T) -> bool) -> Option<Time> {
+        let place = self.events.iter().rposition(|(_, event)| is_wanted(event))?;
+        let (due, event) = self.events.remove(place);
+        self.push(at.min(due), event);
+        Some(due.saturating_sub(at))
+    }
+
     /// Drops the events that are not wanted.
     pub(crate) fn retain(&mut self, is_wanted: impl Fn(&T) -> bool) {
         self.events.retain(|(_, event)| is_wanted(event));

@@ -198,6 +198,7 @@ impl Swarm {
             "situations": by_name(sum.coverage.iter()),
             "rare_states": by_name(sum.coverage.rare_states()),
             "requests": sum.coverage.requests().named().collect::<Value>(),
+            "windows": sum.coverage.windows().named().collect::<Value>(),
             "never_reached": sum.coverage.never_reached(),
             "excuses": by_name(sum.coverage.excuses()),
             "commands_applied": sum.rows.iter().map(|(name, count)| (name.into(), count.into())).collect::<Map<_, _>>(),
@@ -279,6 +280,7 @@ fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
         say!("  {:<24} {count:>10}", format!("{state:?}"));
     }
     say!("{}", sum.coverage.requests());
+    say!("{}", sum.coverage.windows());
     let never = sum.coverage.never_reached();
     say!("never reached: {}", if never.is_empty() { "none".into() } else { never.join(", ") });
     say!("{}", sum.coverage.meetings());

@@ -117,6 +117,11 @@ impl<'e> ReplicaView<'e> {
         self.replica.raft().leading().is_some_and(Leading::has_ordered)
     }
 
+    /// Leader: whether a backup holds its writes back.
+    pub fn is_held(&self) -> bool {
+        self.replica.is_held()
+    }
+
     /// Leader: the followers that do not count until they are repaired.
     pub fn damaged_followers(&self) -> impl Iterator<Item = NodeId> {
         let followers = self.replica.raft().leading().map_or(&[][..], |leading| &leading.progress);

@@ -190,7 +190,7 @@ impl Clients<'_> {
 
     /// Schedules the next act of a client.
     pub(crate) fn act_after(&mut self, client: usize, pause: Time) {
-        let pause = self.connections.ambush.pause(pause);
+        let pause = self.connections.ambush.pause(client, pause);
         self.machines
             .queue
             .push(self.machines.now + pause, SimEvent::Client { client: client as u32 });

@@ -89,9 +89,18 @@ pub fn draw(seed: u64) -> Options {
         ..options.phases
     };
     draw_features(root, &mut options);
+    hit_founding(&mut options);
     length::draw(&mut Chance::new(root, stream::LENGTH), &mut options);
     options.recover_every = draw_recover_every(&mut Chance::new(root, stream::CHECKS));
     options
+}
+
+/// Lets faults begin before the ring is founded. An older founder that misses that is locked out.
+fn hit_founding(options: &mut Options) {
+    let may = options.elastic.is_some() && !options.is_calm() && !options.older_node;
+    if may && options.seed.is_multiple_of(5) {
+        options.phases.warm_up = 100 * MS;
+    }
 }
 
 /// Adds the features, each from a stream of its own.

@@ -18,6 +18,8 @@ pub const PLAN: u64 = 7;
 pub const CLOCKS: u64 = 8;
 /// Which events trigger a fault.
 pub const TRIGGERS: u64 = 9;
+/// Which windows a seed aims at.
+pub(crate) const WINDOWS: u64 = 281;
 /// Timing of the membership protocol.
 pub const MEMBERS: u64 = 10;
 /// How often the checkers read disks.

@@ -95,6 +95,8 @@ pub(crate) enum NodeFault {
     Drift(i64, Time),
     /// Generated clients connect to it, and send commands once it is in trouble.
     Ambush(Time),
+    /// Generated clients act at once, and some connect to it for that.
+    Rush,
     /// An idle generated client connects to it and sends a few commands.
     Visit,
     /// Such a client reads or writes a contended key there.
@@ -206,6 +208,7 @@ impl NodeFault {
             Self::FreezeClock(span) => format!("clock {node} freeze {}", For(span)),
             Self::Drift(ppm, span) => format!("drift {node} {ppm}ppm {}", For(span)),
             Self::Ambush(span) => format!("ambush {node} {}", For(span)),
+            Self::Rush => format!("rush {node}"),
             Self::Visit => format!("visit {node}"),
             Self::Contend { key, writes } => {
                 format!("visit {node} to {} s{key}", if writes { "write" } else { "read" })

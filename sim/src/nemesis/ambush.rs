@@ -3,7 +3,7 @@
 use crate::fault::Fault;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 use crate::network::Links;
 use crate::queue::{MS, SECOND, Time};
 

@@ -2,7 +2,7 @@
 
 use crate::nemesis::Draw;
 use crate::nemesis::action::NodeFault;
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 
 impl Draw<'_> {
     /// Schedules the copy of a disk, if the options ask for it.

@@ -5,7 +5,7 @@ use driftless_core::{NodeId, PartitionId};
 use crate::machines::chances::Indices as _;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 use crate::network::Links;
 use crate::queue::{MS, Time};
 

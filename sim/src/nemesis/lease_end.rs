@@ -8,7 +8,7 @@ use crate::fault::Fault;
 use crate::machines::Context;
 use crate::machines::chances::Concern;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 use crate::nemesis::{Draw, Nemesis};
 use crate::network::Links;
 use crate::queue::{MS, Time};
@@ -123,15 +123,20 @@ impl Draw<'_> {
         self.hit(node, NodeFault::GracefulRestart);
     }
 
-    /// Cuts off a leader before it learns the result of its order to take over.
-    pub(super) fn cut_off_old_leader(&mut self, leader: usize, partition: PartitionId) {
+    /// Cuts off a leader that is about to be replaced. Clients read there, and write elsewhere.
+    pub(super) fn cut_off_old_leader(
+        &mut self,
+        leader: usize,
+        partition: PartitionId,
+        how: LinkFault,
+    ) {
         let timing = &self.target.options().timing;
         let (timeout, lease, key) =
             (timing.election_timeout.0, timing.lease.0, self.contended_key(partition));
         self.emit(Action::Quiet(lease));
         self.emit(Action::Links(
             Links::of(leader, self.target.machines().nodes.len()),
-            LinkFault::Hold,
+            how,
             timeout,
         ));
         self.schedule_contention_elsewhere(leader, key, (MS, lease / 2));
@@ -156,14 +161,4 @@ impl Nemesis {
             self.trigger(Fault::LeaseEnd, pause, FaultStep::Retire { node }, context);
         }
     }
-}
-
-/// The leader that has ordered this candidate to take over, if there is one.
-pub(super) fn transfer_ordered_by(partition: PartitionId, context: &Context<'_>) -> Option<usize> {
-    let leader = context.machines.leader(partition)?;
-    let view = context.machines.nodes[leader].threads[context.machines.engine_of(partition)]
-        .engine
-        .as_ref()?
-        .view(partition)?;
-    view.has_ordered().then_some(leader)
 }

@@ -3,7 +3,7 @@
 use crate::machines::chances::Indices as _;
 use crate::nemesis::Draw;
 use crate::nemesis::action::NodeFault;
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 use crate::queue::{MS, Time};
 
 /// When to try again if all nodes are still needed.

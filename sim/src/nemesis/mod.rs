@@ -1,7 +1,9 @@
 //! How the nemesis acts: it emits actions, at once or later, and each one is recorded.
 
 pub(crate) mod action;
+mod aim;
 mod ambush;
+mod blows;
 mod contention;
 mod disk_copy;
 mod echoes;
@@ -17,8 +19,8 @@ mod planned;
 mod pressure;
 mod refusals;
 mod repairs;
+mod steps;
 mod suspend;
-mod triggers;
 
 use std::collections::BTreeMap;
 
@@ -29,11 +31,12 @@ use crate::machines::chances::{Actor, Chances};
 use crate::machines::event::SimEvent;
 use crate::machines::{Context, Machines};
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
+use crate::nemesis::aim::Aim;
 use crate::nemesis::echoes::Echoes;
 use crate::nemesis::late_messages::LateMessages;
 use crate::nemesis::late_replies::LateReplies;
 use crate::nemesis::pressure::Limit;
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 use crate::network::Links;
 use crate::options::Options;
 use crate::queue::Time;
@@ -91,6 +94,7 @@ pub(crate) struct Nemesis {
     steps: BTreeMap<u32, (Option<Fault>, FaultStep)>,
     next_step: u32,
     emitted: Vec<(Time, Action)>,
+    aim: Aim,
     pub(crate) echoes: Echoes,
     pub(crate) late_replies: LateReplies,
     pub(crate) late_messages: LateMessages,
@@ -103,6 +107,10 @@ impl<'w> Draw<'w> {
 }
 
 impl Nemesis {
+    pub(crate) fn new(options: &Options) -> Self {
+        Self { aim: Aim::new(options), ..Self::default() }
+    }
+
     fn lose_kind_of_message(&mut self, after: u64, span: Time) {
         self.loses_kind = Some((after, span));
     }

@@ -7,7 +7,7 @@ use crate::draw::stream;
 use crate::fault::Fault;
 use crate::machines::Context;
 use crate::nemesis::action::{Action, NodeFault};
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 use crate::nemesis::{Draw, Nemesis};
 use crate::queue::{MS, Time};
 

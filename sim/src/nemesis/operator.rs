@@ -8,7 +8,7 @@ use crate::draw::stream;
 use crate::machines::Context;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, NodeFault};
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 
 /// The name of the client that marks migrations.
 pub(crate) const MIGRATOR: &str = "migrator";

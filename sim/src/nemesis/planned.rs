@@ -9,7 +9,7 @@ use crate::machines::Context;
 use crate::machines::event::SimEvent;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 use crate::network::Links;
 use crate::queue::{MS, Time};
 

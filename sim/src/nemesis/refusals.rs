@@ -3,7 +3,7 @@
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::nemesis::offline::chance_now;
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 use crate::queue::MS;
 
 impl Draw<'_> {

@@ -2,7 +2,7 @@
 
 use crate::nemesis::Draw;
 use crate::nemesis::action::NodeFault;
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 use crate::queue::{SECOND, Time};
 
 impl Draw<'_> {

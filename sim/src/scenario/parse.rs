@@ -116,6 +116,7 @@ impl Parser<'_> {
             }
             "upgrade" => Action::Apply(world::Action::Upgrade),
             "export" => self.export()?,
+            "rush" => Action::OnNodes(self.targets()?, NodeFault::Rush),
             "visit" => self.visit()?,
             "catch-up" => self.catch_up()?,
             "limit-disks" => {

@@ -129,6 +129,7 @@ impl Modelled {
     }
 
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let is_in_rush = clients.is_in_rush();
         let (generator, chance) = (&self.generator, &mut clients.machines.chances.workload);
         let node = clients.connections[client].node;
         let now = clients.machines.nodes[node].clock.read(clients.machines.now).wall.0;
@@ -142,6 +143,9 @@ impl Modelled {
             if chance.chance(1, 2) { generator.feed(chance, now) } else { Vec::new() }
         } else if let Some(rule) = self.awaiting.filter(|_| self.of_queues.contains(&client)) {
             commands_in(&generator.of_rule(rule, chance, now))
+        } else if is_in_rush && chance.chance(1, 8) {
+            // It conflicts with all other commands, and bursts have it too rarely to hit a window.
+            vec![vec!["FLUSHDB".into()]]
         } else {
             let mut burst = generator.burst(chance, now);
             self.add_parking(&mut burst.commands, clients.options);

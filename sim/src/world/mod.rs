@@ -120,7 +120,7 @@ impl World {
             findings: Findings::default(),
             connections: Connections::new(&options, &machines.placement),
             workloads: Workloads::new(&options),
-            nemesis: Nemesis::default(),
+            nemesis: Nemesis::new(&options),
             effects: Effects::default(),
             corruption: Corruption::default(),
             leader_stays: LeaderStays::default(),

@@ -223,9 +223,10 @@ impl World {
     pub(super) fn carry_out(&mut self, node: usize, thread: usize, out: &mut Outputs) {
         // Events first, since they may trigger faults. Connections are closed last.
         let malformed = self.note_events(node, thread, &out.events);
+        self.nemesis.watch_engine(node, thread, &mut context!(self));
         self.machines.nodes[node].threads[thread].store_synced_end();
         if !out.disk.ops.is_empty() {
-            self.nemesis.trigger_on_append(node, &mut context!(self));
+            self.nemesis.watch_append(node, &mut context!(self));
             context!(self).carry_out_disk(node, thread, &out.disk);
         }
         context!(self).carry_out_extra(node, thread);

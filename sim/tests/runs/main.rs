@@ -9,6 +9,7 @@ mod seeds;
 mod settings;
 mod shards;
 mod trace;
+mod windows;
 
 /// A run allocates many short-lived buffers.
 #[global_allocator]

@@ -86,7 +86,7 @@ const SIM_LAYERS: [(&str, &[&str]); 6] = [
         &[
             "check", "clock", "coverage", "disk", "draw", "excuse", "fault", "generate", "hash",
             "meetings", "network", "options", "planted", "pool", "queue", "rare", "rows",
-            "settings", "tally", "trace",
+            "settings", "tally", "trace", "window",
         ],
     ),
     ("machines", &["machines"]),

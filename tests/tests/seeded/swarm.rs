@@ -15,7 +15,7 @@ use driftless_sim::rows::RowCounts;
 use driftless_sim::run::{Outcome, run};
 
 const SEEDS: u64 = driftless_sim::meetings::ENOUGH_SEEDS;
-/// Seeds that are added at a time, until each command was applied.
+/// Seeds that are added at a time, until each command was applied and each window hit.
 const MORE: u64 = 25;
 /// Seeds that are played twice.
 const TWICE: u64 = 20;
@@ -76,17 +76,22 @@ fn no_seed_violates_an_invariant() {
     check_determinism(&outcomes[..TWICE as usize]);
     for outcome in &outcomes {
         rows.add(&outcome.counts.rows);
+        coverage.add(&outcome.counts.coverage);
     }
-    // The rarest commands may need more seeds.
+    // The rarest commands and windows may need more seeds.
     let mut next = SEEDS;
-    while !rows.missing().is_empty() && next < driftless_sim::rows::ENOUGH_SEEDS {
-        outcomes
-            .extend(play(next..next + MORE).into_iter().inspect(|it| rows.add(&it.counts.rows)));
+    while !(rows.missing().is_empty() && coverage.windows().missed().is_empty())
+        && next < driftless_sim::rows::ENOUGH_SEEDS
+    {
+        for outcome in play(next..next + MORE) {
+            rows.add(&outcome.counts.rows);
+            coverage.add(&outcome.counts.coverage);
+            outcomes.push(outcome);
+        }
         next += MORE;
     }
     for (seed, outcome) in (0..).zip(outcomes) {
         searched.add(outcome.counts.searched);
-        coverage.add(&outcome.counts.coverage);
         if let Some(finding) = outcome.failed {
             panic!("seed {seed}: {}: {}\n{}", finding.checker, finding.what, reproduce(seed));
         }
@@ -98,6 +103,7 @@ fn no_seed_violates_an_invariant() {
         assert!(count > 0, "no seed reached {situation:?}");
     }
     assert!(rows.missing().is_empty(), "no seed applied {:?}", rows.missing());
+    assert_eq!(coverage.windows().missed(), [""; 0], "no seed has hit these windows");
     assert_eq!(coverage.meetings().never(), [], "these features have never met on a key");
 }
 

@@ -89,6 +89,7 @@ impl World {
             }
             NodeFault::Drift(ppm, span) => self.drift_for(node, ppm, span),
             NodeFault::Ambush(span) => clients!(self).begin_ambush(node, span),
+            NodeFault::Rush => clients!(self).begin_rush(node),
             NodeFault::Visit => self.workloads.mixed.visit(node, &mut clients!(self)),
             NodeFault::Contend { key, writes } => {
                 self.workloads.mixed.contend(node, key, writes, &mut clients!(self));
