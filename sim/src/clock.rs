@@ -21,6 +21,8 @@ pub struct Clock {
     wall_zero: i64,
     /// The time that a frozen wall clock shows.
     frozen: Option<u64>,
+    /// The sum of all steps of the wall clock against the monotonic one, in either direction.
+    stepped_ms: u64,
 }
 
 impl Clock {
@@ -28,7 +30,7 @@ impl Clock {
     pub fn new(now: Time, mono: u64, offset_ms: i64, ppm: i64) -> Self {
         let true_wall = EPOCH_MS as i64 + (now / MS) as i64;
         let wall_zero = true_wall + offset_ms - (mono / MS) as i64;
-        Self { since: now, mono, ppm, wall_zero, frozen: None }
+        Self { since: now, mono, ppm, wall_zero, frozen: None, stepped_ms: 0 }
     }
 
     /// Both clocks at virtual time `now`.
@@ -69,12 +71,12 @@ impl Clock {
         let shown = self.mono_at(now);
         self.mono = shown.saturating_sub(span);
         self.since = now;
-        self.wall_zero += ((shown - self.mono) / MS) as i64;
+        self.step_to(self.wall_zero + ((shown - self.mono) / MS) as i64);
     }
 
     /// Moves the wall clock forward or back.
     pub fn step(&mut self, milliseconds: i64) {
-        self.wall_zero += milliseconds;
+        self.step_to(self.wall_zero + milliseconds);
         if let Some(shown) = &mut self.frozen {
             *shown = shown.saturating_add_signed(milliseconds);
         }
@@ -88,7 +90,7 @@ impl Clock {
     /// Lets the wall clock run again, from the time it shows.
     pub fn thaw(&mut self, now: Time) {
         if let Some(shown) = self.frozen.take() {
-            self.wall_zero = shown as i64 - (self.mono_at(now) / MS) as i64;
+            self.step_to(shown as i64 - (self.mono_at(now) / MS) as i64);
         }
     }
 
@@ -96,7 +98,7 @@ impl Clock {
     pub fn correct(&mut self, now: Time, error_ms: i64) {
         self.frozen = None;
         let true_wall = EPOCH_MS as i64 + (now / MS) as i64;
-        self.wall_zero = true_wall + error_ms - (self.mono_at(now) / MS) as i64;
+        self.step_to(true_wall + error_ms - (self.mono_at(now) / MS) as i64);
     }
 
     /// Restarts the machine: the monotonic clock starts at `mono`, and the wall clock goes on.
@@ -116,6 +118,16 @@ impl Clock {
     /// Error of the rate, in parts per million.
     pub fn ppm(&self) -> i64 {
         self.ppm
+    }
+
+    /// By how many milliseconds the wall clock has been stepped in all.
+    pub(crate) fn stepped_ms(&self) -> u64 {
+        self.stepped_ms
+    }
+
+    fn step_to(&mut self, wall_zero: i64) {
+        self.stepped_ms += wall_zero.abs_diff(self.wall_zero);
+        self.wall_zero = wall_zero;
     }
 
     #[inline]

@@ -62,6 +62,7 @@ impl Context<'_> {
                 .max(),
             has_all_files: nodes.len() == all.len() && disks.all(Disk::has_whole_history),
             has_hidden_loss: self.machines.nodes.iter().any(|machine| machine.has_hidden_loss),
+            stepped_ms: self.machines.nodes.iter().map(|machine| machine.clock.stepped_ms()).sum(),
         });
         if until.is_none() {
             self.check_eventual_export(&sources);

@@ -1,7 +1,7 @@
 //! **`ExportFits`**: an export has the keys that running replicas had at one entry of each log.
 //! Unless it warns, it has each write that was committed by its time, and each transaction whole. A
-//! point-in-time export has no later write, within the errors that clocks have had, and no
-//! flush of its last second.
+//! point-in-time export has no later write, within the errors and steps that clocks have had, and
+//! no flush of its last second.
 //!
 //! A log may end with entries that are committed later, so the verdict comes at the end.
 //!
@@ -29,6 +29,8 @@ pub(crate) const NAME: &str = "ExportFits";
 
 /// An export stops before a flush that is this close to its time.
 const FLUSH_MS: u64 = 1_000;
+/// A log does not follow the steps of a wall clock, and notes them once they add up to this.
+const UNNOTED_MS: u64 = 1_000;
 /// Clocks and logs round their times.
 const ROUNDING_MS: u64 = 5;
 
@@ -44,6 +46,8 @@ pub(crate) struct Export {
     pub(crate) has_all_files: bool,
     /// Whether a disk has lost acknowledged bytes without a trace.
     pub(crate) has_hidden_loss: bool,
+    /// The sum of the steps of all wall clocks until then.
+    pub(crate) stepped_ms: u64,
 }
 
 /// One partition of an export.
@@ -127,7 +131,8 @@ impl Judge<'_> {
         self.export.parts.iter().try_for_each(|part| self.has_right_keys(part))?;
         self.fits_time(error_ms).or_else(|_| {
             // The error of a clock may be both in a stamp and in the offset that its log has noted.
-            self.fits_time(2 * error_ms + self.past.lost_time_ms(self.export.at))?;
+            let offset_error_ms = error_ms.max(self.export.stepped_ms.min(UNNOTED_MS));
+            self.fits_time(error_ms + offset_error_ms + self.past.lost_time_ms(self.export.at))?;
             Excuse::LogTimeLagged.count();
             Ok(())
         })
