@@ -81,8 +81,8 @@ crate::tally::counted! {
         FloorBeforeUpgrade,
         /// A record has the same time as a string that lost to another type.
         TiedWithFloor,
-        /// Between the locks of a transaction and their end, a refused write is committed, or an
-        /// eviction has fewer keys to choose from.
+        /// A refused write is committed while its key may be locked, or an eviction spares a
+        /// locked key.
         Locked,
         /// No replica has ended a turn with the last entry of an export applied.
         ExportedStateUnseen,
@@ -92,13 +92,29 @@ crate::tally::counted! {
         LogTimeLagged,
         /// A step of SCAN has visited as many keys as its client has asked for.
         LongScan,
-        /// A transaction that writes to an eventual keyspace cannot pause.
+        /// A transaction that writes eventual keys has a command that needs the whole store.
         LongEventualTransaction,
-/// A range of an eventual sorted set leaves the view at once.
-LongEventualRemoval,
+        /// A range of an eventual sorted set leaves the view at once.
+        LongEventualRemoval,
         /// A transaction across partitions has a flush, so its piece cannot run on copies.
         LongFlushingPiece,
-/// A resharding patches the middle of a list, and has to hash its shorter side.
-LongPatch,
+        /// A resharding patches the middle of a list, and has to hash its shorter side.
+        LongPatch,
+        /// An error or a closed connection has no other cause than the memory limits of its run.
+        MemoryLimited,
+        /// A client that has logged in is closed, and users have been changed.
+        LoginMayBeRevoked,
+        /// A partition has no majority of sound replicas after the heal.
+        MajorityLost,
+        /// A repair seems premature, but voters can change or writes can be lost.
+        RepairAmidChanges,
+        /// An eventual replica was amid a long change, or has lost its disk.
+        ReplicaUnseen,
+        /// A record outlives a deadline that was set while a replica had an older level.
+        ExpiryBeforeUpgrade,
+        /// A final test of blocked clients was too slow to prove anything, or met an election.
+        HandoverDisturbed,
+        /// The client of a final check has lost its connection, or got no usable reply.
+        FinalProbeFailed,
     }
 }

@@ -3,16 +3,13 @@
 use std::collections::BTreeMap;
 
 use driftless_core::store::Version;
-use driftless_core::{
-    Engine, Index, Key, Keyspace, NodeId, PartitionId, ReplicaView, Role, Span, Term,
-};
+use driftless_core::{Engine, Index, NodeId, PartitionId, ReplicaView, Role, Span, Term};
 
 use crate::check::Moment;
+use crate::check::as_modelled::LockSet;
 
 /// A leader that needs longer to apply an entry is stalled.
 const APPLIES_MS: u64 = 60;
-/// The hidden key with the locks of transactions across partitions.
-const LOCKS: Key<'_> = Key { keyspace: Keyspace::SEAL, name: b"locks" };
 
 /// The incidents of one run.
 #[derive(Debug, Default)]
@@ -20,15 +17,13 @@ pub(crate) struct Incidents {
     partitions: BTreeMap<PartitionId, Partition>,
     /// By node and engine.
     engines: BTreeMap<(usize, usize), EngineState>,
-    /// When a replica was last known to be corrupt.
-    pub(crate) corrupt: Moment,
-    /// When the cutover of a resharding has last been older than the patience.
-    pub(crate) stuck_cutover: Moment,
 }
 
 #[derive(Debug, Default)]
 struct Partition {
     pace: Pace,
+    /// When a replica was last known to be corrupt.
+    corrupt: Moment,
     /// When a leader last had a seal, and whether it still has.
     sealed: (Moment, bool),
     /// The latest term with a leader.
@@ -50,6 +45,8 @@ struct EngineState {
     switched: Moment,
     /// Since when its ring has paused commands for a cutover.
     paused: Option<Moment>,
+    /// When that pause has last been older than the patience.
+    stuck_cutover: Option<Moment>,
     /// The last applied entry of each log, and whether others follow.
     ends: BTreeMap<PartitionId, (Index, bool)>,
     /// When one of these logs was last deleted, or replaced before its end was known to count.
@@ -72,7 +69,7 @@ impl Incidents {
         }
         own.paused = engine.ring().pause().map(|_| own.paused.unwrap_or(at));
         if own.paused.is_some_and(|since| at.0 - since.0 >= patience.0 * 2 / 3) {
-            self.stuck_cutover = at;
+            own.stuck_cutover = Some(at);
         }
         for &id in engine.finished() {
             let Some(view) = engine.view(id) else {
@@ -85,25 +82,34 @@ impl Incidents {
             {
                 own.log_lost = at;
             }
-            self.corrupt = if view.corrupt { at } else { self.corrupt };
             self.partitions.entry(id).or_default().follow(at, &view, patience);
         }
     }
 
-    /// When one of these partitions last had no leader, or one that could not serve.
-    pub(crate) fn stalled(&self, ids: impl Iterator<Item = PartitionId>, now: Moment) -> Moment {
+    /// When a partition last had no leader, or one that could not serve.
+    pub(crate) fn stalled(&self, id: PartitionId, now: Moment) -> Moment {
         let of = |it: &Partition| it.pace.stalled(now).max(it.stuck).max(it.sealed_until(now));
-        ids.map(|id| self.partitions.get(&id).map_or(now, of)).max().unwrap_or_default()
+        self.partitions.get(&id).map_or(now, of)
     }
 
-    /// When a leader last had a seal.
+    /// When a leader last had a seal. A resharding seals all partitions together.
     pub(crate) fn sealed(&self) -> Moment {
         self.partitions.values().map(|it| it.sealed.0).max().unwrap_or_default()
     }
 
-    /// When some locks have last been older than the patience.
-    pub(crate) fn stuck(&self) -> Moment {
-        self.partitions.values().map(|it| it.stuck).max().unwrap_or_default()
+    /// When the locks of a partition have last been older than the patience.
+    pub(crate) fn stuck(&self, id: PartitionId) -> Option<Moment> {
+        self.partitions.get(&id).map(|it| it.stuck)
+    }
+
+    /// When a replica of a partition was last known to be corrupt.
+    pub(crate) fn corrupt(&self, id: PartitionId) -> Option<Moment> {
+        self.partitions.get(&id).map(|it| it.corrupt)
+    }
+
+    /// When a node has last been in a cutover for longer than the patience.
+    pub(crate) fn stuck_cutover(&self, node: usize) -> Option<Moment> {
+        self.latest(node, |it| it.stuck_cutover)
     }
 
     /// When an engine of a node last went over to new partitions. It is `now` while one has not.
@@ -116,7 +122,7 @@ impl Incidents {
         self.latest(node, |it| it.log_lost)
     }
 
-    fn latest(&self, node: usize, of: impl Fn(&EngineState) -> Moment) -> Moment {
+    fn latest<T: Default + Ord>(&self, node: usize, of: impl Fn(&EngineState) -> T) -> T {
         self.engines.range((node, 0)..(node + 1, 0)).map(|(_, it)| of(it)).max().unwrap_or_default()
     }
 }
@@ -124,6 +130,7 @@ impl Incidents {
 impl Partition {
     fn follow(&mut self, at: Moment, view: &ReplicaView<'_>, patience: Span) {
         self.pace.follow(at, view);
+        self.corrupt = if view.corrupt { at } else { self.corrupt };
         let store = view.store();
         if view.role != Role::Leader && !store.is_sealed() {
             return;
@@ -131,7 +138,7 @@ impl Partition {
         if store.is_sealed() || self.sealed.1 {
             self.sealed = (at, store.is_sealed());
         }
-        let locks = store.get(LOCKS).map(|value| value.version);
+        let locks = store.get(LockSet::KEY).map(|value| value.version);
         // Clocks may run fast by a third.
         if (locks.is_some() || self.locks.is_some()) && at.0 - self.free.0 >= patience.0 * 2 / 3 {
             self.stuck = at;

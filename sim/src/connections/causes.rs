@@ -1,5 +1,6 @@
 //! Looks for the causes of an error among the things that the simulator has seen itself.
 
+use driftless_core::PartitionId;
 use driftless_core::command::Scope;
 use driftless_core::command::spec::flag;
 use driftless_core::config::Limits;
@@ -8,9 +9,13 @@ use driftless_core::ring::{Ack, Level};
 use crate::check::error_fits::{self, Seen};
 use crate::check::{Moment, OperationId, within_budget};
 use crate::connections::client::{Pending, role};
+use crate::connections::route::Route;
 use crate::connections::{Clients, reply};
-use crate::machines::links::DropKind;
-use crate::queue::{MS, Time};
+use crate::queue::{MS, SECOND, Time};
+
+/// How long an eventual replica may take to catch up after a fault: lost summaries are repeated
+/// after up to eight seconds.
+const CATCHES_UP: Time = 10 * SECOND;
 
 impl Clients<'_> {
     /// Checks the next reply to a client, if it is an error that a fault has to explain.
@@ -18,14 +23,15 @@ impl Clients<'_> {
         let state = &self.connections[client];
         let Some(pending) = state.pending.front() else { return };
         let (name, since) = (pending.sent.spec.map(|spec| spec.name), pending.since);
-        let is_eventual = state.has(role::EVENTUAL)
-            || self.machines.rings.newest().eventual_keyspaces().has(state.keyspace);
-        if (reply[0] == b'-' || reply::has_lost_outcome(reply))
-            && !is_eventual
-            && let Some(what) =
-                error_fits::judge_transient(reply, |it| self.is_seen(it, client, pending))
-        {
-            self.report_violation(error_fits::NAME, format!("client {client}: {what}"));
+        if reply[0] == b'-' || reply::has_lost_outcome(reply) {
+            let route = self.route_of(client, pending);
+            let is_seen = |cause| self.is_seen(cause, (client, pending), &route);
+            if let Some(what) = error_fits::judge_transient(reply, is_seen) {
+                self.report_violation(error_fits::NAME, format!("client {client}: {what}"));
+            }
+        }
+        if name == Some("select") {
+            self.connections.features.selected(client, reply);
         }
         let state = &mut self.connections[client];
         state.answered_at = self.machines.now;
@@ -39,17 +45,22 @@ impl Clients<'_> {
 
     /// Whether a command has waited as long as one waits for a leader, by the fastest clock.
     pub(crate) fn has_waited(&self, pending: &Pending) -> bool {
+        self.longest_since(pending.since) >= self.options.timing.patience.0
+    }
+
+    /// The time since a moment, by the fastest clock.
+    pub(super) fn longest_since(&self, since: Time) -> Time {
         let fastest = 1_000_000 + self.options.clocks.ppm.max(self.options.clocks.fault_ppm);
-        (self.machines.now - pending.since + MS) * fastest / 1_000_000
-            >= self.options.timing.patience.0
+        (self.machines.now - since + MS) * fastest / 1_000_000
     }
 
     /// Whether a client has chosen the ack level `all`, or the operator has for keyspace 0.
     pub(crate) fn may_wait_for_all(&self, client: usize) -> bool {
         [self.ack_of(client), self.machines.rings.newest().settings().ack[0]].contains(&Ack::All)
+            || self.connections.features.wants_all(client)
     }
 
-    fn is_seen(&self, cause: Seen, client: usize, pending: &Pending) -> bool {
+    fn is_seen(&self, cause: Seen, (client, pending): (usize, &Pending), route: &Route) -> bool {
         let (state, incidents) = (&self.connections[client], &self.connections.incidents);
         let is_page = pending.sent.spec.is_some_and(|spec| spec.name == "backup|next");
         let sent = Moment(if is_page { state.backup_since } else { pending.since });
@@ -57,42 +68,52 @@ impl Clients<'_> {
         let switched =
             incidents.switched(state.node, machines.partitioning().first(), Moment(machines.now));
         let mut later = state.pending.iter().skip(1);
+        let (mut consensus, mut eventual) = (route.consensus.iter(), route.eventual.iter());
+        let corrupt =
+            consensus.clone().filter_map(|id| incidents.corrupt(*id)).max().unwrap_or_default();
+        let (node, earlier) = (state.node, pending.since.saturating_sub(options.timing.patience.0));
+        let has_limit = options.pressure.is_some() || within_budget::applies(&options.limits);
         match cause {
             Seen::LongWait => self.has_waited(pending),
             Seen::Idle => machines.now - state.answered_at >= options.timing.patience.0,
-            Seen::Outage => self.has_had_outage(state.node, sent.0),
-            Seen::EarlierOutage => self.has_had_outage(
-                state.node,
-                pending.since.saturating_sub(options.timing.patience.0),
-            ),
+            Seen::Outage => consensus.any(|id| self.has_had_outage(node, *id, sent.0)),
+            Seen::EarlierOutage => consensus.any(|id| self.has_had_outage(node, *id, earlier)),
+            Seen::AnyOutage => {
+                machines.all_partitions(options).any(|id| self.has_had_outage(node, id, sent.0))
+            }
+            Seen::RingOutage => self.has_had_outage(node, PartitionId::RING, earlier),
+            Seen::UsersOutOfReach => self.are_users_out_of_reach(client, pending),
+            Seen::NoReplica => eventual.any(|id| self.has_lacked_replicas(node, *id, sent.0)),
+            Seen::ReplicaLost => eventual.any(|id| self.has_lost_replica(node, *id, sent.0)),
+            Seen::ReplicaBehind => eventual
+                .any(|id| self.has_lost_replica(node, *id, sent.0.saturating_sub(CATCHES_UP))),
             Seen::LaterWrite => later.any(|it| self.may_be_committed(it)),
             Seen::LaterCommandLost => {
                 let engine = machines.nodes[state.node].threads[state.thread].engine.as_ref();
                 let is_older = engine.is_some_and(|it| it.ring().level() < Level::RELEASE_0_4);
-                let is_large = options.workload.large_bytes > 0
-                    || self.is_seen(Seen::MemoryLimit, client, pending);
-                let second = switched.max(incidents.corrupt).max(incidents.log_lost(state.node));
+                let is_large = options.workload.large_bytes > 0 || has_limit;
+                let second = switched.max(corrupt).max(incidents.log_lost(state.node));
                 later.next().is_some()
                     && (is_older || is_large || second >= sent || self.has_waited(pending))
             }
             Seen::Switch => switched >= sent,
             Seen::Seal => incidents.sealed() >= sent,
-            // Its node learns of the end of the cutover only later.
-            Seen::StuckCutover => {
-                incidents.stuck_cutover.0 + 2 * options.timing.election_timeout.0 >= sent.0
+            Seen::StuckCutover => self.has_met_stuck_cutover(client, sent.0),
+            Seen::StuckLocks => consensus.any(|id| incidents.stuck(*id) >= Some(sent)),
+            Seen::KindChange => {
+                // The commands of a transaction may have been queued before the change.
+                let is_exec = pending.sent.spec.is_some_and(|spec| spec.scope == Scope::Exec);
+                (is_exec || !route.consensus.is_empty()) && self.may_be_closed(client, pending)
             }
-            Seen::StuckLocks => incidents.stuck() >= sent,
-            Seen::KindChange => machines.rings.all().any(|ring| ring.wanted_closed().is_some()),
+            Seen::RecordLost if route.consensus.is_empty() => false,
             Seen::RecordLost => {
                 let has_lost_log = incidents.log_lost(state.node) >= sent;
-                switched.max(incidents.corrupt) >= sent
+                switched.max(corrupt) >= sent
                     || has_lost_log
                     || machines.nodes[state.node].has_lost_disk
                     || self.may_wait_for_all(client) && self.has_waited(pending)
             }
-            Seen::MemoryLimit => {
-                options.pressure.is_some() || within_budget::applies(&options.limits)
-            }
+            Seen::MemoryLimit => has_limit,
             Seen::FullQueue => {
                 let Limits { waiting_reads, waiting_bytes, uncommitted_bytes, .. } = options.limits;
                 (waiting_reads <= 2 || waiting_bytes.min(uncommitted_bytes) <= 4 << 10)
@@ -108,17 +129,40 @@ impl Clients<'_> {
         }
     }
 
-    /// Whether a node has been unable to reach a working leader of some partition since then.
-    fn has_had_outage(&self, node: usize, since: Time) -> bool {
-        let (machines, ids) = (&*self.machines, || self.machines.all_partitions(self.options));
-        // Nodes notice a fault only after a timeout.
-        let since = since.saturating_sub(2 * self.options.timing.election_timeout.0);
-        let is_near = |leader: usize| {
-            machines.nodes[leader].runs() && machines.network.is_prompt(leader, node, since)
-        };
-        self.connections.incidents.stalled(ids(), Moment(machines.now)) >= Moment(since)
-            || !matches!(machines.drop_kind, DropKind::Off)
-            || !ids().all(|id| machines.leader(id).is_some_and(is_near))
+    /// Whether the engine of a client has waited for the users since its start, and has had no way
+    /// to get them.
+    fn are_users_out_of_reach(&self, client: usize, pending: &Pending) -> bool {
+        let (machines, patience) = (&*self.machines, self.options.timing.patience.0);
+        let place @ (node, _) = self.connections.place_of(client);
+        let is_loading = self.connections.readiness.of(place, machines).is_some_and(|it| {
+            it.loaded.is_none_or(|at| at >= pending.since)
+                && self.longest_since(it.started) >= patience
+        });
+        let is_out = |id| self.has_had_outage(node, id, pending.since.saturating_sub(patience));
+        is_loading
+            && (is_out(machines.partitioning().first())
+                || self.options.elastic.is_some() && is_out(PartitionId::RING))
+    }
+
+    /// Whether the node of a client has given up waiting for a cutover, or has missed one that
+    /// others have given up on.
+    fn has_met_stuck_cutover(&self, client: usize, sent: Time) -> bool {
+        // A leader ends its seal only after the ring has ended the cutover.
+        let since = sent.saturating_sub(self.time_to_notice());
+        let is_stuck = |node| self.connections.incidents.stuck_cutover(node) >= Some(Moment(since));
+        let place @ (node, _) = self.connections.place_of(client);
+        let own = self.connections.readiness.of(place, self.machines);
+        is_stuck(node)
+            || own.is_some_and(|it| it.outdated > since)
+                && (0..self.machines.nodes.len()).any(is_stuck)
+    }
+
+    /// Whether some ring has closed a keyspace that a command may use.
+    fn may_be_closed(&self, client: usize, pending: &Pending) -> bool {
+        let mut all = self.machines.rings.all().filter_map(|ring| ring.wanted_closed());
+        all.any(|(_, closed)| {
+            !self.knows_keys(client, pending) || pending.uses.keyspaces().any(|it| closed.has(it))
+        })
     }
 
     /// Whether a command writes, and the logs do not show that it has yet to commit.

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use driftless_core::command::spec::flag;
 use driftless_core::command::{self, keys_of};
 use driftless_core::engine::keys_of_work;
+use driftless_core::ids::KEYSPACES;
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::store::Content;
 use driftless_core::{Key, Keyspace, WorkDone};
@@ -17,6 +19,10 @@ pub(crate) struct Uses {
     /// Each with whether a script declares it.
     keys: Vec<(Keyspace, Vec<u8>, bool)>,
     is_transaction: bool,
+    /// The keyspace of its connection.
+    keyspace: Keyspace,
+    /// Whether it may need more than these keys: by a script, a pattern or `WATCH`, for example.
+    needs_more: bool,
 }
 
 impl Uses {
@@ -24,12 +30,31 @@ impl Uses {
     pub(crate) fn has_script(&self) -> bool {
         self.keys.iter().any(|(.., by_script)| *by_script)
     }
+
+    /// Whether it needs nothing but these keys.
+    pub(super) fn is_complete(&self) -> bool {
+        !self.keys.is_empty() && !self.needs_more
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = Key<'_>> {
+        self.keys.iter().map(|(keyspace, name, _)| Key { keyspace: *keyspace, name })
+    }
+
+    /// The keyspaces of its keys and of its connection.
+    pub(super) fn keyspaces(&self) -> impl Iterator<Item = Keyspace> {
+        self.keys().map(|key| key.keyspace).chain([self.keyspace]).filter(|it| it.0 < KEYSPACES)
+    }
 }
 
 /// What the commands of a connection have set.
 #[derive(Debug, Default)]
 struct Connection {
     keyspace: Keyspace,
+    /// The last reply to `SELECT` was not `OK`, so it may be in another keyspace.
+    is_astray: bool,
+    has_watched: bool,
+    /// Whether it has ever asked for the ack level `all`.
+    wants_all: bool,
     /// Its transaction, after MULTI.
     queued: Option<Uses>,
 }
@@ -54,7 +79,17 @@ impl Features {
             "select" if let Ok(Ok(number)) = str::from_utf8(words[1]).map(str::parse) => {
                 connection.keyspace = Keyspace(number);
             }
-            "multi" => connection.queued = Some(Uses { is_transaction: true, keys: Vec::new() }),
+            "client|ack" => {
+                connection.wants_all |= words.iter().any(|it| it.eq_ignore_ascii_case(b"all"))
+            }
+            "watch" => connection.has_watched = true,
+            "multi" => {
+                let (keyspace, needs_more) =
+                    (connection.keyspace, connection.has_watched || connection.queued.is_some());
+                connection.queued =
+                    Some(Uses { is_transaction: true, keys: Vec::new(), keyspace, needs_more });
+                return Uses::default();
+            }
             "exec" => return connection.queued.take().unwrap_or_default(),
             "discard" => connection.queued = None,
             "reset" => *connection = Connection::default(),
@@ -62,10 +97,29 @@ impl Features {
         }
         let by_script = spec.name.starts_with("eval") || spec.name.starts_with("fcall");
         let keys = keys_of(spec, &args, connection.keyspace);
-        let mut own = Uses::default();
+        let mut own = Uses { keyspace: connection.keyspace, ..Uses::default() };
         let uses = connection.queued.as_mut().unwrap_or(&mut own);
         uses.keys.extend(keys.map(|key| (key.keyspace, key.name.to_vec(), by_script)));
+        uses.needs_more |= by_script
+            || spec.keys.is_empty()
+            || spec.name.starts_with("sort")
+            || spec.has(flag::PUBSUB);
         own
+    }
+
+    /// A client gets the reply to `SELECT`.
+    pub(super) fn selected(&mut self, client: usize, reply: &[u8]) {
+        self.connections.entry(client).or_default().is_astray = !reply.starts_with(b"+OK");
+    }
+
+    /// Whether the next reply to a client is from the keyspace that it has asked for.
+    pub(super) fn knows_keyspace(&self, client: usize) -> bool {
+        self.connections.get(&client).is_none_or(|it| !it.is_astray)
+    }
+
+    /// Whether a connection has asked for the ack level `all`.
+    pub(super) fn wants_all(&self, client: usize) -> bool {
+        self.connections.get(&client).is_some_and(|it| it.wants_all)
     }
 
     /// A connection has ended.

@@ -94,7 +94,12 @@ impl Clients<'_> {
         let since = machines.now.saturating_sub(NOTICES);
         let is_disturbed =
             (0..machines.nodes.len()).any(|other| !is_calm(node, other, since, machines));
+        let neighbours = self.connections.clients.iter().filter(|it| it.node == node);
+        let mut pending = neighbours.flat_map(|it| &it.pending).filter_map(|it| it.sent.spec);
         let around = Surroundings {
+            node,
+            is_killing: pending.any(|spec| spec.name == "client|kill"),
+            idle: self.longest_since(state.answered_at),
             is_disturbed,
             has_stranded_events: machines.partitions().any(|id| strands_events(id, machines)),
             is_crowded: within_budget::applies(&self.options.limits),

@@ -9,7 +9,10 @@ pub(crate) mod exchange;
 mod features;
 mod harm;
 mod model;
+mod outages;
 mod rare_states;
+mod readiness;
+mod route;
 mod scripted;
 mod situations;
 mod unchecked;
@@ -62,6 +65,7 @@ pub(crate) struct Connections {
     pub(crate) serializable: StrictlySerializable,
     harm: harm::Harm,
     incidents: Incidents,
+    readiness: readiness::Readiness,
     followed: Followed,
     ambush: Ambush,
     features: Features,
@@ -280,6 +284,7 @@ impl Connections {
             journals: AppendedOnce::default(),
             serializable: StrictlySerializable::default(),
             incidents: Incidents::default(),
+            readiness: readiness::Readiness::default(),
             followed: Followed::default(),
             ambush: Ambush::default(),
             features: Features::default(),

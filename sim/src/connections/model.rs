@@ -35,7 +35,10 @@ impl Clients<'_> {
     pub(crate) fn ask_model(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
         self.connections.model.must_cross = self.must_cross();
         self.connections.model.level = self.machines.rings.all().map(|it| it.level()).min();
-        pending.sent.spec.inspect(|it| self.connections.harm.closes.answered(client, it, answer));
+        let (node, thread) = self.connections.place_of(client);
+        if let Some(spec) = pending.sent.spec {
+            self.connections.harm.closes.answered(self.machines.now, (node, client), spec, answer);
+        }
         let stale = self.staleness(client).unwrap_or_default();
         let (state, rows) = (&mut self.connections.clients[client], &mut self.counts.rows);
         let reader = Reader { stale, in_cluster_mode: state.in_cluster_mode };
@@ -47,7 +50,6 @@ impl Clients<'_> {
             rows,
         );
         self.report_finding(verdict);
-        let (node, thread) = self.connections.place_of(client);
         if let Some((missed, what)) = self.connections.model.missed.take() {
             match self.excuse_timeout(node, &missed) {
                 Some(reason) => reason.count(),
@@ -88,6 +90,7 @@ impl Clients<'_> {
         if let Some(engine) = engine {
             let (at, patience) = (Moment(self.machines.now), self.options.timing.patience);
             self.connections.incidents.after_turn(at, (node, thread), engine, patience);
+            self.connections.readiness.after_turn((node, thread), engine, self.machines);
         }
         let busy_until = self.machines.nodes[node].threads[thread].busy_until;
         if busy_until > self.machines.now + 5 * MS

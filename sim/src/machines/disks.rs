@@ -25,6 +25,8 @@ use crate::trace::{Kind, Party, tell};
 const LOG: usize = 0;
 const LOG_SYNCS: usize = 1;
 const SNAPSHOTS: usize = 2;
+/// No timeout runs out while a write waits for two such syncs.
+const PROMPT_SYNC: Time = 25 * MS;
 
 /// The threads of one disk.
 #[derive(Debug, Default)]
@@ -33,6 +35,8 @@ pub(crate) struct Worker {
     pub(crate) padding: Padding,
     /// When the oldest entry was reported durable for which no sync has been requested yet.
     unsynced_since: Option<Time>,
+    /// When the latest sync of the log that takes longer than [`PROMPT_SYNC`] returns.
+    pub(crate) slow_until: Time,
 }
 
 #[derive(Debug, Default)]
@@ -230,6 +234,9 @@ impl Context<'_> {
             return;
         }
         worker.state = State::Syncing(token, file, writes);
+        if queue != SNAPSHOTS && at > self.machines.now + PROMPT_SYNC {
+            machine.threads[usize::from(thread)].worker.slow_until = at;
+        }
         self.machines.queue.push(at, SimEvent::Synced { node, thread, boot, token });
     }
 

@@ -201,7 +201,7 @@ fn check_outcome(
 fn check_error(client: usize, pending: &Pending, error: &[u8], clients: &mut Clients<'_>) {
     let (state, options) = (&clients.connections[client], &clients.options);
     // `Guarded` has judged the cause of READONLY.
-    if state.name.is_some() || state.has(role::EVENTUAL) || guarded::is_refusal(error) {
+    if state.name.is_some() || guarded::is_refusal(error) {
         return;
     }
     // The clients of the model send all commands, some of them with mistakes.
@@ -214,6 +214,7 @@ fn check_error(client: usize, pending: &Pending, error: &[u8], clients: &mut Cli
         has_users: sends_all || options.workload.users > 0,
         publishes: sends_all || matches!(pending.tag(), Some(OnAnswer::Published(_))),
         is_split: sends_all
+            || state.has(role::EVENTUAL) && clients.machines.eventual_partitions().count() > 1
             || clients.machines.rings.all().any(|ring| ring.partitioning().partitions() > 1),
         is_faultless: pending.operations.1 > 0 && !pending.uses.has_script(),
     };

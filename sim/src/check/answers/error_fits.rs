@@ -1,9 +1,12 @@
 //! **`ErrorFits`**: each error is one of the manual, and the cause that the manual names is there.
 //!
 //! Other checkers accept any refusal, as long as the command has no effect. So without this one, a
-//! cluster could refuse whatever it finds difficult.
+//! cluster could refuse whatever it finds difficult. A fault counts only if it has hit a partition
+//! that the command needs.
 //!
 //! Finds: `GivesUpEarly`, `DeposedLeaderRefuses`.
+
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "ErrorFits";
@@ -38,10 +41,22 @@ pub(crate) enum Seen {
     LongWait,
     /// Its client had sent nothing for that long before it.
     Idle,
-    /// A partition had no working leader, or its node no prompt link to one.
+    /// One of its partitions had no working leader, or its node no prompt link to one.
     Outage,
     /// The same, within the patience before it was sent.
     EarlierOutage,
+    /// An outage of any partition, which holds up a batch of transactions across partitions.
+    AnyOutage,
+    /// An outage of partition 0, also within the patience before it was sent.
+    RingOutage,
+    /// Its engine has waited for the users since its start, and their partition had an outage.
+    UsersOutOfReach,
+    /// Each replica of its eventual partition was down, slow, filling or cut off from its node.
+    NoReplica,
+    /// One of them was, or it was cut off from another one.
+    ReplicaLost,
+    /// The same, so recently before it was sent that the replica may still catch up.
+    ReplicaBehind,
     /// A later write of its connection may be committed.
     LaterWrite,
     /// Its connection has a later command, and an earlier release or a second fault is involved.
@@ -50,11 +65,11 @@ pub(crate) enum Seen {
     Switch,
     /// A leader had a seal.
     Seal,
-    /// A cutover has lasted for the whole patience, so nodes no longer wait for its end.
+    /// Its node has been in a cutover for the whole patience, and no longer waits for its end.
     StuckCutover,
-    /// The locks of one batch have lasted for the whole patience.
+    /// The locks of one batch in its partition have lasted for the whole patience.
     StuckLocks,
-    /// The ring closes a keyspace, or has done so.
+    /// The ring closes its keyspace, or has done so.
     KindChange,
     /// Its node has lost the entry or the number of a write, and no other node could tell it more.
     RecordLost,
@@ -72,31 +87,54 @@ pub(crate) enum Seen {
 
 /// The errors that say nothing about the command itself: a part of the text, and the sets of causes
 /// of which one must be complete. The first row that matches counts.
-const TRANSIENT: [(&str, &[&[Seen]]); 17] = {
+const TRANSIENT: [(&str, &[&[Seen]]); 21] = {
     use Seen::{
-        EarlierOutage, FullQueue, Idle, KindChange, LaterCommandLost, LaterWrite, LongWait,
-        MemoryLimit, Outage, QueueError, RecordLost, Seal, StuckCutover, StuckLocks, Switch,
-        TrackingGap, Unrepeatable,
+        AnyOutage, EarlierOutage, FullQueue, Idle, KindChange, LaterCommandLost, LaterWrite,
+        LongWait, MemoryLimit, NoReplica, Outage, QueueError, RecordLost, ReplicaBehind,
+        ReplicaLost, RingOutage, Seal, StuckCutover, StuckLocks, Switch, TrackingGap, Unrepeatable,
+        UsersOutOfReach,
     };
     [
         ("has not asked for the next page", &[&[Idle]]),
         ("TRYAGAIN The backup has failed", &[&[Outage], &[Switch], &[MemoryLimit], &[LongWait]]),
+        ("TRYAGAIN The replica was lost", &[&[ReplicaLost, LaterWrite]]),
         ("the key was written since", &[&[Outage, LaterWrite], &[LaterCommandLost]]),
         ("a later read went ahead", &[&[LaterCommandLost]]),
         ("TRYAGAIN The keys move", &[&[Switch], &[Seal, LongWait], &[Seal, StuckCutover]]),
         ("has locked the key", &[&[StuckLocks]]),
         ("TRYAGAIN The keyspace changes", &[&[KindChange]]),
         ("no memory for the reply", &[&[MemoryLimit]]),
-        ("TRYAGAIN The ring cannot raise", &[&[EarlierOutage]]),
-        ("TRYAGAIN The ring cannot record", &[&[EarlierOutage]]),
-        ("still being founded", &[&[EarlierOutage]]),
+        ("TRYAGAIN The ring cannot raise", &[&[RingOutage]]),
+        ("TRYAGAIN The ring cannot record", &[&[RingOutage]]),
+        ("still being founded", &[&[RingOutage]]),
         ("TRYAGAIN", &[&[LongWait, Outage]]),
+        (
+            "CLUSTERDOWN No replica",
+            &[
+                &[NoReplica],
+                &[LongWait, ReplicaLost],
+                &[LongWait, FullQueue],
+                &[LongWait, MemoryLimit],
+            ],
+        ),
+        ("CLUSTERDOWN No majority", &[&[ReplicaLost]]),
+        (
+            "CLUSTERDOWN A partition of the transaction",
+            &[&[LongWait, AnyOutage], &[LongWait, MemoryLimit], &[LongWait, FullQueue]],
+        ),
         ("CLUSTERDOWN", &[&[LongWait, Outage], &[LongWait, MemoryLimit], &[LongWait, FullQueue]]),
-        ("LOADING", &[&[EarlierOutage], &[StuckCutover]]),
+        ("LOADING", &[&[UsersOutOfReach]]),
         ("UNKNOWN The leader was lost", &[&[Outage], &[Switch]]),
         (
             "UNKNOWN The outcome",
-            &[&[RecordLost], &[MemoryLimit], &[Unrepeatable, EarlierOutage], &[TrackingGap]],
+            &[
+                &[RecordLost],
+                &[MemoryLimit],
+                &[Unrepeatable, EarlierOutage],
+                &[TrackingGap],
+                &[ReplicaLost],
+                &[LongWait, ReplicaBehind],
+            ],
         ),
         ("because of previous errors", &[&[QueueError], &[KindChange]]),
     ]
@@ -107,8 +145,15 @@ const TRANSIENT: [(&str, &[&[Seen]]); 17] = {
 pub(crate) fn judge_transient(error: &[u8], is_seen: impl Fn(Seen) -> bool) -> Option<String> {
     let error = String::from_utf8_lossy(error[1..].trim_ascii_end());
     let (_, causes) = TRANSIENT.iter().find(|(part, _)| error.contains(part))?;
-    let lacks = causes.iter().map(|all| all.iter().find(|cause| !is_seen(**cause)));
-    let lacks: Vec<_> = lacks.collect::<Option<_>>()?;
+    let complete = || causes.iter().filter(|all| all.iter().all(|cause| is_seen(*cause)));
+    // A limit holds for a whole run, and does not show that memory was short just then.
+    if complete().any(|all| !all.contains(&Seen::MemoryLimit))
+        || Excuse::MemoryLimited.count_if(complete().next().is_some())
+    {
+        return None;
+    }
+    let lacks = causes.iter().filter_map(|all| all.iter().find(|cause| !is_seen(**cause)));
+    let lacks: Vec<_> = lacks.collect();
     Some(format!("a command gets `{error}`, but the run has shown none of {lacks:?}"))
 }
 
@@ -121,6 +166,8 @@ pub fn judge(error: &[u8], causes: Causes) -> Option<String> {
             Some((_, own)) => return judge(format!("-{own}").as_bytes(), causes),
             None => (false, "it names no cause"),
         },
+        // An eventual partition has no leader to wait for.
+        "CLUSTERDOWN" if error.contains("is reachable") => return None,
         "CLUSTERDOWN" => (causes.has_waited, "it has not waited for a leader"),
         "NOREPLICAS" => (causes.wants_all, "its level is not `all`"),
         "OOM" => (causes.may_be_full, "no node has a limit"),
@@ -146,6 +193,18 @@ mod tests {
         assert!(judge_transient(error, |it| it != Seen::LongWait).is_some());
         assert!(judge_transient(error, |it| it != Seen::Outage).is_some());
         assert_eq!(judge_transient(error, |_| true), None);
+    }
+
+    #[test]
+    fn faults_elsewhere_explain_no_error() {
+        for (error, cause) in [
+            ("-LOADING the users", Seen::UsersOutOfReach),
+            ("-CLUSTERDOWN No majority of the replicas", Seen::ReplicaLost),
+            ("-TRYAGAIN The ring cannot raise", Seen::RingOutage),
+        ] {
+            assert!(judge_transient(error.as_bytes(), |it| it != cause).is_some(), "{error}");
+            assert_eq!(judge_transient(error.as_bytes(), |it| it == cause), None);
+        }
     }
 
     #[test]

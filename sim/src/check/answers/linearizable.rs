@@ -20,6 +20,7 @@ use crate::check::observe::Moment;
 use crate::check::reply_matches_commit::{
     self, LogPosition, ReplyMatchesCommit, took_effect, write_token,
 };
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "Linearizable";
@@ -179,7 +180,7 @@ impl Linearizable {
         let operation = history.operation(id);
         let Some(copies) = log.copies(token) else {
             // A decided write has no place in the log of its key yet, so `search` judges the read.
-            if log.is_blind() || log.is_decided(token) {
+            if log.is_decided(token) || Excuse::LogNotFollowed.count_if(log.is_blind()) {
                 return;
             }
             found.report(NAME, || {

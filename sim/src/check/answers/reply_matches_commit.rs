@@ -21,6 +21,7 @@ use driftless_core::store::Store;
 use driftless_core::{Epoch, Index, PartitionId, Stamp, Term, WallTime};
 
 use crate::check::Moment;
+use crate::check::as_modelled::LockSet;
 use crate::check::batch::{self, Forwarded, Streams};
 use crate::check::cluster_view::Violations;
 use crate::check::history::{self, History, Kind, Operation, OperationId, Reply};
@@ -34,8 +35,7 @@ pub const NAME: &str = "ReplyMatchesCommit";
 
 /// The operation with which partition 0 logs a reply.
 const REPLY: u8 = 39;
-/// The operations that take and end the locks of a transaction across partitions.
-const LOCK: u8 = 36;
+/// The operation that ends the locks of a transaction across partitions.
 const FINISH: u8 = 37;
 
 /// The place of a write in the log: larger is later, for one key.
@@ -81,8 +81,8 @@ pub struct ReplyMatchesCommit {
     sealed: BTreeMap<PartitionId, Epoch>,
     /// The writes among `effects` that were committed there.
     under_seal: BTreeSet<LogPosition>,
-    /// The partitions whose committed logs end with locks, and the writes committed under locks.
-    locked: BTreeSet<PartitionId>,
+    /// The locks with which committed logs end, and the writes that locks may have refused.
+    locked: BTreeMap<PartitionId, Vec<LockSet>>,
     under_locks: BTreeSet<LogPosition>,
     /// Where and when logs have lost their ends, and with them the numbers of forwarded writes.
     rollbacks: Vec<(PartitionId, Index, Moment)>,
@@ -93,12 +93,20 @@ pub struct ReplyMatchesCommit {
     evictions: Vec<Eviction>,
 }
 
-/// An entry with writes: its time, the offset of each token, and each write's end offset and kind.
+/// An entry with writes: its time, the offset of each token, and its operations.
 #[derive(Debug)]
 struct Written {
     at: Option<WallTime>,
     tokens: Vec<(u32, u32)>,
-    writes: Vec<(Option<Forwarded>, u32, Option<u8>)>,
+    writes: Vec<Write>,
+}
+
+#[derive(Debug)]
+struct Write {
+    forwarded: Option<Forwarded>,
+    /// The offset of its end within the entry.
+    end: u32,
+    operation: Vec<u8>,
 }
 
 impl ReplyMatchesCommit {
@@ -141,7 +149,11 @@ impl ReplyMatchesCommit {
             for (key, version) in batch::evicted(operation).unwrap_or_default() {
                 self.evictions.push(Eviction::new((partition, index), key, version));
             }
-            writes.push((forwarded, (start + end) as u32, operation.first().copied()));
+            writes.push(Write {
+                forwarded,
+                end: (start + end) as u32,
+                operation: operation.to_vec(),
+            });
         });
         if !writes.is_empty() || !tokens.is_empty() {
             vacant.insert(Written { at, tokens, writes });
@@ -174,19 +186,20 @@ impl ReplyMatchesCommit {
             }
         };
         let streams = self.streams.entry(partition).or_default();
-        for (forwarded, end, kind) in written.writes {
-            match kind {
-                Some(LOCK) => _ = self.locked.insert(partition),
-                Some(FINISH) => _ = self.locked.remove(&partition),
-                _ => {}
+        let locks = self.locked.entry(partition).or_default();
+        for Write { forwarded, end, operation } in written.writes {
+            locks.extend(LockSet::of_operation(&operation));
+            if operation.first() == Some(&FINISH) {
+                locks.clear();
             }
+            let is_locked = locks.iter().any(|keys| keys.may_refuse(&operation));
             let fresh = streams.take(forwarded);
             while let Some((token, place)) = tokens.next_if(|(_, place)| *place < end) {
                 note(token, place, fresh);
                 if fresh {
                     let write = LogPosition { partition, index, place: end };
                     self.effects.entry(token).or_default().insert(write);
-                    self.under_locks.extend(self.locked.get(&partition).map(|_| write));
+                    self.under_locks.extend(is_locked.then_some(write));
                     if self.sealed.contains_key(&partition) {
                         self.under_seal.insert(write);
                     }
@@ -309,7 +322,10 @@ impl ReplyMatchesCommit {
         let Some(token) = write_token(operation).filter(|token| *token < Self::MOST) else {
             return;
         };
-        if took_effect(operation.kind, reply) && self.copies(token).is_none() && !self.blind {
+        if took_effect(operation.kind, reply)
+            && self.copies(token).is_none()
+            && !Excuse::LogNotFollowed.count_if(self.blind)
+        {
             found.report(NAME, || {
                 format!("{} gets {}, but is not committed", history.show(operation), reply.show())
             });

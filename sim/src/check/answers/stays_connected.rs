@@ -10,7 +10,8 @@ use driftless_core::command::{Scope, Spec};
 use driftless_core::store::Version;
 use driftless_core::{Engine, Index, PartitionId, Role, Term};
 
-use crate::queue::{MS, Time};
+use crate::excuse::Excuse;
+use crate::queue::{MS, SECOND, Time};
 
 /// The name in violations.
 pub(crate) const NAME: &str = "StaysConnected";
@@ -24,10 +25,13 @@ const OUTAGE: Time = 300 * MS;
 #[derive(Debug, Default)]
 pub(crate) struct StaysConnected {
     clients: BTreeMap<usize, Asked>,
-    /// Whether any client has changed users, killed clients or set a timeout for them.
+    /// Whether any client has changed users.
     has_changed_users: bool,
-    has_killed: bool,
     has_flushed: bool,
+    /// By node: when `CLIENT KILL` last had a victim.
+    killed_at: BTreeMap<usize, Time>,
+    /// The shortest `timeout` that a client has set.
+    idle_limit: Option<Time>,
     leaders: BTreeMap<PartitionId, Leader>,
     /// When some changes of keys could last not be listed in time.
     gap_at: Option<Time>,
@@ -54,8 +58,14 @@ struct Leader {
 }
 
 /// What the machines have done lately.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Surroundings {
+    /// The client's node.
+    pub(crate) node: usize,
+    /// That node has yet to reply to a `CLIENT KILL`.
+    pub(crate) is_killing: bool,
+    /// The time since the client's last reply, by the fastest clock.
+    pub(crate) idle: Time,
     /// Messages of the client's node were lost, late or out of order.
     pub(crate) is_disturbed: bool,
     /// Crashes have deposed a leader while a long write held up the events of later entries.
@@ -77,15 +87,24 @@ impl StaysConnected {
             "auth" | "hello" => asked.login |= has("auth"),
             "client|tracking" => asked.broadcast |= has("bcast"),
             "acl|setuser" | "acl|deluser" => self.has_changed_users = true,
-            // Generated commands name clients that do not exist.
-            "client|kill" => self.has_killed |= !["nowhere:1", "99999", "0"].into_iter().any(has),
-            "config|set" => self.has_killed |= has("timeout") && !has("0"),
+            "config|set" => {
+                self.idle_limit = idle_limit_in(words).into_iter().chain(self.idle_limit).min()
+            }
             _ => asked.messages |= matches!(spec.scope, Scope::Subscribe(_)),
         }
     }
 
     /// A reply leaves a node. `ErrorFits` judges whether an error has a cause.
-    pub(crate) fn answered(&mut self, client: usize, spec: &Spec, answer: &[u8]) {
+    pub(crate) fn answered(
+        &mut self,
+        now: Time,
+        (node, client): (usize, usize),
+        spec: &Spec,
+        answer: &[u8],
+    ) {
+        if spec.name == "client|kill" && !matches!(answer, [b'-', ..] | b":0\r\n") {
+            self.killed_at.insert(node, now);
+        }
         if matches!(spec.scope, Scope::Subscribe(_)) && answer.starts_with(b"-") {
             self.clients.entry(client).or_default().end = true;
         }
@@ -156,17 +175,45 @@ impl StaysConnected {
     ) -> Option<&'static str> {
         let asked = self.clients.get(&client).copied().unwrap_or_default();
         let has_cause = asked.end
-            || self.has_killed
-            || around.is_crowded
-            || asked.login && self.has_changed_users
+            || around.is_killing
+            || self.killed_at.get(&around.node).is_some_and(|at| now <= at + NOTICES)
+            || self.idle_limit.is_some_and(|limit| limit <= around.idle)
             || asked.messages && (around.is_disturbed || around.has_stranded_events)
             || asked.broadcast && around.is_disturbed
             || asked.broadcast && self.has_flushed && !around.announces_flushes
-            || self.may_miss_changes(now, client);
+            || self.may_miss_changes(now, client)
+            || Excuse::LoginMayBeRevoked.count_if(asked.login && self.has_changed_users)
+            || Excuse::MemoryLimited.count_if(around.is_crowded);
         (!has_cause).then_some(match asked {
             Asked { broadcast: true, .. } => "a tracking client",
             Asked { messages: true, .. } => "a subscriber",
             Asked { .. } => "an ordinary client",
         })
+    }
+}
+
+/// The `timeout` that a `CONFIG SET` switches on.
+fn idle_limit_in(words: &[&[u8]]) -> Option<Time> {
+    let pair = words.windows(2).find(|pair| pair[0].eq_ignore_ascii_case(b"timeout"))?;
+    let seconds: u64 = str::from_utf8(pair[1]).ok()?.parse().ok()?;
+    (seconds > 0).then_some(seconds.saturating_mul(SECOND))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::generate::spec_of;
+
+    #[test]
+    fn a_kill_explains_a_close_only_with_a_victim_at_its_own_node_and_time() {
+        let words: [&[u8]; 4] = [b"CLIENT", b"KILL", b"TYPE", b"normal"];
+        let explains = |answer: &[u8], node, now| {
+            let mut checker = StaysConnected::default();
+            checker.answered(0, (0, 0), spec_of(&words).expect("it is a command"), answer);
+            checker.closed(now, 1, Surroundings { node, ..Surroundings::default() }).is_none()
+        };
+        assert!(explains(b":1\r\n", 0, 0));
+        assert!(!explains(b":0\r\n", 0, 0) && !explains(b"-ERR syntax error\r\n", 0, 0));
+        assert!(!explains(b":1\r\n", 1, 0) && !explains(b":1\r\n", 0, NOTICES + 1));
     }
 }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use driftless_core::{EngineId, Index, NodeId, PartitionId};
 
 use crate::check::cluster_view::Violations;
+use crate::excuse::Excuse;
 use crate::network::MOST_NODES;
 use crate::options::MOST_ENGINES;
 
@@ -81,6 +82,7 @@ impl UsersKnown {
         found: &mut Violations,
     ) {
         if self.is_lost(place) {
+            Excuse::LostWrite.count_if(Some(place) < *self.least(node, engine));
             return;
         }
         let least = self.least(node, engine).get_or_insert(place);

@@ -21,6 +21,7 @@ use driftless_core::{
     Engine, Index, Instant, Key, Keyspace, PartitionId, ReplicaView, Role, Span, Term, WallTime,
 };
 
+use crate::check::as_modelled::LockSet;
 use crate::check::batch;
 use crate::check::model::database::{Bytes, Place};
 use crate::excuse::Excuse;
@@ -48,6 +49,8 @@ struct Leader {
     /// Its last entry, and the last one applied, unless it is within the next.
     last: Index,
     applied: Option<Index>,
+    /// The locks in the entries that it has yet to apply.
+    locks: BTreeMap<Index, Vec<LockSet>>,
     /// The entry of the last eviction that it had chosen before this turn.
     chosen: Index,
     /// The parts of a large batch, so far.
@@ -127,8 +130,12 @@ impl Leader {
             }
             _ = batch::each(&body, |_, operation, _| {
                 victims.extend(batch::evicted(operation).into_iter().flatten().map(|it| it.0));
+                if let Some(keys) = LockSet::of_operation(operation) {
+                    self.locks.entry(Index(index)).or_default().push(keys);
+                }
             });
         }
+        self.locks.retain(|index, _| *index > view.applied);
         let applied = (!view.within_entry).then_some(view.applied);
         let cause = view.last_eviction();
         if let Some((index, room)) = cause.filter(|_| !victims.is_empty()) {
@@ -166,11 +173,14 @@ impl Leader {
                 }
             });
         }
-        // A locked key cannot be evicted, however cold it is.
-        if Excuse::EvictedFromSample.count_if(keys.len() > SAMPLE)
-            || Excuse::Locked.count_if(view.store().has_locks())
-        {
+        if Excuse::EvictedFromSample.count_if(keys.len() > SAMPLE) {
             return Ok(());
+        }
+        // A locked key cannot be evicted, however cold it is.
+        for locked in LockSet::of_store(view.store()).iter().chain(self.locks.values().flatten()) {
+            keys.retain(|(_, place)| {
+                victims.contains(place) || !Excuse::Locked.count_if(locked.covers(&place.1))
+            });
         }
         let (gone, kept): (Vec<_>, Vec<_>) = keys.iter().partition(|it| victims.contains(&it.1));
         if policy == Policy::VolatileTtl

@@ -23,6 +23,7 @@ use driftless_core::{NodeId, PartitionId, Role, Span, Term};
 use crate::check::cluster_view::{ClusterView, Partition, Replica, Violations};
 use crate::check::history::{History, Reply};
 use crate::check::observe::Moment;
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const CONVERGED: &str = "Converged";
@@ -74,7 +75,7 @@ pub fn check(heal: &Heal, cluster: &ClusterView, found: &mut Violations) {
                 heal.core.contains(&replica.node) && partition.voters.has(replica.node)
             })
             .collect();
-        if !has_sound_core(partition, heal) {
+        if Excuse::MajorityLost.count_if(!has_sound_core(partition, heal)) {
             continue;
         }
         check_leader(partition, &core, found);
@@ -100,13 +101,14 @@ pub fn answered(
     patience: Span,
     found: &mut Violations,
 ) {
-    if cluster.partitions().any(|partition| !has_sound_core(partition, heal)) {
-        return;
-    }
+    let lacks_majority = cluster.partitions().any(|partition| !has_sound_core(partition, heal));
     let waits = history.operations().iter().find(|operation| {
         let since = operation.invoked_at.max(heal.at);
         let answered = operation.completed_at.is_some();
-        !answered && !operation.gone && since.0.saturating_add(patience.0) < found.at.0
+        !answered
+            && !operation.gone
+            && since.0.saturating_add(patience.0) < found.at.0
+            && !Excuse::MajorityLost.count_if(lacks_majority)
     });
     if let Some(operation) = waits {
         debug_assert_eq!(operation.reply, Reply::Unknown, "no answer came");

@@ -9,10 +9,11 @@
 
 use std::cell::RefCell;
 
-use driftless_core::Engine;
 use driftless_core::config::Limits;
 use driftless_core::effort::{self, Effort, Task};
 use driftless_core::ids::KEYSPACES;
+use driftless_core::store::{Content, Kind};
+use driftless_core::{Engine, Keyspace};
 
 use crate::excuse::Excuse;
 
@@ -28,6 +29,10 @@ const VISITS_A_STEP: usize = 2 * 4;
 const FLUSH_VISITS: usize = 1_024 * KEYSPACES as usize;
 /// The encoding of a value follows from two walks over at most 512 items.
 const ENCODING_VISITS: usize = 2 * 512;
+/// An import removes the keys of an earlier attempt in up to two steps of about 1,024.
+const SWEEP_VISITS: usize = 2 * 1_024;
+/// The patch of a list takes at least this many bytes of an import.
+const PATCH_BYTES: usize = 32;
 /// Background jobs that no limit sizes, such as the check of memory, visit fewer items than this.
 const FIXED_VISITS: usize = 16 << 10;
 
@@ -47,9 +52,26 @@ pub(crate) fn begin_turn(limits: &Limits) {
 
 /// What has taken too long in the turn, whose inputs had `input_bytes`.
 pub(crate) fn end_turn(node: usize, engine: &Engine, input_bytes: usize) -> Option<String> {
-    let what =
-        TURN.take().expect("the turn has begun").judge(engine.finished().len(), input_bytes)?;
+    let turn = TURN.take().expect("the turn has begun");
+    let what = turn.judge(engine.finished().len(), input_bytes, || longest_list(engine))?;
     Some(format!("in a turn of node {}, {what}", node + 1))
+}
+
+/// The most elements of a list in the partitions of the last turn.
+fn longest_list(engine: &Engine) -> usize {
+    let mut longest = 0;
+    for view in engine.finished().iter().filter_map(|id| engine.view(*id)) {
+        for keyspace in (0..KEYSPACES).map(Keyspace) {
+            view.store().scan(keyspace, 0, usize::MAX, &mut |_, value| {
+                if let Content::Items(items) = value.content
+                    && items.kind() == Kind::List
+                {
+                    longest = longest.max(items.len());
+                }
+            });
+        }
+    }
+    longest
 }
 
 /// The work of one turn so far.
@@ -57,9 +79,13 @@ pub(crate) fn end_turn(node: usize, engine: &Engine, input_bytes: usize) -> Opti
 struct TurnWork {
     most_of_task: usize,
     most_of_partition: usize,
+    /// Another thread can take over a command with up to this many keys.
+    most_keys: usize,
     /// The tasks that have not ended, outermost first.
     open: Vec<OpenTask>,
     background: usize,
+    /// The length that a list needs for its patches to explain the longest import.
+    patched: usize,
     too_long: Option<String>,
 }
 
@@ -75,7 +101,8 @@ impl TurnWork {
         let most_of_task = steps.saturating_mul(VISITS_A_STEP);
         // An item takes at least one byte of a chunk.
         let most_of_partition = most_of_task.saturating_add(limits.chunk_bytes + FIXED_VISITS);
-        Self { most_of_task, most_of_partition, ..Self::default() }
+        let most_keys = limits.steps.min(limits.write_steps);
+        Self { most_of_task, most_of_partition, most_keys, ..Self::default() }
     }
 
     fn note(&mut self, effort: Effort) {
@@ -95,6 +122,7 @@ impl TurnWork {
             Task::Command { name: "xadd" | "xgroup|destroy" | "xreadgroup" | "xtrim", bytes } => {
                 self.most_of_task.saturating_mul(2).saturating_add(bytes)
             }
+            Task::Command { name: "ring|import", bytes } => SWEEP_VISITS + bytes,
             Task::Command { bytes, .. } => bytes,
             _ => 0,
         });
@@ -105,15 +133,37 @@ impl TurnWork {
             matches!(task, Task::Command { name, .. } if name.starts_with("zremrange"));
         match self.open.first().map_or(task, |outermost| outermost.task) {
             Task::Command { name: "scan", .. } => Excuse::LongScan.count(),
-            Task::Command { name: "ring|import", .. } => Excuse::LongPatch.count(),
-            Task::EventualTransaction => Excuse::LongEventualTransaction.count(),
-            Task::EventualWrite if removes_range => Excuse::LongEventualRemoval.count(),
+            Task::Command { name: "ring|import", bytes } => {
+                self.patched = self.patched.max((visits - most).div_ceil(1 + bytes / PATCH_BYTES));
+            }
+            Task::EventualTransaction if self.needs_whole_store(task) => {
+                Excuse::LongEventualTransaction.count();
+            }
+            Task::EventualWrite | Task::EventualTransaction if removes_range => {
+                Excuse::LongEventualRemoval.count()
+            }
             Task::FlushingPiece => Excuse::LongFlushingPiece.count(),
             _ => self.too_long = Some(format!("{task:?} visits {visits} items of {most} allowed")),
         }
     }
 
-    fn judge(self, partitions: usize, input_bytes: usize) -> Option<String> {
+    /// Whether a command may have keys that it does not name, or too many to hand over.
+    fn needs_whole_store(&self, task: Task) -> bool {
+        let Task::Command { name, bytes } = task else { return false };
+        let combines_keys = ["union", "inter", "diff"].iter().any(|part| name.contains(part));
+        matches!(name, "keys" | "scan" | "sort" | "sort_ro")
+            || combines_keys && bytes > self.most_keys
+    }
+
+    fn judge(
+        self,
+        partitions: usize,
+        input_bytes: usize,
+        longest_list: impl FnOnce() -> usize,
+    ) -> Option<String> {
+        if self.patched > 0 && !Excuse::LongPatch.count_if(self.patched <= longest_list()) {
+            return Some("an import visits more items than the patches of lists explain".into());
+        }
         let most =
             self.most_of_partition.saturating_mul(partitions + 1).saturating_add(input_bytes);
         let visits = self.background;
@@ -126,14 +176,15 @@ impl TurnWork {
 mod tests {
     use super::*;
 
-    /// Whether a turn passes in which the innermost of some tasks makes all visits.
+    /// Whether a turn passes in which the innermost of some tasks makes all visits, beside a list
+    /// of 500 elements.
     fn passes(tasks: &[Task], visits: usize) -> bool {
         let mut turn = TurnWork::new(&Limits { steps: 100, write_steps: 4, ..Limits::default() });
         let begins = tasks.iter().map(|task| Effort::Begin(*task));
         let efforts =
             begins.chain(vec![Effort::Visit; visits]).chain(vec![Effort::End; tasks.len()]);
         efforts.for_each(|effort| turn.note(effort));
-        turn.judge(0, 0).is_none()
+        turn.judge(0, 0, || 500).is_none()
     }
 
     #[test]
@@ -142,5 +193,14 @@ mod tests {
         assert!(passes(&[exec, keys], 800) && !passes(&[exec, keys], 801));
         assert!(passes(&[Task::EventualTransaction, keys], 801));
         assert!(passes(&[], 801) && !passes(&[], 100_000));
+    }
+
+    #[test]
+    fn an_excuse_covers_only_its_cause() {
+        let [members, import] =
+            ["smembers", "ring|import"].map(|name| Task::Command { name, bytes: 0 });
+        assert!(!passes(&[Task::EventualTransaction, members], 801));
+        let most = 800 + SWEEP_VISITS + 500;
+        assert!(passes(&[import], most) && !passes(&[import], most + 1));
     }
 }

@@ -10,6 +10,7 @@ use driftless_core::{Index, Term};
 
 use crate::check::cluster_view::{Change, Partition, Violations};
 use crate::check::observe::Moment;
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "RepairIsNew";
@@ -33,14 +34,16 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
         replica.log_times.grown = found.at;
     }
     let is_repaired = change.old.damaged && !new.damaged && !change.fresh;
-    if !is_repaired || partition.moves || replica.damaged_at.0 == 0 || found.may_lose_writes() {
+    if !is_repaired || replica.damaged_at.0 == 0 {
         return;
     }
     let since = replica.log_times.damaged;
-    let others = partition.replicas.iter().filter(|other| other.node != change.node);
+    let voters = partition.replicas.iter().filter(|it| !partition.moves || new.voters.has(it.node));
+    let others = voters.filter(|other| other.node != change.node);
     let (all, grown) =
         (others.clone().count(), others.filter(|other| other.log_times.grown >= since).count());
-    if all > 0 && grown <= all / 2 {
+    let may_have_changed = partition.moves || found.may_lose_writes();
+    if all > 0 && grown <= all / 2 && !Excuse::RepairAmidChanges.count_if(may_have_changed) {
         found.report(NAME, || {
             format!(
                 "{}: is repaired, but only {grown} of {all} others have a new entry",

@@ -13,6 +13,7 @@
 
 use crate::check::cluster_view::{Change, Partition, Violations};
 use crate::check::hash;
+use crate::excuse::Excuse;
 
 /// Name of the first checker in violations.
 pub const NAME: &str = "StateEqual";
@@ -30,7 +31,11 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
     if new.corrupt && !partition.corrupted {
         found.report(NAME, || format!("{}: reports wrong keys without a reason", change.who()));
     }
-    if old.corrupt || new.corrupt || partition.keeps_wrong_keys || new.within_entry {
+    if old.corrupt || new.corrupt || new.within_entry {
+        return;
+    }
+    if partition.keeps_wrong_keys {
+        Excuse::CorruptionKept.count_if(old.applied != new.applied);
         return;
     }
     let stands = !change.fresh && old.applied == new.applied && !old.within_entry;

@@ -21,12 +21,14 @@ pub(super) fn check(
     settled: WallTime,
     found: &mut Violations,
 ) {
-    let Some(sweeper) = partition.sure_state(node, found.at) else { return };
+    let replica = partition.replica(node);
+    let sweeper = replica.now();
     let is_earlier = |it: &&Written| it.synced_by_writer && it.clock < settled;
     let sweep = Sweep { node, at: found.at };
     for unknown in partition.ledger.all().filter(is_earlier).filter(|it| !sweeper.knows(it.dot())) {
         match sweep.may_miss(partition, unknown.writer, unknown.at) {
             Some(excuse) => excuse.count(),
+            None if replica.is_excused_since(found.at) => {}
             None => {
                 found.report(NAME, || format!("{}: sweeps without {unknown}", partition.who(node)));
             }

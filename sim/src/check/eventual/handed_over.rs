@@ -10,6 +10,7 @@ use driftless_core::NodeId;
 use super::partition::Partition;
 use super::replica::RowState;
 use crate::check::cluster_view::Violations;
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "HandedOver";
@@ -21,15 +22,15 @@ pub(super) fn check(partition: &Partition, node: NodeId, row: RowState, found: &
     // A receipt is for the last entry, so none is older than that.
     let same =
         states.iter().rev().take_while(|it| (it.actor, it.last) == (leaver.actor, leaver.last));
-    let since = same.last().map(|state| state.since);
+    let since = same.last().unwrap_or(leaver).since;
     for heir in partition.replicas.iter().filter(|replica| row.target.has(replica.node)) {
         let has_moved_on = heir.handed_over.is_some_and(|(_, epoch)| epoch > row.epoch);
-        if has_moved_on || heir.unsure_at >= since {
-            continue;
-        }
         let disk = heir.on_disk();
         let lacks = leaver.unknown_to(disk).map(|dot| ("lacks", dot));
-        if let Some((verb, dot)) = lacks.or_else(|| Some(("keeps", disk.removed_by(leaver)?))) {
+        if let Some((verb, dot)) = lacks.or_else(|| Some(("keeps", disk.removed_by(leaver)?)))
+            && !Excuse::ReplicaGone.count_if(has_moved_on)
+            && !heir.is_excused_since(since)
+        {
             let (who, what, heir) = (partition.who(node), partition.describe(dot), heir.node.0);
             found.report(NAME, || {
                 format!("{who}: is deleted; the disk of node {heir} {verb} {what}")

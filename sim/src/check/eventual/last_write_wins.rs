@@ -36,16 +36,19 @@ pub(super) fn answered(partition: &Partition, place: &Place, sent: Moment, found
 
 /// A replica has removed these records in a sweep that was not early.
 pub(super) fn swept(partition: &Partition, node: NodeId, removed: &[Dot], found: &mut Violations) {
-    let Some(row) = partition.sure_state(node, found.at).map(|state| state.row) else { return };
+    let sweeper = partition.replica(node);
+    let row = sweeper.now().row;
     let records = removed.iter().filter_map(|dot| partition.ledger.get(*dot));
     for tombstone in records.filter(|it| it.record.content == RecordContent::Tombstone) {
         let mut peers =
             partition.replicas.iter().filter(|it| it.node != node && row.nodes.has(it.node));
         let unaware = peers.find(|peer| {
             let mut states = peer.states().iter().rev();
-            peer.unsure_at < Some(tombstone.at) && !states.any(|it| it.knows(tombstone.dot()))
+            !states.any(|it| it.knows(tombstone.dot())) && !peer.is_excused_since(tombstone.at)
         });
-        if let Some(peer) = unaware {
+        if let Some(peer) = unaware
+            && !sweeper.is_excused_since(found.at)
+        {
             let (who, peer) = (partition.who(node), peer.node.0);
             found
                 .report(NAME, || format!("{who}: sweeps {tombstone}, which node {peer} never had"));

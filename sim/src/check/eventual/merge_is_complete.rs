@@ -24,7 +24,10 @@ pub(super) fn check(
     let earlier = || states.iter().filter(|state| state.actor == actor && state.last <= last);
     let Some(newest) = earlier().next_back() else { return };
     let summary = earlier().find(|state| state.last == newest.last).unwrap_or(newest);
-    if let Some(dot) = partition.sure_state(node, found.at).and_then(|it| it.removed_by(summary)) {
+    let replica = partition.replica(node);
+    if let Some(dot) = replica.now().removed_by(summary)
+        && !replica.is_excused_since(found.at)
+    {
         let (who, what) = (partition.who(node), partition.describe(dot));
         found.report(NAME, || format!("{who}: has merged node {}, and keeps {what}", source.0));
     }

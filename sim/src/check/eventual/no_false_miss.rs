@@ -26,11 +26,10 @@ pub(super) fn check(partition: &Partition, place: &Place, sent: Moment, found: &
         // The read may have run within any turn since, between the states before and after it.
         let mut turns = replica.states().windows(2).rev().take_while(|turn| turn[1].since >= sent);
         (replica.now().filled && lacks(replica.now()))
-            || replica.unsure_at >= Some(sent)
             || turns
                 .any(|turn| turn.iter().any(|it| it.filled) && (lacks(&turn[0]) || has_lost(turn)))
     });
-    if !may_miss {
+    if !may_miss && !partition.replicas.iter().any(|it| it.is_excused_since(sent)) {
         let (id, name) = (partition.id.0, place.name.as_deref().unwrap_or_default().escape_ascii());
         let held = values().last().map_or("an error".into(), ToString::to_string);
         found.report(NAME, || format!("partition {id}: `GET {name}` gets nil instead of {held}"));

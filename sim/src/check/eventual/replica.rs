@@ -8,6 +8,7 @@ use driftless_core::{Epoch, Index, NodeId};
 use super::entries::Entries;
 use crate::check::Moment;
 use crate::check::observe::NodeSet;
+use crate::excuse::Excuse;
 
 /// The row of a partition, as the ring of one node has it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -115,6 +116,12 @@ impl Replica {
 
     pub(super) fn now(&self) -> &State {
         self.states.last().expect("there is a first state")
+    }
+
+    /// Whether its true state may have differed from the known ones since a moment. That counts as
+    /// an excuse, so a checker asks only for what it would report.
+    pub(super) fn is_excused_since(&self, since: Moment) -> bool {
+        Excuse::ReplicaUnseen.count_if(self.unsure_at >= Some(since))
     }
 
     pub(super) fn on_disk(&self) -> &State {

@@ -14,6 +14,7 @@ use super::no_resurrection::NAME;
 use super::partition::Partition;
 use super::replica::State;
 use crate::check::cluster_view::Violations;
+use crate::excuse::Excuse;
 
 /// Checks the new state of a replica, whose clock shows `now`.
 pub(super) fn check(
@@ -25,9 +26,6 @@ pub(super) fn check(
     let (ledger, before) = (&partition.ledger, partition.replica(node).now());
     for gone in before.beyond(new).filter_map(|dot| ledger.get(dot)) {
         let Some(at) = gone.deadline().filter(|at| *at <= now) else { continue };
-        if Some(gone.at) <= partition.older_until {
-            continue;
-        }
         let (end, cell) = (Stamp::at(at), &gone.record.element);
         let is_orphan = |it: &&Written| {
             (it.kind().is_some() && before.holds(it.dot()) && new.holds(it.dot()))
@@ -35,7 +33,9 @@ pub(super) fn check(
                 && it.record.time < end
                 && !is_extended(partition, (node, new), (gone, end), it)
         };
-        if let Some(orphan) = ledger.rivals(gone).find(is_orphan) {
+        if let Some(orphan) = ledger.rivals(gone).find(is_orphan)
+            && !Excuse::ExpiryBeforeUpgrade.count_if(Some(gone.at) <= partition.older_until)
+        {
             let who = partition.who(node);
             found.report(NAME, || format!("{who}: {orphan} outlives its expiry by {gone}"));
         }

@@ -5,6 +5,7 @@
 
 use driftless_core::ring::Level;
 
+use crate::excuse::Excuse;
 use crate::queue::SECOND;
 use crate::workload::mixed::collections::TAG;
 use crate::workload::subscribers::CHANNELS;
@@ -50,5 +51,6 @@ fn count(world: &mut World, words: &[&[u8]]) -> Option<u64> {
     world.run_while(world.machines.now + 5 * SECOND, |world| reply(world).ends_with(b"\n"));
     let reply = reply(world);
     clients!(world).disconnect_client(client);
+    Excuse::FinalProbeFailed.count_if(!reply.starts_with(b":"));
     str::from_utf8(&reply).ok()?.strip_prefix(':')?.trim_end().parse().ok()
 }

@@ -5,6 +5,7 @@ use driftless_core::{PartitionId, Term};
 
 use crate::check::waiter_first::{self, FROM_AFAR, HANDOVERS, Handover, QUEUE, WaiterFirst};
 use crate::coverage::Situation;
+use crate::excuse::Excuse;
 use crate::machines::chances::Indices as _;
 use crate::queue::{MS, SECOND, Time};
 use crate::workload::queues::QueueAnswer;
@@ -35,14 +36,15 @@ fn play_handover(world: &mut World) {
     let mut clients: Vec<_> = waiters.chunks(1).map(|one| (start_with(world, one), one)).collect();
     let all_wait = Some((term, before + waiters.len()));
     let known = |world: &World| waiting_at_leader(world, partition) == all_wait;
-    if world.run_while(world.machines.now + SECOND, known) {
+    let are_waiting = world.run_while(world.machines.now + SECOND, known);
+    if !Excuse::HandoverDisturbed.count_if(!are_waiting) {
         let pusher = start_with(world, pipeline);
         clients.push((pusher, pipeline));
         let in_time = world.run_while(world.machines.now + PATIENCE, |world| !world.waits(pusher));
         world.run_while(world.machines.now + SECOND, |world| {
             !clients.iter().any(|(client, _)| world.waits(*client))
         });
-        if in_time && waiting_at_leader(world, partition).is_some_and(|(now, _)| now == term) {
+        if !Excuse::HandoverDisturbed.count_if(!in_time || !has_term(world, partition, term)) {
             world.counts.coverage.reach(Situation::ElementHandedOver);
             let check =
                 |&(client, commands)| world.workloads.queues.waiter_first.check(client, commands);
@@ -78,7 +80,7 @@ pub(super) fn check_order_of_waiters(world: &mut World) {
         in_time &= world.run_while(world.machines.now + PATIENCE, are_served);
         clients!(world).disconnect_client(pusher);
     }
-    if in_time && waiting_at_leader(world, partition).is_some_and(|(now, _)| now == term) {
+    if !Excuse::HandoverDisturbed.count_if(!in_time || !has_term(world, partition, term)) {
         world.counts.coverage.reach(Situation::WaitersServed);
         let check =
             |&(client, commands)| world.workloads.queues.waiter_first.check(client, commands);
@@ -104,6 +106,10 @@ fn start_with(world: &mut World, commands: &[(&str, &str)]) -> usize {
         }
     }
     client
+}
+
+fn has_term(world: &World, partition: PartitionId, term: Term) -> bool {
+    waiting_at_leader(world, partition).is_some_and(|(now, _)| now == term)
 }
 
 /// The term of the leader of a partition, and the number of clients that wait there.

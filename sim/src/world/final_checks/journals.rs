@@ -1,6 +1,7 @@
 //! The last read of all journals.
 
 use crate::check::appended_once::JOURNALS;
+use crate::excuse::Excuse;
 use crate::queue::SECOND;
 use crate::workload::mixed::journals::read_journal;
 use crate::world::World;
@@ -17,5 +18,6 @@ pub(in crate::world) fn check_journals(world: &mut World) {
         (0..JOURNALS.len()).for_each(|journal| read_journal(client, journal, &mut clients!(world)));
         world.run_while(world.machines.now + 5 * SECOND, |world| !world.waits(client));
     }
+    Excuse::FinalProbeFailed.count_if(world.connection(client).is_none() || world.waits(client));
     clients!(world).disconnect_client(client);
 }

@@ -6,6 +6,7 @@ use driftless_core::store::{Content, Kind};
 use driftless_core::{Key, Keyspace};
 
 use crate::check::{OperationId, liveness, popped};
+use crate::excuse::Excuse;
 use crate::queue::SECOND;
 use crate::workload::mixed::scripts::{has_scripts, send_in_script};
 use crate::workload::queues::{LAST, LISTS, waits_until_end};
@@ -23,7 +24,7 @@ fn wake_workers(world: &mut World, pusher: usize, node: usize) {
     let waiting: Vec<usize> = (0..world.connections.clients.len())
         .filter(|client| waits_until_end(*client, &world.machines, &world.connections))
         .collect();
-    if waiting.is_empty() || !world.connect(pusher, node) {
+    if waiting.is_empty() || Excuse::FinalProbeFailed.count_if(!world.connect(pusher, node)) {
         return;
     }
     let renames = world.machines.chances.queues.chance(1, 2);
@@ -46,7 +47,9 @@ fn wake_workers(world: &mut World, pusher: usize, node: usize) {
     world.run_while(world.machines.now + 2 * SECOND, |world| forgotten(world).is_none());
     // A node that begins a new life closes its connections, so the push may be lost.
     let has_pushed = world.violation().is_none() && world.connection(pusher).is_some();
-    if let Some(client) = forgotten(world).filter(|_| has_pushed) {
+    if let Some(client) = forgotten(world)
+        && !Excuse::FinalProbeFailed.count_if(!has_pushed)
+    {
         let what = format!("client {client} waits for an element, and its leader has forgotten");
         world.report_violation(liveness::LIVENESS, what);
     }
@@ -86,7 +89,7 @@ pub(in crate::world) fn check_queues(world: &mut World) {
     wake_workers(world, other, pushes);
     world.connections[worker].done = false;
     if !world.connect(worker, waits) || !world.connect(other, pushes) {
-        return;
+        return Excuse::FinalProbeFailed.count();
     }
     clients!(world).send_untagged(other, &[b"DEL", LISTS[0].as_bytes(), LISTS[1].as_bytes()]);
     world.run_while(world.machines.now + SECOND, |world| !world.waits(other));

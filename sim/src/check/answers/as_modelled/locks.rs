@@ -1,14 +1,13 @@
 //! What transactions across partitions leave in the log of a participant: locks, and then a piece
 //! with the writes. The model runs those at the time of the locks.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use driftless_core::bytes::{Malformed, Reader};
 use driftless_core::command::may_join;
 use driftless_core::store::{Store, Version};
-use xxhash_rust::xxh3::xxh3_64;
 
+use super::lock_set::LockSet;
 use super::request::{Request, Watched, Work};
 use super::state::{Site, State};
 use super::stored;
@@ -28,8 +27,7 @@ pub(super) type LogTime = (i64, i64);
 #[derive(Debug)]
 pub(super) struct Locks {
     pub(super) batch: BatchId,
-    /// The hashes of the names. Without any, all keys are locked.
-    pub(super) hashes: BTreeSet<u32>,
+    pub(super) keys: LockSet,
     /// When they were committed: the moment, and the time of the log.
     pub(super) since: Moment,
     pub(super) now: i64,
@@ -37,14 +35,14 @@ pub(super) struct Locks {
 
 impl Locks {
     pub(super) fn cover(&self, name: &[u8]) -> bool {
-        self.hashes.is_empty() || self.hashes.contains(&(xxh3_64(name) as u32))
+        self.keys.covers(name)
     }
 
     /// Whether the replicas have to refuse a write.
     pub(super) fn refuse(&self, work: &Work, watched: &[Watched]) -> bool {
         let meets = |it: &Request| {
             let guard = it.limits.and_then(|limits| limits.guard);
-            let begins = guard.is_some_and(|guard| !guard.awaits_locks) && !self.hashes.is_empty();
+            let begins = guard.is_some_and(|guard| !guard.awaits_locks) && !self.keys.covers_all();
             !it.names_its_keys() && !begins || it.keys().iter().any(|it| self.cover(it))
         };
         watched.iter().any(|it| self.cover(&it.key.0.1))

@@ -369,8 +369,8 @@ impl Log {
                 state.trims_by_size = true;
                 state.texts.limit(cache_bytes as usize);
             }
-            Operation::Lock(batch, hashes) if state.locks.is_none() && batch > state.last_batch => {
-                let locks = Locks { batch, hashes, since: at, now: state.now };
+            Operation::Lock(batch, keys) if state.locks.is_none() && batch > state.last_batch => {
+                let locks = Locks { batch, keys, since: at, now: state.now };
                 (state.last_batch, state.locks) = (batch, (!state.is_sealed).then(|| locks.into()));
                 return None;
             }

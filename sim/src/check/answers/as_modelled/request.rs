@@ -15,6 +15,7 @@ use driftless_core::{Keyspace, PartitionId};
 
 use super::audience::Audience;
 use super::guards::Guard;
+use super::lock_set::LockSet;
 use super::locks::{BatchId, Call};
 use crate::check::model::database::{Bytes, Place};
 use crate::check::model::permissions::{Denial, User};
@@ -290,8 +291,7 @@ pub(super) enum Operation {
         is_whole: bool,
         counts: Audience,
     },
-    /// With the hashes of the keys.
-    Lock(BatchId, BTreeSet<u32>),
+    Lock(BatchId, LockSet),
     Finish(BatchId, Vec<Call>),
     /// It changes nothing that the model has.
     Other,
@@ -329,10 +329,7 @@ impl Operation {
                 if kind == 37 {
                     return Ok(Self::Finish(batch, Call::decode_all(rest)?));
                 }
-                Self::Lock(
-                    batch,
-                    rest.as_chunks().0.iter().copied().map(u32::from_be_bytes).collect(),
-                )
+                Self::Lock(batch, LockSet::decode(rest))
             }
             _ => Self::Other,
         })

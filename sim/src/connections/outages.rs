@@ -1,0 +1,69 @@
+//! Whether faults have kept a node from the leader or the replicas of one partition.
+
+use driftless_core::PartitionId;
+
+use crate::check::Moment;
+use crate::connections::Clients;
+use crate::machines::links::DropKind;
+use crate::queue::Time;
+
+impl Clients<'_> {
+    /// Whether a node has been unable to reach a working leader of a partition since then.
+    pub(super) fn has_had_outage(&self, node: usize, id: PartitionId, since: Time) -> bool {
+        let (machines, since) = (&*self.machines, since.saturating_sub(self.time_to_notice()));
+        let own = self.connections.readiness.of((node, machines.engine_of(id)), machines);
+        let is_out = |id: PartitionId| {
+            self.connections.incidents.stalled(id, Moment(machines.now)) >= Moment(since)
+                || !machines.leader(id).is_some_and(|leader| self.are_near(leader, node, since))
+        };
+        // A fault elsewhere may have withheld the ring that shows the way to the leader.
+        let lacks_ring = own.is_none_or(|it| it.outdated > since);
+        is_out(id) || lacks_ring && machines.all_partitions(self.options).any(is_out)
+    }
+
+    /// Whether no replica of an eventual partition has been able to serve a node all along.
+    pub(super) fn has_lacked_replicas(&self, node: usize, id: PartitionId, since: Time) -> bool {
+        !self.replicas_of(id).any(|replica| self.has_served((replica, node), id, since))
+    }
+
+    /// Whether one of these replicas has been unable to serve a node, or another one of them.
+    pub(super) fn has_lost_replica(&self, node: usize, id: PartitionId, since: Time) -> bool {
+        self.replicas_of(id).any(|replica| {
+            let mut others = self.replicas_of(id).chain([node]);
+            others.any(|other| !self.has_served((replica, other), id, since))
+        })
+    }
+
+    /// How long a node may take to notice that a fault has begun or ended.
+    pub(super) fn time_to_notice(&self) -> Time {
+        2 * self.options.timing.election_timeout.0
+    }
+
+    fn replicas_of(&self, id: PartitionId) -> impl Iterator<Item = usize> {
+        self.machines.rings.newest().row(id).nodes().map(|node| node.0 as usize - 1)
+    }
+
+    fn has_served(&self, (replica, node): (usize, usize), id: PartitionId, since: Time) -> bool {
+        let (machines, thread) = (&*self.machines, self.machines.engine_of(id));
+        // A command fails with the attempt of an earlier one, which ends after this silence.
+        let silence = 4 * self.options.timing.resend_every.0;
+        let since = since.saturating_sub(self.time_to_notice() + silence);
+        let times = |node| self.connections.readiness.of((node, thread), machines);
+        let is_settled = |node: usize| {
+            let machine = &machines.nodes[node];
+            !machine.retiring
+                && machine.threads[thread].worker.slow_until < since
+                && times(node).is_some_and(|it| it.upset.max(it.outdated) < since)
+        };
+        times(replica).and_then(|it| it.steady.get(&id)).is_some_and(|steady| *steady < since)
+            && is_settled(replica)
+            && is_settled(node)
+            && self.are_near(replica, node, since)
+    }
+
+    fn are_near(&self, server: usize, node: usize, since: Time) -> bool {
+        self.machines.nodes[server].runs()
+            && self.machines.network.is_prompt(server, node, since)
+            && matches!(self.machines.drop_kind, DropKind::Off)
+    }
+}

@@ -1,0 +1,76 @@
+//! When each engine last lacked something that it needs to serve: users, a ring or records.
+
+use std::collections::BTreeMap;
+
+use driftless_core::ids::Life;
+use driftless_core::{Engine, PartitionId};
+
+use crate::machines::Machines;
+use crate::queue::{MS, Time};
+
+/// A new ring reaches all engines of an undisturbed cluster in this time.
+const RING_SPREADS: Time = 100 * MS;
+
+/// By node and engine, for the present run of its process.
+#[derive(Debug, Default)]
+pub(super) struct Readiness(BTreeMap<(usize, usize), EngineTimes>);
+
+#[derive(Debug, Default)]
+pub(super) struct EngineTimes {
+    boot: Option<u32>,
+    life: Option<Life>,
+    stepped_ms: u64,
+    /// Its first turn.
+    pub(super) started: Time,
+    /// When it first had a founded ring, and users that a leader had confirmed.
+    pub(super) loaded: Option<Time>,
+    /// When it last began a life or had its clock set. Either voids commands on their way.
+    pub(super) upset: Time,
+    /// Since when there is a newer ring than its own.
+    behind_since: Option<Time>,
+    /// When that had last gone on for longer than a ring needs to spread.
+    pub(super) outdated: Time,
+    /// Since when each of its eventual replicas is filled, in a row that does not move.
+    pub(super) steady: BTreeMap<PartitionId, Time>,
+}
+
+impl Readiness {
+    /// An engine has finished a turn.
+    pub(super) fn after_turn(
+        &mut self,
+        place: (usize, usize),
+        engine: &Engine,
+        machines: &Machines,
+    ) {
+        let (now, machine) = (machines.now, &machines.nodes[place.0]);
+        let own = self.0.entry(place).or_default();
+        if own.boot != Some(machine.boot) {
+            *own = EngineTimes { boot: Some(machine.boot), started: now, ..EngineTimes::default() };
+        }
+        if own.loaded.is_none() && engine.users_known().is_some() && engine.serves_eventual() {
+            own.loaded = Some(now);
+        }
+        let (life, stepped_ms) = (Some(engine.life()), machine.clock.stepped_ms());
+        if (own.life, own.stepped_ms) != (life, stepped_ms) || machine.clock.is_frozen() {
+            (own.life, own.stepped_ms, own.upset) = (life, stepped_ms, now);
+        }
+        if own.behind_since.is_some_and(|since| since + RING_SPREADS < now) {
+            own.outdated = now;
+        }
+        let is_behind = engine.ring().epoch() < machines.rings.newest().epoch();
+        own.behind_since = is_behind.then(|| own.behind_since.unwrap_or(now));
+        for id in engine.eventual_partitions() {
+            let is_filled = engine.eventual_view(id).is_some_and(|it| it.filled && !it.leaving);
+            if is_filled && !engine.ring().row(id).is_moving() {
+                own.steady.entry(id).or_insert(now);
+            } else {
+                own.steady.remove(&id);
+            }
+        }
+    }
+
+    /// An engine, if it has taken a turn since its process started.
+    pub(super) fn of(&self, place: (usize, usize), machines: &Machines) -> Option<&EngineTimes> {
+        self.0.get(&place).filter(|it| it.boot == Some(machines.nodes[place.0].boot))
+    }
+}
