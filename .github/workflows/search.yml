@@ -1,4 +1,4 @@
-# Plays seeds that no earlier run has played. A shard that fails keeps its scenario and its picture.
+# Plays seeds that no earlier run has played. A shard keeps a scenario and a picture of each cause.
 name: Search
 
 on:
@@ -31,15 +31,18 @@ jobs:
         run: |
           first=$((1000000000 + GITHUB_RUN_NUMBER * SEEDS))
           mkdir found
-          "$SIM" swarm --seeds "$first..$((first + SEEDS))" --json \
+          "$SIM" swarm --seeds "$first..$((first + SEEDS))" --json --keep-going \
             --shard ${{ matrix.shard }}/${{ strategy.job-total }} >found/summary.json
-      - name: Shrink and draw the failure
+      - name: List the causes, and shrink and draw the 20 most frequent
         if: failure() && steps.play.outcome == 'failure'
         run: |
-          jq -r .failure found/summary.json
-          seed=$(jq -e .violation.seed found/summary.json)
-          "$SIM" shrink --seed "$seed" --out "found/$seed.scn"
-          "$SIM" replay "found/$seed.scn" --html "found/$seed.html" >"found/$seed.txt"
+          jq -r '.failure, (.causes[] | "", "\(.count) x \(.what)", "seeds: \(.seeds[:20])", .reproduce)' \
+            found/summary.json | tee found/causes.txt
+          for seed in $(jq '.causes[:20][].seeds[0]' found/summary.json); do
+            "$SIM" shrink --seed "$seed" --out "found/$seed.scn" || continue
+            # The scenario fails, as its seed did.
+            "$SIM" replay "found/$seed.scn" --html "found/$seed.html" >"found/$seed.txt" || true
+          done
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

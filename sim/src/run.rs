@@ -106,8 +106,8 @@ pub fn catch<T>(run: impl FnOnce() -> T) -> Result<T, String> {
             LAST_PANIC.with(|last| *last.borrow_mut() = Some(message));
         }));
     });
-    CATCHING.with(|catching| *catching.borrow_mut() = true);
+    let is_nested = CATCHING.replace(true);
     let result = panic::catch_unwind(AssertUnwindSafe(run));
-    CATCHING.with(|catching| *catching.borrow_mut() = false);
+    CATCHING.set(is_nested);
     result.map_err(|_| LAST_PANIC.with(|last| last.borrow_mut().take()).unwrap_or_default())
 }

@@ -1,5 +1,7 @@
 //! Plays many seeds on several threads. The result does not depend on the number of threads.
 
+mod causes;
+
 use std::fs;
 use std::ops::{ControlFlow, Range};
 use std::sync::Mutex;
@@ -8,11 +10,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use cpu_time::ProcessTime;
 
 use crate::check::Searched;
+use crate::check::planted::ASSERTION;
 pub use crate::compat::swarm::*;
 use crate::coverage::Coverage;
 use crate::options::Options;
 use crate::rows::RowCounts;
-use crate::run::{Finding, Outcome, run};
+use crate::run::{Finding, Outcome, catch, run};
+pub use causes::{Cause, causes};
 
 /// Totals over many seeds.
 #[derive(Clone, Debug, Default)]
@@ -113,7 +117,7 @@ pub fn swarm_until(
                     if seed >= end.load(Ordering::Relaxed) {
                         break;
                     }
-                    let Some(outcome) = world(seed).map(run) else {
+                    let Some(outcome) = play(seed, world) else {
                         on_done(seed);
                         continue;
                     };
@@ -135,6 +139,14 @@ pub fn swarm_until(
         }
     });
     sum.into_inner().expect("no thread panics while it adds")
+}
+
+/// A panic fails only its seed, even if it comes while the seed is drawn or its result is gathered.
+fn play(seed: u64, world: &dyn Fn(u64) -> Option<Options>) -> Option<Outcome> {
+    catch(|| world(seed).map(run)).unwrap_or_else(|what| {
+        let failed = Some(Finding { checker: ASSERTION.into(), what });
+        Some(Outcome { failed, ..Outcome::default() })
+    })
 }
 
 fn merge(sum: &mut Summary, own: Summary) {

@@ -1,10 +1,12 @@
 //! `driftless-sim swarm`: which seeds it plays, when it fails, and its summary.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io::{self, Write as _};
 use std::ops::{ControlFlow, Range};
 use std::process::ExitCode;
 use std::str::FromStr;
+use std::sync::mpsc;
 
 use driftless_sim::coverage::{Coverage, Situation};
 use driftless_sim::meetings::{ENOUGH_SEEDS, Feature};
@@ -12,13 +14,15 @@ use driftless_sim::options::Options;
 use driftless_sim::queue::SECOND;
 use driftless_sim::rows;
 use driftless_sim::run::Finding;
-use driftless_sim::swarm::{Summary, swarm_until, usage};
+use driftless_sim::swarm::{Cause, Summary, causes, swarm_until, usage};
 use serde_json::{Map, Value, json};
 
-use crate::{Changes, progress, say, threads};
+use crate::{Changes, bug_named, progress, say, threads};
 
 /// The most operations, in percent, for which the search for a linearization may run out of steps.
 const MOST_GIVEN_UP: f64 = 1.0;
+/// The most seeds of one cause that the summary names. Its JSON has all.
+const MOST_NAMED: usize = 20;
 
 /// The arguments of `swarm`.
 #[derive(clap::Args, Debug)]
@@ -32,9 +36,12 @@ pub(crate) struct Swarm {
     /// Prints the summary as one line of JSON.
     #[arg(long)]
     json: bool,
-    /// Goes on after a violation, and prints each one to standard error.
+    /// Goes on after a violation, prints each one to standard error, and sums them up by cause.
     #[arg(long)]
     keep_going: bool,
+    /// Plays them with this planted bug.
+    #[arg(long, value_parser = |name: &str| bug_named(name).map(|_| name.to_owned()))]
+    bug: Option<String>,
     /// Threads; by default one for each processor.
     #[arg(long)]
     jobs: Option<usize>,
@@ -95,23 +102,29 @@ impl Swarm {
     pub(crate) fn run(&self) -> ExitCode {
         let bar = progress(self.seeds.end - self.seeds.start, "seeds");
         let before = usage().0;
-        let on_failure = |seed, Finding { what, .. }: &Finding| {
+        let (report, reports) = mpsc::channel();
+        let on_failure = |seed, finding: &Finding| {
             if !self.keep_going {
                 return ControlFlow::Break(());
             }
-            bar.suspend(|| eprintln!("seed {seed}: {what}"));
+            bar.suspend(|| eprintln!("seed {seed}: {}", finding.what));
+            report.send((seed, finding.clone())).expect("the receiver outlives the swarm");
             ControlFlow::Continue(())
         };
         let (seeds, jobs) = (self.seeds.clone(), threads(self.jobs));
         let sum = swarm_until(seeds, jobs, &|seed| self.draw(seed), &|_| bar.inc(1), &on_failure);
         bar.finish_and_clear();
         let (after, peak) = usage();
-        let failure = self.verdict(&sum).err();
+        let failed: BTreeMap<_, _> = reports.try_iter().chain(sum.failed.clone()).collect();
+        let (causes, failure) = (causes(&failed), self.verdict(&sum).err());
         if self.json {
-            say!("{}", self.as_json(&sum, after - before, failure.as_deref()));
+            say!("{}", self.as_json(&sum, after - before, failure.as_deref(), &causes));
         } else {
             print_sum(&sum, after - before, peak);
             say!("{}", failure.as_deref().unwrap_or("no violation"));
+            for cause in causes.iter().filter(|_| self.keep_going) {
+                self.print_cause(cause);
+            }
         }
         if failure.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
     }
@@ -119,7 +132,7 @@ impl Swarm {
     /// The configuration of a seed, if it is to be played.
     fn draw(&self, seed: u64) -> Option<Options> {
         let is_own = self.shard.is_none_or(|Shard { number, of }| seed % of == number - 1);
-        is_own.then(|| self.changes.world(seed)).filter(|options| {
+        is_own.then(|| self.world(seed)).filter(|options| {
             (!self.full_nodes || options.pressure.is_some())
                 && (!self.slow_links || options.has_slow_links())
                 && (!self.older_nodes || options.older_node)
@@ -131,6 +144,15 @@ impl Swarm {
                 && (!self.lost_writes || options.may_lose_writes())
                 && (!self.scripts || options.workload.scripts > 0)
         })
+    }
+
+    /// Some bugs are planted in a thread, so the thread that plays the seed must call this.
+    fn world(&self, seed: u64) -> Options {
+        let mut options = self.changes.world(seed);
+        if let Some(name) = &self.bug {
+            options.bug = bug_named(name).expect("the argument was checked");
+        }
+        options
     }
 
     /// `Err` says why the swarm fails.
@@ -172,11 +194,20 @@ impl Swarm {
 
     fn reproduce(&self, seed: u64) -> String {
         let changes = self.changes.words();
-        format!("cargo run --release -p driftless-sim -- run --seed {seed} --trace{changes}")
+        let bug = self.bug.as_ref().map(|name| format!(" --bug {name}")).unwrap_or_default();
+        format!("cargo run --release -p driftless-sim -- run --seed {seed} --trace{changes}{bug}")
+    }
+
+    fn print_cause(&self, Cause { seeds, finding, .. }: &Cause) {
+        let named: Vec<_> = seeds.iter().take(MOST_NAMED).map(u64::to_string).collect();
+        let (count, more) = (seeds.len(), if seeds.len() > MOST_NAMED { " ..." } else { "" });
+        let plural = if count == 1 { "" } else { "s" };
+        say!("\n{} in {count} seed{plural}: {}{more}", finding.checker, named.join(" "));
+        say!("  {}\n  {}", finding.what, self.reproduce(seeds[0]));
     }
 
     /// The hashes of all shards add up to that of the whole range, modulo 2^64.
-    fn as_json(&self, sum: &Summary, cpu: f64, failure: Option<&str>) -> Value {
+    fn as_json(&self, sum: &Summary, cpu: f64, failure: Option<&str>, causes: &[Cause]) -> Value {
         let met = |(one, other)| {
             (format!("{one:?}+{other:?}"), sum.coverage.meetings().on_key(one, other).into())
         };
@@ -188,6 +219,15 @@ impl Swarm {
                 "reproduce": self.reproduce(*seed),
             })
         });
+        let cause = |Cause { seeds, finding, .. }: &Cause| {
+            json!({
+                "count": seeds.len(),
+                "seeds": seeds,
+                "checker": finding.checker,
+                "what": finding.what,
+                "reproduce": self.reproduce(seeds[0]),
+            })
+        };
         json!({
             "seeds": sum.seeds,
             "virtual_seconds": sum.took / SECOND,
@@ -204,6 +244,7 @@ impl Swarm {
             "pairs": Feature::pairs().map(met).collect::<Map<_, _>>(),
             "failure": failure,
             "violation": violation,
+            "causes": causes.iter().map(cause).collect::<Value>(),
         })
     }
 }

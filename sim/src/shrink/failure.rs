@@ -6,7 +6,7 @@ use crate::run::Finding;
 
 /// A violation without its times, nodes, keys and values.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Failure<'f> {
+pub(crate) struct Failure<'f> {
     checker: &'f str,
     /// The fixed words of the checker's message, or the place of an assertion.
     rule: Vec<&'f str>,
@@ -15,7 +15,7 @@ pub(super) struct Failure<'f> {
 }
 
 impl<'f> Failure<'f> {
-    pub(super) fn of(Finding { checker, what }: &'f Finding) -> Self {
+    pub(crate) fn of(Finding { checker, what }: &'f Finding) -> Self {
         if checker == ASSERTION {
             return Self { checker, rule: what.rsplit('(').take(1).collect(), command: None };
         }
@@ -31,6 +31,12 @@ impl<'f> Failure<'f> {
         let command =
             text.split('`').skip(1).step_by(2).filter_map(|it| it.split(' ').next()).find(is_name);
         Self { checker, rule, command }
+    }
+
+    /// Whether both break the same rule. The model has a rule for each command.
+    pub(crate) fn has_rule_of(&self, other: &Failure<'_>) -> bool {
+        (self.checker, &self.rule) == (other.checker, &other.rule)
+            && (self.checker != as_modelled::NAME || self.command == other.command)
     }
 }
 

@@ -5,7 +5,7 @@
 //! any scenario is, so the result is exactly what was tested.
 
 mod draft;
-mod failure;
+pub(crate) mod failure;
 mod passes;
 
 use std::collections::BTreeSet;
