@@ -42,8 +42,12 @@ impl Seeds {
 
     /// Adds a seed to contact from `now` on. Replaces the oldest one if there are too many.
     pub(crate) fn add(&mut self, address: SocketAddr, own: SocketAddr, now: Instant) {
-        let known = self.seeds.iter().any(|seed| seed.address == address);
-        if address == own || known {
+        if address == own {
+            return;
+        }
+        if let Some(known) = self.seeds.iter_mut().find(|seed| seed.address == address) {
+            // The node that was last heard there may have left the address to another.
+            known.node = None;
             return;
         }
         if self.seeds.len() == SEEDS_MAX {
