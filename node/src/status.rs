@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use driftless_core::cluster::Cluster;
 use driftless_core::command::CommandId;
-use driftless_core::engine::{AcrossCounts, Counts, Kind};
+use driftless_core::engine::{AcrossCounts, Counts, Kind, Vitals};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::latency::Histogram;
 use driftless_core::placement::Partitioning;
@@ -32,13 +32,13 @@ use driftless_core::{
 use tokio::sync::watch;
 
 pub use backups::{BackupFile, Backups};
+pub use driftless_core::engine::{Health, Obstacle};
 pub use eventual::{
     EventualPartitionFacts, EventualReplicaFacts, eventual_counts, eventual_partitions,
     eventual_replicas,
 };
 pub(crate) use footprints::Footprint;
 pub(crate) use health::named;
-pub use health::{Health, Obstacle};
 pub(crate) use names::announced_host;
 pub use progress::Progress;
 
@@ -71,6 +71,7 @@ pub struct NodeStatus {
     pub(crate) log_ends: Vec<Arc<LogEnd>>,
     ring: Mutex<Arc<Ring>>,
     engines: Vec<Mutex<EngineFacts>>,
+    vitals: Vec<Mutex<Vitals>>,
     /// See [`Engine::commands_by_partition`].
     commands: Mutex<BTreeMap<EngineId, Vec<(PartitionId, u64)>>>,
     across: Mutex<BTreeMap<EngineId, AcrossCounts>>,
@@ -254,6 +255,7 @@ impl NodeStatus {
             log_ends: (0..engines).map(|_| Arc::default()).collect(),
             ring: Mutex::new(Arc::new(ring)),
             engines: (0..engines).map(|_| Mutex::default()).collect(),
+            vitals: (0..engines).map(|_| Mutex::default()).collect(),
             commands: Mutex::default(),
             across: Mutex::default(),
             members: Mutex::default(),
@@ -300,11 +302,7 @@ impl NodeStatus {
 
     /// Whether this node has a whole replica of a partition, and keeps it.
     pub fn keeps(&self, partition: PartitionId) -> bool {
-        let ring = lock(&self.ring);
-        let row = ring.row(partition);
-        ring.holds(self.node, partition)
-            && row.voters().contains(&self.node)
-            && row.target.contains(&self.node)
+        lock(&self.ring).keeps(self.node, partition)
     }
 
     /// Whether a node was removed and has not returned.
@@ -358,6 +356,7 @@ impl NodeStatus {
             latency: *engine.latency(),
             syncs,
         };
+        *lock(&self.vitals[usize::from(id.0)]) = engine.vitals();
     }
 
     /// Notifies watchers of the partitions that changed in the last turn of an engine.
@@ -557,7 +556,7 @@ fn facts_of(engine: &Engine, partition: PartitionId, node: NodeId) -> PartitionF
     let replica = held.map(|(view, keys)| ReplicaFacts {
         role: view.role,
         term: view.term.0,
-        commits: (view.commits() && view.has_caught_up()) || view.is_in_handover(),
+        commits: view.has_working_leader(),
         commit: view.commit.0,
         applied: view.applied.0,
         last: view.last.0,

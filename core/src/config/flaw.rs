@@ -234,6 +234,8 @@ pub enum Flaw {
     LostAudienceUnnoticed,
     /// Leaders do not announce themselves to the nodes without a replica.
     LeadersUnannounced,
+    /// A replica without a leader keeps its node ready.
+    MinorityStaysReady,
     /// The long calls of scripts and transactions that write run within the turn.
     LongCallStays,
 }

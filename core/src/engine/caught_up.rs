@@ -148,8 +148,7 @@ impl Case<'_> {
             return Some(Shortfall::Lagging);
         }
         // The commit index of a new leader may be far too low, until it has committed an entry.
-        let works = (view.commits() && view.has_caught_up()) || view.is_in_handover();
-        (!works || self.is_unsure(row)).then_some(Shortfall::Leaderless)
+        (!view.has_working_leader() || self.is_unsure(row)).then_some(Shortfall::Leaderless)
     }
 
     /// Whether the other replicas may have gone on while this process was paused.

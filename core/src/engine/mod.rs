@@ -12,6 +12,7 @@ mod extra;
 mod feed_view;
 mod finish;
 mod handoffs;
+mod health;
 mod heap;
 mod holdings;
 mod loading;
@@ -61,6 +62,7 @@ pub use crate::raft::Role;
 pub use crate::session::{AcrossCounts, Kind, Standing};
 pub use caught_up::{Judge, Shortfall, Verdict};
 pub use feed_view::{Feed, FeedSource};
+pub use health::{Health, Obstacle, Outlook, Vitals};
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};
 pub use view::{

@@ -96,6 +96,11 @@ impl<'e> ReplicaView<'e> {
         self.replica.raft().log.term(self.applied) == Some(self.term)
     }
 
+    /// Whether it has a leader that answers writes, or one that is just handing over.
+    pub fn has_working_leader(&self) -> bool {
+        (self.commits() && self.has_caught_up()) || self.is_in_handover()
+    }
+
     /// Leader: the age of the entry that is its lease. `None` until an entry of its term is
     /// committed.
     pub fn lease_age(&self) -> Option<Span> {

@@ -320,6 +320,12 @@ impl Ring {
         self.is_sure_of(partition) && self.row(partition).has(node)
     }
 
+    /// Whether a node has a whole replica of a partition, and keeps it.
+    pub fn keeps(&self, node: NodeId, partition: PartitionId) -> bool {
+        let row = self.row(partition);
+        self.holds(node, partition) && row.voters().contains(&node) && row.target.contains(&node)
+    }
+
     /// Whether no other node can have a copy of a partition.
     pub fn holds_alone(&self, node: NodeId, partition: PartitionId) -> bool {
         self.is_sure_of(partition) && self.row(partition).nodes().eq([node])

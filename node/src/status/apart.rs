@@ -25,9 +25,10 @@ impl FoundedApart {
     /// The state and its way out. Any cluster may call an outdated address, so a caller counts only
     /// if this cluster misses the member with its number.
     pub(crate) fn problem(&self, status: &NodeStatus) -> Option<String> {
-        let (ring, up, apart) = (status.ring(), status.nodes_up(), lock(&self.0).clone());
+        let (ring, apart) = (status.ring(), lock(&self.0).clone());
+        let outlook = status.outlook(&ring);
         let nodes: Vec<_> =
-            ring.nodes().filter(|it| apart.contains(it) && !up.contains(it)).collect();
+            ring.nodes().filter(|it| apart.contains(it) && !outlook.is_up(*it)).collect();
         (!nodes.is_empty()).then(|| {
             format!(
                 "this node and {} were founded apart, and form two clusters. If they should be \

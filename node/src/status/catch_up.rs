@@ -21,8 +21,6 @@ struct Findings {
     judge: Judge,
     verdict: Verdict,
     stalled_nodes: Vec<NodeId>,
-    /// The damaged replicas whose leaders lack a majority without them.
-    awaiting_majority: Vec<PartitionId>,
     feeds: Feeds,
 }
 
@@ -32,11 +30,9 @@ impl CatchUp {
     }
 
     pub(super) fn update(&self, id: EngineId, engine: &Engine) {
-        let awaits = |id: &PartitionId| engine.view(*id).is_some_and(|it| it.awaits_majority());
         let findings = &mut *lock(&self.0[usize::from(id.0)]);
         findings.verdict = findings.judge.judge(engine);
         findings.stalled_nodes = engine.stalled_nodes().collect();
-        findings.awaiting_majority = engine.partitions().filter(awaits).collect();
         findings.feeds.update(engine);
     }
 
@@ -66,10 +62,6 @@ impl CatchUp {
     /// The nodes whose disks do not answer, by their heartbeats.
     pub(crate) fn stalled_nodes(&self) -> BTreeSet<NodeId> {
         self.0.iter().flat_map(|it| lock(it).stalled_nodes.clone()).collect()
-    }
-
-    pub(super) fn awaiting_majority(&self) -> BTreeSet<PartitionId> {
-        self.0.iter().flat_map(|it| lock(it).awaiting_majority.clone()).collect()
     }
 
     /// The followers that are behind the leaders on this node.

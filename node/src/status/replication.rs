@@ -1,10 +1,8 @@
 //! The partitions that lack replicas: the one count behind `/health`, `driftless status`, the page
 //! and the metrics.
 
-use std::collections::BTreeSet;
-
 use driftless_core::ring::State;
-use driftless_core::{Liveness, NodeId, PartitionId};
+use driftless_core::{NodeId, PartitionId};
 
 use super::NodeStatus;
 use super::health::named;
@@ -21,25 +19,18 @@ pub(crate) struct Replication {
 
 impl NodeStatus {
     pub(crate) fn replication(&self) -> Replication {
-        let (ring, up) = (self.ring(), self.nodes_up());
+        let ring = self.ring();
+        let outlook = self.outlook(&ring);
         let down = ring
             .members()
             .iter()
-            .filter(|(member, state)| !up.contains(&member.node) && *state != State::Out);
-        let under_replicated = ring.under_replicated(|node| up.contains(&node));
+            .filter(|(member, state)| !outlook.is_up(member.node) && *state != State::Out);
+        let under_replicated = outlook.under_replicated();
         Replication {
             eventual: under_replicated.iter().filter(|id| ring.is_eventual(**id)).count(),
             under_replicated,
             down: down.map(|(member, _)| member.node).collect(),
         }
-    }
-
-    /// This node, and those that gossip has not given up on.
-    pub(super) fn nodes_up(&self) -> BTreeSet<NodeId> {
-        let members = self.members().into_iter();
-        let up =
-            members.filter(|(_, it)| matches!(it.liveness, Liveness::Alive | Liveness::Suspect));
-        up.map(|(node, _)| node).chain([self.node]).collect()
     }
 }
 

@@ -218,7 +218,7 @@ impl Topology<'_> {
 
     /// Whether this node can serve no key. A failover leaves it a majority, and a start or a reset
     /// of its connections is over within an election timeout.
-    fn is_cut_off(self) -> bool {
+    pub(in crate::engine) fn is_cut_off(self) -> bool {
         let (peers, timeout) = (self.peers, self.config.timing.election_timeout);
         let is_reached = |node| {
             node == self.config.node
@@ -226,7 +226,9 @@ impl Topology<'_> {
                 || peers.peer(node).is_some() && !peers.steady(node, self.now, timeout)
         };
         let serves = |id| {
-            self.router.leader(id).is_some_and(is_reached) || self.has_majority(id, is_reached)
+            // Only a replica is sure to learn that its leader has stepped down.
+            let leader = self.router.leader(id).filter(|_| self.ring.keeps(self.config.node, id));
+            leader.is_some_and(is_reached) || self.has_majority(id, is_reached)
         };
         self.ring.eventual_keyspaces().is_empty()
             && !self.ring.partitioning().each_partition().any(serves)
