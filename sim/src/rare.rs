@@ -93,6 +93,16 @@ crate::tally::counted! {
         ReadFailed,
         /// A node catches up by a copy, under steady writes and through pauses.
         CaughtUpByCopy,
+        /// Two nodes connect, of which one has changed its address.
+        FoundAtNewAddress,
+        /// A node starts at the former address of another one.
+        AddressReused,
+        /// A node closes a client that has been silent for its `timeout`.
+        IdleClientClosed,
+        /// A node that reaches no majority says that it is not ready.
+        NotReadyInMinority,
+        /// A node that reaches all leaders, but not all nodes, says that it is ready.
+        ReadyInMajority,
         /// A sole voter commits and applies its own entries while it recovers.
         CommittedInRecovery,
         /// All disks of a settled cluster take seconds for each sync.

@@ -49,6 +49,8 @@ pub(crate) struct Client {
     pub(crate) node: usize,
     pub(crate) thread: usize,
     pub(crate) connected: bool,
+    /// When it last connected, or sent a command.
+    pub(super) sent_at: Time,
     /// The run of the node's process that it is connected to.
     pub(crate) boot: u32,
     pub(crate) pending: VecDeque<Pending>,

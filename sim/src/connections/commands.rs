@@ -59,6 +59,7 @@ impl Clients<'_> {
             text = trace::show_words(parts.iter().copied());
         }
         let since = self.machines.now;
+        self.connections[client].sent_at = since;
         let key = parts.get(1).filter(|_| operations.1 == 1);
         let partition = key.map(|key| self.machines.partitioning().partition_of(key));
         let (tag, users) = (Box::new(()), self.users_in_force(client));

@@ -88,7 +88,11 @@ impl Clients<'_> {
     /// A node closes a connection. A dialog states by itself when that must happen.
     pub(crate) fn check_close(&mut self, (node, client): (usize, usize)) {
         let (state, machines) = (&self.connections[client], &*self.machines);
-        if !state.connected || state.node != node || state.inbox.is_some() {
+        if !state.connected
+            || state.node != node
+            || state.inbox.is_some()
+            || self.has_idled_out(client)
+        {
             return;
         }
         let since = machines.now.saturating_sub(NOTICES);

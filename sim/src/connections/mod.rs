@@ -8,6 +8,7 @@ pub(crate) mod commands;
 pub(crate) mod exchange;
 mod features;
 mod harm;
+mod idle;
 mod model;
 mod rare_states;
 mod scripted;
@@ -113,6 +114,7 @@ impl Clients<'_> {
             node,
             thread,
             connected: false,
+            sent_at: 0,
             boot: 0,
             pending: VecDeque::new(),
             retries: RetryIsSafe::default(),
@@ -169,6 +171,7 @@ impl Clients<'_> {
         }
         let state = &mut self.connections.clients[client];
         (state.node, state.connected, state.boot) = (node, true, self.machines.nodes[node].boot);
+        state.sent_at = self.machines.now;
         let (id, thread) = (ClientId(client as u32), self.connections.clients[client].thread);
         self.machines.input(node, thread, Input::Opened(id));
         if self.connections.clients[client].in_cluster_mode {

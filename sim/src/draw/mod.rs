@@ -4,6 +4,7 @@
 
 mod backups;
 mod caches;
+pub(crate) mod clients;
 mod crossing;
 mod eventual;
 mod extremes;

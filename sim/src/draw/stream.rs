@@ -104,6 +104,10 @@ pub(crate) const COLOCATION: u64 = 143;
 pub(crate) const SMALL: u64 = 171;
 /// When the operator changes the speed of moves or an ack level.
 pub(crate) const RING_SETTINGS: u64 = 172;
+/// When nodes lose their addresses.
+pub(crate) const ADDRESSES: u64 = 431;
+/// The split that tests the health verdicts of a settled cluster.
+pub(crate) const HEALTH: u64 = 432;
 /// When the operator marks a migration.
 pub(crate) const MIGRATIONS: u64 = 173;
 /// The changes of the number of virtual nodes.
@@ -114,6 +118,8 @@ pub(crate) const PARKING: u64 = 164;
 pub(crate) const OFFLINE: u64 = 1 << 56;
 /// Settings of each run of a node, from this number on.
 pub const SETTINGS: u64 = 1 << 32;
+/// Its settings for clients, in the same way.
+pub(crate) const CLIENT_SETTINGS: u64 = 3 << 32;
 /// The limits of each node in each period, from this number on.
 pub const LIMITS: u64 = 1 << 48;
 /// The heap of each node in each period, from this number on.

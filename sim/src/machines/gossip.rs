@@ -1,6 +1,6 @@
 //! Turns of the membership machines, and their datagrams.
 
-use core::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use core::net::SocketAddr;
 use std::mem;
 
 use driftless_core::cluster::{Cluster, ClusterConfig, ClusterOutputs};
@@ -8,6 +8,7 @@ use driftless_core::rng::Seed;
 use driftless_core::{ClusterId, NodeId};
 
 use crate::check::Moment;
+use crate::machines::addresses::Address;
 use crate::machines::chances::Concern;
 use crate::machines::event::SimEvent;
 use crate::machines::links::Message;
@@ -21,8 +22,6 @@ use crate::queue::Time;
 pub(crate) const CLUSTER: ClusterId = ClusterId(0x5EED);
 /// The other cluster, whose datagrams arrive here by mistake.
 const ELSEWHERE: ClusterId = ClusterId(0xE15E);
-/// The gossip port of the first node, less one.
-const PORT: u16 = 16_378;
 /// Hash of the settings that all nodes share.
 const FINGERPRINT: u64 = 0xD1F7;
 /// The shortest delay of a wake-up.
@@ -44,7 +43,8 @@ impl Context<'_> {
         // Like the driver, it uses the clock, but always a larger number than last time.
         let wall = machine.clock.read(self.machines.now).wall.0;
         let incarnation = wall.max(machine.gossip.incarnation + 1);
-        let config = self.cluster_config(node, incarnation);
+        let seeds = self.machines.address_book.look_up(node, self.machines.now);
+        let config = self.cluster_config(node, incarnation, seeds);
         let machine = &mut self.machines.nodes[node];
         let number = self.options.seed ^ (node as u64 + 1) << 56 ^ u64::from(machine.boot) << 40;
         let gossip = &mut machine.gossip;
@@ -57,7 +57,7 @@ impl Context<'_> {
 
     /// A datagram arrives.
     pub(crate) fn deliver_datagram(&mut self, slot: u32) {
-        let Message { from, to, boot, bytes, .. } = self.machines.arrived(slot);
+        let Message { from, to, boot, bytes, source, .. } = self.machines.arrived(slot);
         let machine = &mut self.machines.nodes[to as usize];
         if machine.up && machine.boot == boot {
             self.trace.datagram_arrived(
@@ -66,7 +66,7 @@ impl Context<'_> {
                 id_of(to.into()),
                 &bytes,
             );
-            machine.gossip.inbox.push((from as usize, bytes));
+            machine.gossip.inbox.push((source, bytes));
             self.machines.wake_gossip(to as usize);
         } else {
             self.machines.pool.give(bytes);
@@ -77,11 +77,9 @@ impl Context<'_> {
     /// No node here has its id.
     pub(crate) fn receive_foreign_datagram(&mut self, node: usize) {
         let stranger = self.machines.nodes.len();
-        let config = ClusterConfig {
-            cluster: ELSEWHERE,
-            seeds: vec![address(node)],
-            ..self.cluster_config(stranger, 1)
-        };
+        let seeds = vec![self.machines.address_book.of(node).socket()];
+        let config =
+            ClusterConfig { cluster: ELSEWHERE, ..self.cluster_config(stranger, 1, seeds) };
         let mut machine = Cluster::new(config, Seed::from_number(self.options.seed));
         let mut out = ClusterOutputs::default();
         machine.turn(self.machines.nodes[node].clock.read(self.machines.now), &mut out).finish();
@@ -94,17 +92,19 @@ impl Context<'_> {
         }
     }
 
-    fn cluster_config(&self, node: usize, incarnation: u64) -> ClusterConfig {
-        // With few peers, the nodes form a chain.
-        let previous = node.checked_sub(1).unwrap_or(1);
-        let is_peer = |&other: &_| other != node && (!self.options.few_peers || other == previous);
+    fn cluster_config(
+        &self,
+        node: usize,
+        incarnation: u64,
+        seeds: Vec<SocketAddr>,
+    ) -> ClusterConfig {
         ClusterConfig {
             cluster: CLUSTER,
             node: NodeId(node as u32 + 1),
-            address: address(node),
+            address: self.machines.address_book.of(node).socket(),
             fingerprint: FINGERPRINT,
             about: Vec::new(),
-            seeds: (0..self.options.nodes).filter(is_peer).map(address).collect(),
+            seeds,
             incarnation,
             timing: self.options.gossip.clone(),
             bug: self.options.bug,
@@ -128,14 +128,18 @@ impl Context<'_> {
         out.clear();
         let mut turn = cluster.turn(time, &mut out);
         for (from, bytes) in gossip.inbox.drain(..) {
-            self.hash.bytes(tag::IN, (node as u32, from as u32), &bytes);
-            turn.receive(address(from), &bytes);
+            self.hash.bytes(tag::IN, (node as u32, from.0.into()), &bytes);
+            turn.receive(from.socket(), &bytes);
             self.machines.pool.give(bytes);
+        }
+        for address in self.machines.address_book.look_up(node, now) {
+            turn.seed(address);
         }
         if mem::take(&mut gossip.leaving) {
             turn.leave();
         }
         turn.finish();
+        self.machines.address_book.learn(node, cluster);
         if self.counts.turns.is_multiple_of(CHECK_EVERY) {
             cluster.check();
         }
@@ -156,9 +160,11 @@ impl Context<'_> {
         }
         for (to, range) in &out.datagrams {
             let bytes = &out.bytes[range.start as usize..range.end as usize];
-            let to = usize::from(to.port() - PORT - 1);
-            self.hash.bytes(tag::OUT, (node as u32, to as u32), bytes);
-            self.send_datagram(node, to, bytes);
+            let to = Address::of(*to);
+            self.hash.bytes(tag::OUT, (node as u32, to.0.into()), bytes);
+            if let Some(to) = self.machines.address_book.node_at(to) {
+                self.send_datagram(node, to, bytes);
+            }
         }
         let wake = out.wake_at.map(|(at, _)| at);
         self.hash.number(tag::WAKE, wake.map_or(0, |at| at.0));
@@ -181,8 +187,9 @@ impl Context<'_> {
             self.machines.streams.of(Concern::Datagrams(to)),
         ) {
             Some(at) => {
-                let (from, to) = (from as u8, to as u8);
-                let slot = self.machines.on_its_way(Message::datagram(from, to, boot, bytes));
+                let source = self.machines.address_book.of(from);
+                let datagram = Message::datagram((from as u8, source), to as u8, boot, bytes);
+                let slot = self.machines.on_its_way(datagram);
                 self.machines.queue.push(at, SimEvent::Datagram { slot });
             }
             None => self.machines.pool.give(bytes),
@@ -221,8 +228,4 @@ impl Machines {
             self.queue.push(at, SimEvent::GossipWake { node: node as u8, boot: machine.boot });
         }
     }
-}
-
-fn address(node: usize) -> SocketAddr {
-    SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, PORT + 1 + node as u16))
 }

@@ -5,6 +5,7 @@ use driftless_core::engine::{frames, kind_of_frame};
 
 use crate::check::message_loop::Chain;
 use crate::hash::ByteHash;
+use crate::machines::addresses::Address;
 use crate::machines::chances::Concern;
 use crate::machines::event::SimEvent;
 use crate::machines::node::Input;
@@ -18,6 +19,8 @@ use crate::trace::{Kind, Party};
 #[derive(Debug, Default)]
 pub(crate) struct Message {
     pub(crate) from: u8,
+    /// Of a datagram: the address that its sender had.
+    pub(super) source: Address,
     pub(crate) to: u8,
     pub(crate) thread: u8,
     /// The run of the receiver's process that it was sent to.
@@ -35,8 +38,13 @@ pub(crate) struct Message {
 
 impl Message {
     /// A datagram, which has no engine and no connection.
-    pub(crate) fn datagram(from: u8, to: u8, boot: u32, bytes: Vec<u8>) -> Self {
-        Self { from, to, boot, bytes, ..Self::default() }
+    pub(crate) fn datagram(
+        (from, source): (u8, Address),
+        to: u8,
+        boot: u32,
+        bytes: Vec<u8>,
+    ) -> Self {
+        Self { from, source, to, boot, bytes, ..Self::default() }
     }
 
     /// Another message on the same connection.
@@ -65,6 +73,7 @@ impl Machines {
     ) -> Message {
         Message {
             from: from as u8,
+            source: Address::default(),
             to: to as u8,
             thread: thread as u8,
             boot: self.nodes[to].boot,
@@ -217,6 +226,10 @@ impl Context<'_> {
         let (from, to) = (usize::from(message.from), usize::from(message.to));
         let length = message.bytes.len();
         let leaves = self.machines.now.max(self.machines.leaves_at);
+        if !self.machines.address_book.connects(from, to) {
+            self.machines.network.hinder((from, to), leaves);
+            return self.machines.pool.give(message.bytes);
+        }
         match self.machines.network.send(
             (from, to),
             length,
@@ -267,6 +280,7 @@ impl Context<'_> {
             return;
         }
         self.trace.arrived(self.machines.now, id_of(from), id_of(to), &message.bytes);
+        machine.heard_at[from] = self.machines.now;
         let chain = &mut machine.threads[thread].chain;
         *chain = message.chain.max(*chain);
         let tail = &mut machine.threads[thread].tails[from];

@@ -1,6 +1,7 @@
 //! The simulated machines: nodes, links, disks and clocks on one event queue. They call no client
 //! and draw no fault.
 
+mod addresses;
 pub(crate) mod chances;
 mod convergence;
 pub(crate) mod counts;
@@ -21,6 +22,7 @@ pub(crate) mod reads;
 pub(crate) mod releases;
 pub(crate) mod reports;
 pub(crate) mod setup;
+pub(crate) mod side;
 pub(crate) mod tracing;
 mod trouble;
 mod views;
@@ -38,6 +40,7 @@ use driftless_core::rng::Seed;
 use crate::check::Checkers;
 use crate::check::rings::Rings;
 use crate::hash::TraceHash;
+use crate::machines::addresses::AddressBook;
 use crate::machines::chances::{Chances, Concern, Streams};
 use crate::machines::counts::Counts;
 use crate::machines::event::SimEvent;
@@ -76,6 +79,7 @@ pub(crate) struct Machines {
     engines: u8,
     /// Addresses of the nodes, as nodes tell them to clients.
     pub(crate) addresses: Vec<NodeAddress>,
+    pub(crate) address_book: AddressBook,
     pub(crate) network: Network,
     pub(crate) messages: Vec<Message>,
     free: Vec<u32>,
@@ -123,6 +127,7 @@ impl Machines {
             nodes: (0..options.nodes).map(node).collect(),
             engines: options.engines,
             addresses: (1..=options.nodes as u32).map(address_of).collect(),
+            address_book: AddressBook::new(options),
             network: Network::new(options.nodes, options.network.clone()),
             messages: Vec::new(),
             free: Vec::new(),

@@ -13,6 +13,7 @@ use crate::check::message_loop::Chain;
 use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::hash::ByteHash;
+use crate::machines::addresses::Address;
 use crate::machines::disks::Worker;
 use crate::machines::reads::Reader;
 use crate::machines::reports::Reported;
@@ -41,6 +42,8 @@ pub(crate) struct Node {
     pub(crate) threads: Vec<Thread>,
     /// Its membership machine.
     pub(crate) gossip: Gossip,
+    /// By node: when its last message has arrived here.
+    pub(super) heard_at: Vec<Time>,
     /// The current faults of its disks.
     pub(crate) disk_faults: DiskFaults,
     /// Whether it stays broken for ever, outside of the healed core.
@@ -128,7 +131,7 @@ pub(crate) struct Thread {
 #[derive(Debug, Default)]
 pub(crate) struct Gossip {
     pub(crate) machine: Option<Cluster>,
-    pub(crate) inbox: Vec<(usize, Vec<u8>)>,
+    pub(crate) inbox: Vec<(Address, Vec<u8>)>,
     pub(crate) wake: Option<Instant>,
     pub(crate) armed: Time,
     pub(crate) incarnation: u64,
@@ -185,6 +188,7 @@ impl Node {
             turn_cost,
             threads: (0..threads).map(|_| Thread::new(nodes)).collect(),
             gossip: Gossip::default(),
+            heard_at: vec![0; nodes],
             disk_faults: DiskFaults { slowness: 1, ..DiskFaults::default() },
             abandoned: false,
             damaged: false,

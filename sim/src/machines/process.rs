@@ -1,11 +1,12 @@
 //! The settings of a process, its pauses and its graceful shutdown.
 
 use driftless_core::config::{Bug, EngineConfig, Fsync, Server};
+use driftless_core::extra::ClientSettings;
 use driftless_core::ring::Level;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{EngineId, NodeId};
 
-use crate::draw::{stream, vary_settings};
+use crate::draw::{clients, stream, vary_settings};
 use crate::machines::chances::Concern;
 use crate::machines::event::SimEvent;
 use crate::machines::gossip::CLUSTER;
@@ -88,9 +89,8 @@ impl Machines {
         if !options.settings_differ {
             return config;
         }
-        let run = u64::from(self.nodes[node].boot) << 8 | node as u64;
-        let root = Seed::from_number(options.seed);
-        let varied = vary_settings(config, &mut Chance::new(root, stream::SETTINGS + run));
+        let varied =
+            vary_settings(config, &mut self.chance_of_run(node, stream::SETTINGS, options));
         if !options.may_lose_writes() {
             return varied;
         }
@@ -98,6 +98,17 @@ impl Machines {
         let syncs = node == 0 && self.rings.newest().level() >= Level::RELEASE_0_3;
         let fsync = if syncs { Fsync::Always } else { options.fsync };
         EngineConfig { fsync, ..varied }
+    }
+
+    /// The settings of a node's present run for its clients, unless they are the defaults.
+    pub(crate) fn client_settings(&self, node: usize, options: &Options) -> Option<ClientSettings> {
+        let chance = &mut self.chance_of_run(node, stream::CLIENT_SETTINGS, options);
+        options.settings_differ.then(|| clients::draw(chance, options))
+    }
+
+    fn chance_of_run(&self, node: usize, stream: u64, options: &Options) -> Chance {
+        let run = u64::from(self.nodes[node].boot) << 8 | node as u64;
+        Chance::new(Seed::from_number(options.seed), stream + run)
     }
 
     /// Gives a process the right settings from its next start on.

@@ -73,6 +73,8 @@ pub(crate) enum NodeFault {
     Start,
     StartAlone(Time),
     GracefulRestart,
+    /// Its next process has another address.
+    NewAddress,
     Pause(Time),
     Suspend(Time),
     /// Each turn takes this long.
@@ -183,6 +185,7 @@ impl NodeFault {
             Self::Start => format!("start {node}"),
             Self::StartAlone(span) => format!("start-alone {node} {}", For(span)),
             Self::GracefulRestart => format!("graceful-restart {node}"),
+            Self::NewAddress => format!("new-address {node}"),
             Self::Pause(span) => format!("pause {node} {}", For(span)),
             Self::Suspend(span) => format!("suspend {node} {}", For(span)),
             Self::SlowCpu(turn, span) => {

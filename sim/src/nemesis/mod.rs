@@ -11,6 +11,7 @@ mod late_messages;
 mod late_replies;
 mod lease_end;
 mod lost_nodes;
+mod new_addresses;
 mod offline;
 pub(crate) mod operator;
 mod planned;

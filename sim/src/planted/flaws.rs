@@ -150,6 +150,7 @@ const WITNESSES: &[Witness] = &[
     witness!(AudienceNotLogged, "ScriptsCount", "scripts_count_settled_subscribers"),
     witness!(LostAudienceUnnoticed, "AsDocumented", "dialog_scripts_count_receivers"),
     witness!(LeadersUnannounced, "LeadersKnown", "all_nodes_know_all_leaders"),
+    witness!(MinorityStaysReady, "HealthIsTrue", "health_verdicts_follow_a_split"),
     witness!(LongCallStays, "ShortTurns", "long_calls_of_scripts_leave_the_turn"),
 ];
 

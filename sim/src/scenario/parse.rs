@@ -164,6 +164,7 @@ impl Parser<'_> {
             "pause" => on_each([self.target()?], World::pause),
             "resume" => on_each([self.target()?], World::resume),
             "graceful-restart" => Action::OnNodes(vec![self.target()?], NodeFault::GracefulRestart),
+            "new-address" => Action::OnNodes(self.targets()?, NodeFault::NewAddress),
             "foreign-datagram" => Action::OnNodes(self.targets()?, NodeFault::ForeignDatagram),
             "corrupt-memory" => on_each([self.target()?], applying(NodeFault::CorruptMemory)),
             "limit-memory" => {

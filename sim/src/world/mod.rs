@@ -35,6 +35,7 @@ mod delegates;
 mod eventual;
 mod faults;
 mod final_checks;
+mod health;
 mod phases;
 mod player;
 mod process;
@@ -64,6 +65,7 @@ use crate::tally::Tally;
 use crate::trace::Trace;
 use crate::workload::Workloads;
 use crate::world::faults::effects::Effects;
+use crate::world::health::{Probes, watch_health};
 use crate::world::turn::Turns;
 
 pub use crate::machines::counts::Counts;
@@ -94,6 +96,7 @@ pub struct World {
     effects: Effects,
     corruption: Corruption,
     leader_stays: LeaderStays,
+    probes: Probes,
     turns: Turns,
 }
 
@@ -124,6 +127,7 @@ impl World {
             effects: Effects::default(),
             corruption: Corruption::default(),
             leader_stays: LeaderStays::default(),
+            probes: Probes::default(),
             turns: Turns::default(),
             machines,
             options,
@@ -203,6 +207,7 @@ impl World {
             self.handle(event);
         }
         self.play_ready();
+        watch_health(self);
     }
 
     fn play_ready(&mut self) {

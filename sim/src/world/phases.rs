@@ -32,6 +32,7 @@ use crate::world::final_checks::memory::check_memory;
 use crate::world::final_checks::migration::{end_migration, migrator};
 use crate::world::final_checks::queues::check_queues;
 use crate::world::final_checks::subscribers::check_subscribers;
+use crate::world::health::check_health;
 use crate::world::process::Stop;
 use crate::world::restraint::check_restraint;
 
@@ -71,6 +72,7 @@ impl World {
         check_memory(self);
         accept_loss(self);
         lose_majority(self);
+        check_health(self);
     }
 
     /// Lets planned and triggered faults happen from now on.
@@ -81,6 +83,7 @@ impl World {
         self.act_as(Actor::Plan, |world| {
             Draw::on(world).schedule_node_loss();
             Draw::on(world).schedule_changes();
+            Draw::on(world).schedule_new_addresses();
             Draw::on(world).schedule_disk_copy();
             Draw::on(world).schedule_offline_work();
         });

@@ -45,6 +45,9 @@ impl World {
             return;
         }
         tell!(self, Party::node(node), Kind::Process(Process::Up), "starts");
+        if let Some(address) = self.machines.address_book.start(node) {
+            tell!(self, Party::node(node), Kind::Harm, "has the new address {address}");
+        }
         let machine = &mut self.machines.nodes[node];
         machine.up = true;
         machine.paused = false;
@@ -67,6 +70,7 @@ impl World {
     /// Recovers an engine from its disk.
     fn recover(&mut self, node: usize, thread: usize) {
         let config = self.machines.engine_config(node, thread, &self.options);
+        let extra = self.extra_config(node, thread, &config.timing);
         let machine = &mut self.machines.nodes[node];
         let number = self.options.seed.rotate_left(17)
             ^ (node as u64 + 1) << 48
@@ -81,18 +85,8 @@ impl World {
             state.disk.skip_syncs();
         }
         let listing = state.disk.written_listing();
-        let (seed, limits) = (Seed::from_number(number), &self.options.limits);
-        let mut extra = ExtraConfig::default();
-        extra.budget = within_budget::limit(within_budget::of_process(limits), limits);
-        extra.syncs_overlap = self.options.disk.snapshot_sync() > 0;
-        extra.reads_files = extra.syncs_overlap;
-        extra.shares_from = limits.shares_entries.then_some(SHARES_FROM);
-        // Other leases keep their length, so that faults can aim at their end.
-        extra.shortest_lease =
-            (config.timing.lease == Timing::default().lease).then_some(SHORTEST_LEASE);
-        extra.synced_end = state.disk.synced_end;
+        let seed = Seed::from_number(number);
         state.shared_sent.clear();
-        extra.flaw = crate::planted::flaws::planted();
         let mut recovery = Recovery::new(config, placement, seed, &listing).with_extra(extra);
         if let Some(elastic) = &self.options.elastic {
             let first = self.machines.rings.first().clone();
@@ -134,6 +128,21 @@ impl World {
             }
         }
         self.turns.out = Some(out);
+    }
+
+    fn extra_config(&self, node: usize, thread: usize, timing: &Timing) -> ExtraConfig {
+        let limits = &self.options.limits;
+        let mut extra = ExtraConfig::default();
+        extra.budget = within_budget::limit(within_budget::of_process(limits), limits);
+        extra.clients = self.machines.client_settings(node, &self.options);
+        extra.syncs_overlap = self.options.disk.snapshot_sync() > 0;
+        extra.reads_files = extra.syncs_overlap;
+        extra.shares_from = limits.shares_entries.then_some(SHARES_FROM);
+        // Other leases keep their length, so that faults can aim at their end.
+        extra.shortest_lease = (timing.lease == Timing::default().lease).then_some(SHORTEST_LEASE);
+        extra.synced_end = self.machines.nodes[node].threads[thread].disk.synced_end;
+        extra.flaw = crate::planted::flaws::planted();
+        extra
     }
 
     /// From now on all nodes speak the newest level.

@@ -26,7 +26,9 @@ impl World {
         let Self { options, machines, .. } = self;
         let (node, thread) = (options.nodes - 1, usize::from(options.engines) - 1);
         let engine = machines.engine_config(node, thread, options);
-        format!("{engine:#?}\n{:#?}\n{:#?}", options.gossip, machines.rings.newest().settings())
+        let clients = machines.client_settings(node, options).unwrap_or_default();
+        let (gossip, ring) = (&options.gossip, machines.rings.newest().settings());
+        format!("{engine:#?}\n{clients:#?}\n{gossip:#?}\n{ring:#?}")
     }
 
     /// Cuts links until the network is healed.

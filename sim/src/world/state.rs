@@ -60,7 +60,8 @@ impl World {
         again: impl FnOnce(Trace) -> Option<Self>,
     ) -> Option<String> {
         self.violation().filter(|violation| BY_DIGEST.contains(&violation.checker))?;
-        let engines = (0..self.machines.nodes.len()).flat_map(|node| self.engines_of(node));
+        let engines =
+            (0..self.machines.nodes.len()).flat_map(|node| self.machines.engines_at(node));
         let indexes = engines.flat_map(views).map(|view| (view.partition, view.applied));
         let mut trace = Trace::new(self.trace.enabled());
         trace.comparison = Some(Comparison::at(indexes));
@@ -72,13 +73,12 @@ impl World {
     pub(super) fn compare_replicas(&mut self) {
         let Some(mut comparison) = self.trace.comparison.take() else { return };
         for node in 0..self.machines.nodes.len() {
-            self.engines_of(node).flat_map(views).for_each(|it| comparison.look(id_of(node), &it));
+            self.machines
+                .engines_at(node)
+                .flat_map(views)
+                .for_each(|it| comparison.look(id_of(node), &it));
         }
         self.trace.comparison = Some(comparison);
-    }
-
-    fn engines_of(&self, node: usize) -> impl Iterator<Item = &Engine> {
-        self.machines.nodes[node].threads.iter().filter_map(|thread| thread.engine.as_ref())
     }
 
     fn dump(&mut self, at: Time) {
@@ -89,7 +89,7 @@ impl World {
         for node in 0..self.machines.nodes.len() {
             let party = Party::node(node);
             self.machine_lines(node, at).into_iter().for_each(|text| add(party, None, None, text));
-            for engine in self.engines_of(node) {
+            for engine in self.machines.engines_at(node) {
                 let eventual = engine.eventual_views().map(|view| eventual_lines(&view));
                 for (id, lines) in views(engine).map(|view| replica_lines(&view)).chain(eventual) {
                     for line in lines {

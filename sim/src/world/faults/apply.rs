@@ -61,6 +61,7 @@ impl World {
             }
             NodeFault::StartAlone(span) => self.start_as_if_alone(node, span),
             NodeFault::GracefulRestart => self.retire_and_restart(node),
+            NodeFault::NewAddress => self.machines.address_book.change_at_start(node),
             NodeFault::Pause(span) => self.pause_for(node, span),
             NodeFault::Suspend(span) => self.suspend_machine(node, span),
             NodeFault::SlowCpu(turn, span) => {

@@ -1,0 +1,21 @@
+//! When the setting `timeout` lets a node close a client.
+
+use crate::connections::Clients;
+use crate::queue::{MS, SECOND};
+use crate::rare::Rare;
+
+impl Clients<'_> {
+    /// Whether a client awaits no reply, and has been silent for that long by the fastest clock.
+    pub(super) fn has_idled_out(&self, client: usize) -> bool {
+        let (state, clocks) = (&self.connections[client], &self.options.clocks);
+        let settings = self.machines.client_settings(state.node, self.options);
+        let timeout = settings.map_or(0, |it| it.timeout_s) * SECOND;
+        let silence = self.machines.now - state.sent_at + MS;
+        let drift = silence / 1_000_000 * clocks.ppm.max(clocks.fault_ppm);
+        let has_idled_out = state.pending.is_empty() && (1..=silence + drift).contains(&timeout);
+        if has_idled_out {
+            Rare::IdleClientClosed.count();
+        }
+        has_idled_out
+    }
+}

@@ -1,0 +1,28 @@
+//! Draws the settings of `CONFIG` that decide how a node treats its clients.
+
+use driftless_core::extra::{ClientSettings, PubSubScope};
+use driftless_core::rng::Chance;
+
+use super::pick;
+use crate::check::within_budget;
+use crate::options::Options;
+
+/// Memory for the clients of an engine, where only greedy ones could use it up.
+const PLENTY: u64 = 256 << 20;
+
+/// The settings of one run of a node.
+pub(crate) fn draw(chance: &mut Chance, options: &Options) -> ClientSettings {
+    let is_tight = within_budget::applies(&options.limits);
+    let share = if is_tight { within_budget::SHARE as u64 } else { PLENTY };
+    let mut settings = ClientSettings::default();
+    settings.memory_bytes = pick(chance, &[0, share * u64::from(options.engines)]);
+    settings.timeout_s = pick(chance, &[0, 0, 0, 0, 1, 3]);
+    settings.ordered_pipelines = chance.chance(1, 3);
+    settings.slow_from_us = pick(chance, &[-1, 0, settings.slow_from_us]);
+    settings.slow_entries = pick(chance, &[0, 1, settings.slow_entries]);
+    settings.spike_from_ms = pick(chance, &[0, 1, 100]);
+    settings.master_name = pick(chance, &["mymaster", "other"]).into();
+    settings.sentinel_port = pick(chance, &[0, 26_379]);
+    settings.cluster_pubsub = pick(chance, &[PubSubScope::All, PubSubScope::Own]);
+    settings
+}

@@ -1,0 +1,162 @@
+//! The addresses at which nodes reach each other, and what each process knows of them.
+//!
+//! As in a real node, gossip begins with the DNS names of the peers, and engines connect only to
+//! addresses from gossip. Two nodes that have never changed theirs connect at once. Clients use
+//! names, which stay the same.
+
+use core::net::{Ipv4Addr, SocketAddr};
+use std::collections::BTreeMap;
+use std::mem;
+
+use driftless_core::cluster::Cluster;
+
+use crate::network::{Links, MOST_NODES};
+use crate::options::Options;
+use crate::queue::{SECOND, Time};
+use crate::rare::Rare;
+
+/// The port of the first address.
+const PORT: u16 = 16_379;
+/// Time between two lookups of a peer's name, as in the node.
+const LOOKUP_EVERY: Time = 5 * SECOND;
+
+/// An address. Each node begins at the one with its own number.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Address(pub(super) u16);
+
+/// The addresses of all nodes.
+#[derive(Debug)]
+pub(crate) struct AddressBook {
+    hosts: Vec<Host>,
+    /// The addresses that are free again, each with its last node. The latest comes last.
+    released: Vec<(Address, usize)>,
+    last_issued: Address,
+    /// The links whose processes have yet to find each other.
+    unconnected: Links,
+}
+
+#[derive(Debug, Default)]
+struct Host {
+    address: Address,
+    /// Whether its next process gets another address, and whether an earlier one did.
+    will_change: bool,
+    has_changed: bool,
+    /// The nodes that its settings name.
+    peers: Vec<usize>,
+    /// The results of its last lookup of their names.
+    resolved: BTreeMap<usize, Address>,
+    lookup_at: Time,
+    /// The last address of each node in its gossip.
+    learned: [Option<Address>; MOST_NODES],
+}
+
+impl AddressBook {
+    pub(super) fn new(options: &Options) -> Self {
+        let host = |node: usize| {
+            // With few peers, the nodes form a chain.
+            let previous = node.checked_sub(1).unwrap_or(1);
+            let is_peer = |&other: &_| other != node && (!options.few_peers || other == previous);
+            let peers = (0..options.nodes).filter(is_peer).collect();
+            Host { address: Address(node as u16), peers, ..Host::default() }
+        };
+        Self {
+            hosts: (0..options.nodes).map(host).collect(),
+            released: Vec::new(),
+            last_issued: Address(options.nodes as u16),
+            unconnected: Links::NONE,
+        }
+    }
+
+    /// The address of a node. The number after the last node is one of another cluster.
+    pub(super) fn of(&self, node: usize) -> Address {
+        self.hosts.get(node).map_or(Address(node as u16), |host| host.address)
+    }
+
+    /// The node that has an address now.
+    pub(super) fn node_at(&self, address: Address) -> Option<usize> {
+        (0..=self.hosts.len()).find(|node| self.of(*node) == address)
+    }
+
+    /// Gives a node another address from its next start on.
+    pub(crate) fn change_at_start(&mut self, node: usize) {
+        self.hosts[node].will_change = true;
+    }
+
+    /// A process starts, and knows no address. Returns its own, if that is new.
+    pub(crate) fn start(&mut self, node: usize) -> Option<SocketAddr> {
+        let host = &mut self.hosts[node];
+        (host.resolved, host.lookup_at, host.learned) = Default::default();
+        let changed = mem::take(&mut host.will_change).then(|| self.change(node));
+        for other in (0..self.hosts.len()).filter(|other| *other != node) {
+            if self.hosts[node].has_changed || self.hosts[other].has_changed {
+                self.unconnected.add(Links::both(node, other));
+            }
+        }
+        changed.map(Address::socket)
+    }
+
+    /// The new addresses of a node's peers, if a lookup is due.
+    pub(super) fn look_up(&mut self, node: usize, now: Time) -> Vec<SocketAddr> {
+        if now < self.hosts[node].lookup_at {
+            return Vec::new();
+        }
+        let mut found: Vec<_> =
+            self.hosts[node].peers.iter().map(|it| (*it, self.of(*it))).collect();
+        let host = &mut self.hosts[node];
+        host.lookup_at = now + LOOKUP_EVERY;
+        found.retain(|&(peer, address)| host.resolved.insert(peer, address) != Some(address));
+        found.into_iter().map(|(_, address)| address.socket()).collect()
+    }
+
+    /// Takes the addresses that a node's gossip has now.
+    pub(super) fn learn(&mut self, node: usize, gossip: &Cluster) {
+        for member in gossip.members() {
+            if let Some(known) = self.hosts[node].learned.get_mut(member.node.0 as usize - 1) {
+                *known = Some(Address::of(member.address));
+            }
+        }
+    }
+
+    /// Whether a node has a connection to another, or gets one now. The node with the higher number
+    /// makes it, and the other one can only ask for that.
+    #[inline]
+    pub(super) fn connects(&mut self, from: usize, to: usize) -> bool {
+        if !self.unconnected.has(from, to) {
+            return true;
+        }
+        let knows =
+            |one: usize, other: usize| self.hosts[one].learned[other] == Some(self.of(other));
+        let connects = knows(from, to) && knows(from.max(to), from.min(to));
+        if connects {
+            self.unconnected.remove(Links::both(from, to));
+            Rare::FoundAtNewAddress.count();
+        }
+        connects
+    }
+
+    /// Prefers an address that another node has just left, since others still send there.
+    fn change(&mut self, node: usize) -> Address {
+        let address = if let Some(at) = self.released.iter().rposition(|(_, last)| *last != node) {
+            Rare::AddressReused.count();
+            self.released.remove(at).0
+        } else {
+            self.last_issued.0 += 1;
+            self.last_issued
+        };
+        assert_eq!(self.node_at(address), None, "no two nodes share an address");
+        let host = &mut self.hosts[node];
+        self.released.push((mem::replace(&mut host.address, address), node));
+        host.has_changed = true;
+        address
+    }
+}
+
+impl Address {
+    pub(super) fn of(socket: SocketAddr) -> Self {
+        Self(socket.port() - PORT)
+    }
+
+    pub(super) fn socket(self) -> SocketAddr {
+        (Ipv4Addr::LOCALHOST, PORT + self.0).into()
+    }
+}

@@ -1,0 +1,28 @@
+//! Nodes that return at other addresses, as pods do.
+
+use driftless_core::rng::{Chance, Seed};
+
+use crate::draw::stream;
+use crate::nemesis::Draw;
+use crate::nemesis::action::{Action, NodeFault};
+use crate::nemesis::triggers::FaultStep;
+
+impl Draw<'_> {
+    /// In a quarter of the seeds, each node loses its address up to three times. Other faults bring
+    /// the restarts at which that shows.
+    pub(crate) fn schedule_new_addresses(&mut self) {
+        let options = self.target.options();
+        let chance = &mut Chance::new(Seed::from_number(options.seed), stream::ADDRESSES);
+        if !chance.chance(1, 4) || options.is_calm() || options.has_slow_links() {
+            return;
+        }
+        let (most, nodes) = (options.phases.faults, options.nodes);
+        for node in 0..nodes {
+            for pause in [0, chance.up_to(most), chance.up_to(most)] {
+                if chance.chance(3, 4) {
+                    self.later(pause, FaultStep::Aside(Action::Node(node, NodeFault::NewAddress)));
+                }
+            }
+        }
+    }
+}
