@@ -47,6 +47,7 @@ fn use_all(world: &mut World, place @ (client, _): (usize, usize), is_retry: boo
         if is_retry {
             // On a slow network, even its own locks may outlast a short patience.
             world.run_until(world.machines.now + SECOND);
+            world.connection(client)?;
         }
     }
     for key in 0..KEYS {

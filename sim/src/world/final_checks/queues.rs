@@ -90,8 +90,11 @@ pub(in crate::world) fn check_queues(world: &mut World) {
     }
     clients!(world).send_untagged(other, &[b"DEL", LISTS[0].as_bytes(), LISTS[1].as_bytes()]);
     world.run_while(world.machines.now + SECOND, |world| !world.waits(other));
+    // A node with a `timeout` may have closed the client that was idle.
+    world.connect(worker, waits);
     clients!(world).send_untagged(worker, &[b"BLPOP", LISTS[0].as_bytes(), b"0"]);
     world.run_until(world.machines.now + SECOND / 10);
+    world.connect(other, pushes);
     clients!(world).send_untagged(other, &[b"RPUSH", LISTS[0].as_bytes(), b"x"]);
     let served = world.run_while(world.machines.now + 2 * SECOND, |world| !world.waits(worker));
     if !served && world.violation().is_none() {

@@ -52,13 +52,13 @@ pub(super) fn check_stream(world: &mut World) {
         let add = format!("XADD {stream} * n last");
         // A client hangs up if the outcome is unknown, as at a node whose disk was restored.
         for _ in 0..TRIES {
+            world.connect(writer, core[core.len() - 1]);
             insist(world, writer, |world| {
                 world.workloads.queues.send_to_stream(writer, &add, &mut clients!(world));
             });
             if world.connection(writer).is_some() {
                 break;
             }
-            world.connect(writer, core[core.len() - 1]);
         }
     }
     let forgotten = |world: &World| {

@@ -1,4 +1,4 @@
-//! Asks a node for its verdicts, by the code that a real node runs, and compares them with its side.
+//! Asks a node for its verdicts, by the code of a real node, and compares them with its side.
 
 use std::fmt;
 
