@@ -186,6 +186,9 @@ impl Engine {
             out.events.push(Event::ClockAhead { ahead, wall: now.wall });
         }
         heartbeats.begin_turn(self.wake, now.mono, now.wall, timing);
+        if heartbeats.has_just_resumed(now.mono) {
+            shared.peers.forget_lags();
+        }
         let first = !core::mem::replace(&mut self.started, true);
         Turn::begin(self, out, first)
     }

@@ -269,6 +269,12 @@ impl Peers {
         peer.lags_since.is_none_or(|since| now.mono.since(since) >= timing.election_timeout)
     }
 
+    /// This process was paused, so all heartbeats are late, whatever the clocks of their senders.
+    #[cold]
+    pub(crate) fn forget_lags(&mut self) {
+        self.nodes.iter_mut().for_each(|peer| peer.lags_since = None);
+    }
+
     /// Takes the time of another node's wall clock.
     pub(crate) fn clock(&mut self, node: NodeId, wall: WallTime, now: Instant) {
         if let Some(peer) = self.peer_mut(node) {
