@@ -33,7 +33,7 @@ fn each_report_is_printed_and_belongs_to_one_cause() {
         Command::new(env!("CARGO_BIN_EXE_driftless-sim")).args(line.split(' ')).output().unwrap()
     };
     let swarm =
-        simulator("swarm --seeds 0..8 --seconds 1 --bug quorum-is-half --keep-going --json");
+        simulator("swarm --seeds 0..8 --seconds 1 --bug ack-before-durable --keep-going --json");
     let sum: Value = serde_json::from_slice(&swarm.stdout).unwrap();
     assert_eq!((swarm.status.code(), &sum["seeds"]), (Some(1), &json!(8)));
     let (causes, printed) =
