@@ -12,6 +12,7 @@ mod extra;
 mod feed_view;
 mod finish;
 mod handoffs;
+mod health;
 mod heap;
 mod holdings;
 mod loading;
@@ -61,6 +62,7 @@ pub use crate::raft::Role;
 pub use crate::session::{AcrossCounts, Kind, Standing};
 pub use caught_up::{Judge, Shortfall, Verdict};
 pub use feed_view::{Feed, FeedSource};
+pub use health::{Health, Obstacle, Outlook, Vitals};
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};
 pub use view::{
@@ -184,6 +186,9 @@ impl Engine {
             out.events.push(Event::ClockAhead { ahead, wall: now.wall });
         }
         heartbeats.begin_turn(self.wake, now.mono, now.wall, timing);
+        if heartbeats.has_just_resumed(now.mono) {
+            shared.peers.forget_lags();
+        }
         let first = !core::mem::replace(&mut self.started, true);
         Turn::begin(self, out, first)
     }
