@@ -77,6 +77,30 @@ crate::tally::counted! {
         EvictedAmidWrites,
         /// A leader chose victims among more keys than it compares.
         EvictedFromSample,
+        /// The node of a client may lack the reports of a full node.
+        FullUnheard,
+        /// A script has run while a full node could still make room.
+        ScriptAmidEviction,
+        /// A new leader has gone on from another time than its log had reached.
+        LogTimeSlipped,
+        /// A Unix time was converted by the offset in a log, after clocks or logs have differed.
+        LoggedOffset,
+        /// Heartbeats have come late, so the clocks of other nodes seem slow.
+        ClockHeardLate,
+        /// The history does not tell which write of a key with a TTL was the last one.
+        LastWriteUnknown,
+        /// A resharding has replaced the partition of a write.
+        PartitionReplaced,
+        /// The replicas of a partition have changed around a write.
+        ReplicasChanged,
+        /// A replica that was counted has been damaged, deleted or overruled since.
+        CopyGone,
+        /// An eventual key has changed in a turn that may have read or evicted it.
+        KeyInFlux,
+        /// No batch has the record of an eventual SET.
+        RecordUnseen,
+        /// A backup has the eventual key that memory corruption hits.
+        CorruptibleKey,
         /// A string lost to another type before the cluster had the level of release 0.4.
         FloorBeforeUpgrade,
         /// A record has the same time as a string that lost to another type.

@@ -200,7 +200,7 @@ pub struct Workload {
     /// Commands in 100 that are WAIT or WAITAOF.
     pub waits: u64,
     /// Commands in 100 that are transactions. The digits above the last three hold the settings
-    /// `crossing` and `atomic_multi_key`.
+    /// `crossing`, `atomic_multi_key` and `timers`.
     pub transactions: u64,
     /// Commands in 100 on a few collections, which no model follows.
     pub collections: u64,
@@ -257,6 +257,8 @@ pub(crate) struct TransactionMix {
     pub(crate) crossing: u64,
     /// Whether those expect MSET, MGET and DEL to be atomic outside MULTI too.
     pub(crate) atomic_multi_key: bool,
+    /// Whether a further client sets TTLs and reads them, in transactions and scripts too.
+    pub(crate) timers: bool,
 }
 
 /// The workload in eventual keyspaces.
@@ -456,7 +458,8 @@ impl Workload {
         TransactionMix {
             share: self.transactions % 1_000,
             crossing: self.transactions / 1_000 % 1_000,
-            atomic_multi_key: self.transactions >= 1_000_000,
+            atomic_multi_key: self.transactions / 1_000_000 % 10 > 0,
+            timers: self.transactions >= 10_000_000,
         }
     }
 
@@ -465,7 +468,8 @@ impl Workload {
         change(&mut mix);
         self.transactions = mix.share.min(100)
             + mix.crossing.min(999) * 1_000
-            + u64::from(mix.atomic_multi_key) * 1_000_000;
+            + u64::from(mix.atomic_multi_key) * 1_000_000
+            + u64::from(mix.timers) * 10_000_000;
     }
 }
 

@@ -75,6 +75,10 @@ crate::tally::counted! {
         NotificationsAcrossFailover,
         /// A backup with keys of the model is compared with it.
         BackupCompared,
+        /// A backup with eventual keys is compared with their replicas.
+        EventualBackupCompared,
+        /// The TTL from a write across partitions is compared with true time.
+        TimerAcrossJudged,
         /// A leader evicts by LRU or LFU, and keeps a hot key and a cold one.
         HotKeySpared,
         /// A machine loses power while it has unsynced bytes of a killed process.

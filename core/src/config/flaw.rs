@@ -236,6 +236,14 @@ pub enum Flaw {
     LeadersUnannounced,
     /// The long calls of scripts and transactions that write run within the turn.
     LongCallStays,
+    /// A full node accepts the growing writes of transactions.
+    FullNodeTakesTransactions,
+    /// WAIT asks only the first partition of a transaction across partitions.
+    WaitMissesParticipants,
+    /// An eventual replica judges TTLs by a clock that counts whole seconds.
+    EventualClockCoarse,
+    /// A backup leaves out the eventual partitions.
+    BackupSkipsEventual,
 }
 
 impl Flaw {

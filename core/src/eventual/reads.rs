@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::{self, Found, LongCommand, LongResult, Outcome, Reading, Scope};
+use crate::config::Flaw;
 use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Origin, Request, command_apart, scan};
 use crate::ids::PartitionId;
@@ -20,7 +21,10 @@ pub(super) fn read(
     context: &mut Context<'_>,
 ) -> Option<Box<LongCommand>> {
     let Request { origin, spec, keyspace, proto, ref args, .. } = *request;
-    let (found, now) = (Cell::new(Found::default()), context.now.wall);
+    let (found, mut now) = (Cell::new(Found::default()), context.now.wall);
+    if Flaw::EventualClockCoarse.active(context.flaw) {
+        now.0 -= now.0 % 1_000;
+    }
     let (steps, bug) = (context.config.limits.steps, context.config.bug);
     let chance = context.chance.bits();
     let reading = Reading { log: now, clock: now, chance, found: &found, steps, bug };

@@ -4,6 +4,8 @@ use driftless_core::ReplicaView;
 
 use super::history::{Call, OperationId, Reply};
 use super::replay::SentCommand;
+use super::wait_is_true::Claim;
+use super::wall_clocks::Clocks;
 use super::{Checkers, Moment, Violation, reply_matches_commit};
 
 impl Checkers {
@@ -13,7 +15,24 @@ impl Checkers {
 
     /// A client with the acknowledgement level `all` has got an answer.
     pub fn all_have_writes(&mut self, client: u32) {
+        let claim = Claim { client, since: self.found.at, count: 0 };
+        self.waits.confirm(claim, &self.replies, &self.cluster, &mut self.found);
+        self.waits.follow_voters(&self.cluster);
         self.waits.all_have(client, &self.cluster, &mut self.found);
+    }
+
+    /// The write with a token is acknowledged. One across partitions may only be decided so far.
+    pub(crate) fn acknowledged(&mut self, client: u32, token: u32) {
+        if self.replies.is_decided(token) {
+            self.waits.wrote_early(client, token);
+        } else if let Some(write) = self.replies.copies(token) {
+            self.waits.wrote(client, write);
+        }
+    }
+
+    /// The wall clocks of all nodes so far.
+    pub(crate) fn wall_clocks(&self) -> &Clocks {
+        &self.ttl_bounds.clocks
     }
 
     /// A client sends a request.
@@ -38,9 +57,8 @@ impl Checkers {
         self.replies.answered(id, &self.history, reply, &mut self.found);
         if reply_matches_commit::took_effect(operation.kind, reply)
             && let Some(token) = reply_matches_commit::write_token(operation)
-            && let Some(write) = self.replies.copies(token)
         {
-            self.waits.wrote(operation.client, write);
+            self.acknowledged(operation.client, token);
         }
     }
 
@@ -49,7 +67,8 @@ impl Checkers {
     pub fn waited(&mut self, at: Moment, client: u32, since: Moment, count: i64) -> bool {
         self.found.at = at;
         if count > 0 {
-            self.waits.confirm(client, &self.replies, &mut self.found);
+            let claim = Claim { client, since, count };
+            self.waits.confirm(claim, &self.replies, &self.cluster, &mut self.found);
         }
         self.waits.answered(client, since, count, &self.cluster, &mut self.found)
     }

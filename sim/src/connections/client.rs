@@ -28,6 +28,7 @@ pub(crate) mod role {
     pub(crate) const WATCHES: u32 = 1 << 5;
     pub(super) const NAMED: u32 = 1 << 6;
     pub(crate) const MODELLED: u32 = 1 << 7;
+    pub(crate) const TIMERS: u32 = 1 << 10;
 }
 
 /// A value that travels with a command. Its type decides which workload gets the answer.

@@ -6,7 +6,7 @@ use driftless_core::{ClientId, Epoch, Index, PartitionId, Span};
 
 use crate::check::{Call, Kind, Moment, OperationId};
 use crate::connections::Clients;
-use crate::connections::client::{Pending, Tag};
+use crate::connections::client::{Pending, Tag, role};
 use crate::connections::exchange::Excerpt;
 use crate::machines::node::Input;
 use crate::queue::Time;
@@ -106,7 +106,10 @@ impl Clients<'_> {
 
     /// The acknowledgement level of a client.
     pub(crate) fn ack_of(&self, client: usize) -> Ack {
-        if client < self.options.workload.clients.min(2) {
+        let has_timers = self.connections[client].has(role::TIMERS);
+        if client < self.options.workload.clients.min(2)
+            || has_timers && self.options.workload.ack == Ack::All
+        {
             self.options.workload.ack
         } else {
             Ack::Majority

@@ -11,17 +11,18 @@ use crate::check::sizes::Sizes;
 use crate::check::stays_connected::{self, NOTICES, StaysConnected, Surroundings};
 use crate::check::{Moment, evicts_by_policy, within_budget};
 use crate::connections::Clients;
+use crate::excuse::Excuse;
 use crate::machines::Machines;
 use crate::queue::{MS, Time};
 
 /// How old the sizes in a report may be while nothing delays it, and how long a report counts.
-const REPORT_AGE: Time = 600 * MS;
+pub(super) const REPORT_AGE: Time = 600 * MS;
 const REPORT_COUNTS: Time = 3_000 * MS;
 
 /// Those checkers.
 #[derive(Debug, Default)]
 pub(crate) struct Harm {
-    sizes: Sizes,
+    pub(super) sizes: Sizes,
     /// The bytes of the longest command so far.
     pub(super) longest: usize,
     pub(super) closes: StaysConnected,
@@ -62,9 +63,10 @@ impl Clients<'_> {
         let evicted = engine.counts().evicted;
         let mut views = engine.finished().iter().filter_map(|id| engine.view(*id));
         if harm.evicted.insert((node, thread), evicted).is_some_and(|before| before < evicted)
-            && !had_input
-            && views.all(|view| view.role != Role::Leader)
+            && engine.eventual_views().next().is_some()
             && excess(limits.memory) == 0
+            && !Excuse::EvictedAmidWrites
+                .count_if(had_input || views.any(|it| it.role == Role::Leader))
         {
             verdict = Err(format!("node {} evicts eventual keys that fit", node + 1));
         }

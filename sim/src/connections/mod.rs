@@ -7,12 +7,14 @@ pub(crate) mod client;
 pub(crate) mod commands;
 pub(crate) mod exchange;
 mod features;
+mod full_refuses;
 mod harm;
 mod model;
 mod rare_states;
 mod scripted;
 mod situations;
 mod unchecked;
+mod unix_time;
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -16,6 +16,7 @@ mod slow_links;
 mod small;
 pub mod stream;
 mod streams;
+mod timers;
 mod together;
 mod unkind;
 
@@ -116,6 +117,7 @@ fn draw_features(root: Seed, options: &mut Options) {
     extremes::draw(&mut Chance::new(root, stream::EXTREMES), options);
     greedy::draw(&mut Chance::new(root, stream::GREEDY), options);
     crossing::draw(&mut Chance::new(root, stream::CROSSING), options);
+    timers::draw(&mut Chance::new(root, stream::TIMERS), options);
     small::draw(&mut Chance::new(root, stream::SMALL), options);
     let overlap = &mut Chance::new(root, stream::OVERLAP);
     options.disk.set_snapshot_sync(pick(overlap, &[0, MS / 20, MS, 8 * MS]));

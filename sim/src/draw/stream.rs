@@ -108,6 +108,8 @@ pub(crate) const RING_SETTINGS: u64 = 172;
 pub(crate) const MIGRATIONS: u64 = 173;
 /// The changes of the number of virtual nodes.
 pub(crate) const VIRTUAL_NODES: u64 = 197;
+/// Whether a client sets timers.
+pub(crate) const TIMERS: u64 = 187;
 /// Which commands wait inside the transactions of modelled clients.
 pub(crate) const PARKING: u64 = 164;
 /// What happens to the files of stopped nodes, from this number on by the moment.

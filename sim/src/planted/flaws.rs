@@ -151,6 +151,10 @@ const WITNESSES: &[Witness] = &[
     witness!(LostAudienceUnnoticed, "AsDocumented", "dialog_scripts_count_receivers"),
     witness!(LeadersUnannounced, "LeadersKnown", "all_nodes_know_all_leaders"),
     witness!(LongCallStays, "ShortTurns", "long_calls_of_scripts_leave_the_turn"),
+    witness!(FullNodeTakesTransactions, "FullRefuses", "planted/full_node_takes_transactions"),
+    witness!(WaitMissesParticipants, "WaitIsTrue", "planted/wait_misses_participants"),
+    witness!(EventualClockCoarse, "FromOneReplica", "planted/eventual_clock_coarse"),
+    witness!(BackupSkipsEventual, "FromOneReplica", "planted/backup_skips_eventual"),
 ];
 
 thread_local! {

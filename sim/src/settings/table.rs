@@ -281,6 +281,7 @@ const WORKLOAD: &[Row] = &[
     mix_row!("transactions", share),
     mix_row!("crossing", crossing),
     mix_row!("atomic_multi_key", atomic_multi_key),
+    mix_row!("timers", timers),
     row!("collections", workload.collections),
     row!("watchers", workload.watchers),
     row!("subscribers", workload.subscribers),

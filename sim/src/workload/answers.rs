@@ -32,6 +32,7 @@ impl Workloads {
                     let command = clients.begin_judging(client);
                     clients.check_retry(client, &rest[..used]);
                     clients.check_cause(client, &rest[..used]);
+                    clients.check_oom(client, &rest[..used]);
                     clients.check_guard(client, &rest[..used]);
                     if clients.connections[client].name.is_none()
                         && reply::has_lost_outcome(&rest[..used])

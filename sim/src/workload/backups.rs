@@ -5,11 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use driftless_core::Keyspace;
 use driftless_core::ids::KEYSPACES;
+use driftless_core::placement::KeyspaceSet;
 use driftless_core::resp::{Value, decode};
 use driftless_core::store::{Kind, Store};
+use driftless_core::{Key, Keyspace};
 
+use crate::check::eventual::EventualBackup;
 use crate::check::model::database::Database;
 use crate::check::one_moment::{self, Backup, OneMoment};
 use crate::check::strictly_serializable::BackedUp;
@@ -55,6 +57,8 @@ struct Reading {
     /// Its keys in the keyspaces of the model.
     modelled: Database,
     crossing: BackedUp,
+    eventual: EventualBackup,
+    is_eventual_only: bool,
     /// When BACKUP BEGIN was sent, and when it was answered.
     begun: [Moment; 2],
 }
@@ -81,6 +85,7 @@ impl Reading {
                 if !self.keys.insert((keyspace, name.to_vec())) {
                     outcome = Err(format!("a backup has {} twice", name.escape_ascii()));
                 }
+                self.eventual.add(&pages, Key { keyspace, name });
                 self.crossing.add(name, value.content);
                 let account =
                     value.items(Kind::List).ok().filter(|_| name.starts_with(PREFIX.as_bytes()));
@@ -157,8 +162,16 @@ impl Workload for Backups {
                 return;
             }
             (BankAnswer::Page, Value::Array(mut parts)) => {
-                match (&mut self.bankers[client], parts.nth(2)) {
-                    (Some(Banker::Reader(Some(reading))), Some(Value::Bulk(chunk))) => {
+                match (&mut self.bankers[client], [(); 3].map(|()| parts.next())) {
+                    (
+                        Some(Banker::Reader(Some(reading))),
+                        [
+                            Some(Value::Integer(now)),
+                            Some(Value::Integer(skew)),
+                            Some(Value::Bulk(chunk)),
+                        ],
+                    ) => {
+                        clients.check_page_time(reading.begun[0], now - skew);
                         reading.take(chunk)
                     }
                     _ => Err("a client has got a page of no backup".into()),
@@ -231,6 +244,9 @@ impl Backups {
             0 => clients.disconnect_client(client),
             1 => return clients.machines.chances.backups.between(100, 8_000) * MS,
             _ if is_reading => self.send_for_bank(client, &["BACKUP", "NEXT"], clients),
+            2..10 if !eventual_keyspaces(client, clients).is_empty() => {
+                self.send_for_bank(client, &["BACKUP", "BEGIN", "EVENTUAL"], clients);
+            }
             2..50 => self.send_for_bank(client, &["BACKUP", "BEGIN"], clients),
             _ => return 100 * MS,
         }
@@ -259,12 +275,23 @@ impl Backups {
                 BankAnswer::Written(number)
             }
             ["LINDEX", account, _] if account.starts_with(PREFIX) => BankAnswer::LastWrite,
-            ["BACKUP", "BEGIN"] => {
+            ["BACKUP", "BEGIN"] | ["BACKUP", "BEGIN", "EVENTUAL"] => {
                 // The reader of a backup knows no secret of the cluster.
                 let (backup, pages) = (self.one_moment.begin(), Store::new(0));
                 let (modelled, begun) = (Database::default(), [Moment(clients.machines.now); 2]);
                 let (keys, crossing) = (BTreeSet::new(), BackedUp::default());
-                let reading = Reading { backup, pages, keys, modelled, crossing, begun };
+                let eventual = EventualBackup::new(eventual_keyspaces(client, clients));
+                let is_eventual_only = words.len() > 2;
+                let reading = Reading {
+                    backup,
+                    pages,
+                    keys,
+                    modelled,
+                    crossing,
+                    eventual,
+                    is_eventual_only,
+                    begun,
+                };
                 clients.connections[client].tasks |= role::BANKS;
                 self.bankers[client] = Some(Banker::Reader(Some(Box::new(reading))));
                 BankAnswer::Begun
@@ -287,6 +314,11 @@ impl Backups {
         if !reading.pages.is_loaded() {
             return Err("a backup ends within a value".into());
         }
+        let now = Moment(clients.machines.now);
+        clients.findings.eventual.backed_up(now, reading.begun[0], &reading.eventual);
+        if reading.is_eventual_only {
+            return Ok(());
+        }
         clients.connections.serializable.backed_up(&reading.crossing, reading.begun);
         if clients.connections.follows_logs {
             clients.connections.model.judge_backup(&reading.modelled, reading.begun)?;
@@ -299,6 +331,13 @@ impl Backups {
     pub(crate) fn first_reader(&self) -> Option<usize> {
         self.bankers.position(|it| matches!(it, Banker::Reader(_)))
     }
+}
+
+/// The keyspaces that the engine of a client knows to be eventual.
+fn eventual_keyspaces(client: usize, clients: &Clients<'_>) -> KeyspaceSet {
+    let (node, thread) = clients.connections.place_of(client);
+    let engine = clients.machines.nodes[node].threads[thread].engine.as_ref();
+    engine.map(|it| it.ring().eventual_keyspaces()).unwrap_or_default()
 }
 
 fn number_in(text: &[u8]) -> u64 {

@@ -12,6 +12,7 @@ pub(crate) mod observers;
 mod per_client;
 pub(crate) mod queues;
 pub(crate) mod subscribers;
+mod timers;
 
 use crate::connections::client::{Hangup, Tag, role};
 use crate::connections::{Clients, Connections, reply};
@@ -125,6 +126,7 @@ workloads! {
     modelled: Modelled = modelled::Modelled::new,
     greedy: Greedy = greedy::Greedy::new,
     crossing: Crossing = empty,
+    timers: Timers = empty,
 }
 
 impl Workloads {

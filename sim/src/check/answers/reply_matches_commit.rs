@@ -280,6 +280,15 @@ impl ReplyMatchesCommit {
         self.decided.contains(&token)
     }
 
+    /// The entries with a token that partitions of keys have logged, but not committed.
+    pub(super) fn uncommitted(
+        &self,
+        token: u32,
+    ) -> impl Iterator<Item = (PartitionId, Index, Term)> {
+        let own = self.waiting.iter().filter(move |it| it.1.tokens.iter().any(|it| it.0 == token));
+        own.map(|(entry, _)| *entry).filter(|entry| entry.0 != PartitionId::RING)
+    }
+
     /// The committed copies of a token, if there are any.
     pub fn copies(&self, token: u32) -> Option<Copies> {
         *self.tokens.get(token as usize)?

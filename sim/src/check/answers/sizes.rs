@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::room::Capacity;
+use driftless_core::room::{Capacity, Policy};
 use driftless_core::{Engine, Index, PartitionId, Role, Term};
 
 use crate::queue::Time;
@@ -34,6 +34,8 @@ struct Series {
     boot: u32,
     owed: BTreeMap<PartitionId, (Term, Index)>,
     most_keys: u64,
+    /// The first turn of that run.
+    started: Time,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +43,10 @@ struct Sample {
     /// The bytes of its keys, and those together with old keys and entries in memory.
     keys: u64,
     all: u64,
+    /// The bytes of the keys that count towards its limits in any case.
+    least: u64,
+    /// Whether it expects to free memory by itself.
+    may_evict: bool,
     /// The limits of its node.
     memory: u64,
     disk: u64,
@@ -55,11 +61,18 @@ impl Sizes {
         engine: &Engine,
         capacity: &Capacity,
     ) {
+        // An earlier process may have had more engines.
+        for (_, old) in self.engines.range_mut((place.0, 0)..(place.0 + 1, 0)) {
+            if let Some((_, last)) = old.samples.last_mut().filter(|_| old.boot != boot) {
+                last.least = 0;
+            }
+        }
         let series = self.engines.entry(place).or_default();
         if std::mem::replace(&mut series.boot, boot) != boot {
+            series.started = now;
             series.owed = self.newest.iter().map(|(id, (state, _))| (*id, *state)).collect();
         }
-        let (mut keys, mut all) = (0, 0);
+        let (mut keys, mut all, mut least) = (0, 0, 0);
         for view in engine.partitions().filter_map(|id| engine.view(id)) {
             let (id, state, own) =
                 (view.partition, (view.term, view.applied), view.store().live_memory() as u64);
@@ -71,6 +84,9 @@ impl Sizes {
                 series.owed.remove(&id);
             }
             if !engine.ring().reshard().is_some_and(|reshard| reshard.to.has(id)) {
+                // A follower of a cache may be catching up.
+                let leads = view.role == Role::Leader && view.has_caught_up();
+                least += if leads || capacity.policy == Policy::NoEviction { own } else { 0 };
                 keys += if series.owed.contains_key(&id) { own.min(newest.1) } else { own };
                 all +=
                     own.max(newest.1) + if view.applied < view.last { view.log_bytes } else { 0 };
@@ -80,12 +96,15 @@ impl Sizes {
         for view in engine.eventual_views() {
             (eventual, replicas) = (eventual + view.crdt.live_memory() as u64, replicas + 1);
         }
+        least += eventual;
         if replicas > 0 {
             series.most_keys = series.most_keys.max(engine.keys());
             eventual += replicas * LEAST_ACCESS_BYTES + series.most_keys * ACCESS_BYTES;
         }
         let Capacity { memory, disk, .. } = *capacity;
-        let sample = Sample { keys: keys + eventual, all: all + eventual, memory, disk };
+        let may_evict = engine.usage().evictable > 0;
+        let sample =
+            Sample { keys: keys + eventual, all: all + eventual, least, may_evict, memory, disk };
         if series.samples.last().is_none_or(|(_, last)| *last != sample) {
             series.samples.push((now, sample));
         }
@@ -103,6 +122,26 @@ impl Sizes {
     pub(crate) fn was_full(&self, node: usize, bytes: u64, since: Time) -> bool {
         let needed = self.peak(node, since, |it| it.all) + bytes;
         self.since(node, since).flatten().any(|(_, it)| needed >= it.memory || it.disk < u64::MAX)
+    }
+
+    /// Whether the keys of a node have filled its memory, or a third of its disk, ever since then.
+    pub(crate) fn stays_full(&self, node: usize, since: Time) -> bool {
+        let engines = || self.since(node, since);
+        let keys: u64 = engines().filter_map(|all| all.iter().map(|it| it.1.least).min()).sum();
+        self.runs_since(node, since)
+            && engines().flatten().all(|(_, it)| keys >= it.memory.min(it.disk / 3))
+    }
+
+    /// Whether a node has expected to free memory by itself at some time since then.
+    pub(crate) fn may_evict(&self, node: usize, since: Time) -> bool {
+        self.since(node, since).flatten().any(|(_, it)| it.may_evict)
+    }
+
+    /// Whether the last process of a node was measured before some time.
+    pub(crate) fn runs_since(&self, node: usize, since: Time) -> bool {
+        let engines = self.engines.range((node, 0)..(node + 1, 0));
+        let starts = engines.map(|(_, it)| it.started.max(it.samples[0].0));
+        starts.max().is_some_and(|started| started < since)
     }
 
     fn peak(&self, node: usize, since: Time, bytes: fn(&Sample) -> u64) -> u64 {

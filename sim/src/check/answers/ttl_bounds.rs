@@ -48,7 +48,7 @@ pub struct ClockErrors {
 #[derive(Debug)]
 pub struct TtlBounds {
     errors: ClockErrors,
-    clocks: Clocks,
+    pub(in crate::check) clocks: Clocks,
     /// When a replica of any partition last began to lead.
     led_at: Moment,
     /// When any process last started.
@@ -63,9 +63,9 @@ pub struct TtlBounds {
 }
 
 /// How fast log time approaches a wall clock, in parts per million.
-const SLEW_PPM: u64 = 1_000;
+pub(super) const SLEW_PPM: u64 = 1_000;
 /// Allowance for rounding and the delay of an answer, in milliseconds.
-const ROUNDING_MS: u64 = 5;
+pub(super) const ROUNDING_MS: u64 = 5;
 
 impl TtlBounds {
     /// A checker before the first operation.
@@ -196,11 +196,12 @@ impl TtlBounds {
     ) {
         let Some((done, latest)) = self.latest_deadline(write, history) else { return };
         let mut until = latest.plus_ms(self.errors.wall_ms);
+        let slowest = 1_000_000 - self.errors.ppm - SLEW_PPM;
+        let exact = done.plus_ms(since(done, latest) * 1_000_000 / slowest + ROUNDING_MS);
         if read.kind != Kind::GetStale && self.led_at < done {
-            let slowest = 1_000_000 - self.errors.ppm - SLEW_PPM;
-            let span = since(done, latest) * 1_000_000 / slowest;
-            until = until.min(done.plus_ms(span + ROUNDING_MS));
+            until = until.min(exact);
         }
+        Excuse::LogTimeSlipped.count_if(exact < read.invoked_at && read.invoked_at <= until);
         if until < read.invoked_at {
             found.report(NAME, || {
                 format!(
@@ -283,7 +284,7 @@ impl TtlBounds {
         };
         let certain = self.done(last, history).is_some_and(|done| done <= read.invoked_at)
             && writes.all(is_earlier);
-        (certain && sets(write)).then_some(last)
+        (sets(write) && !Excuse::LastWriteUnknown.count_if(!certain)).then_some(last)
     }
 
     /// When a write had certainly taken effect.

@@ -6,6 +6,8 @@
 //!
 //! Finds: `SkewIgnored`.
 
+use std::ops::RangeInclusive;
+
 use driftless_core::{NodeId, WallTime};
 
 use crate::check::observe::Moment;
@@ -32,6 +34,13 @@ pub fn split(operation: &[u8]) -> Option<(u64, Vec<u8>)> {
     let (start, digits) = operation.split_at(operation.len().checked_sub(DIGITS)?);
     let time = str::from_utf8(digits).ok()?.parse().ok()?;
     Some((time, [start, &digits[DIGITS - KEPT_DIGITS..]].concat()))
+}
+
+/// By how many milliseconds a leader may take Unix time to be ahead of virtual time, from some
+/// moment on.
+pub(crate) fn believable_offsets(clocks: &Clocks, since: Moment) -> RangeInclusive<i64> {
+    let ahead = clocks.offsets_since(since.minus_ms(HEARSAY_MS));
+    ahead.start() - ROUNDING_MS.cast_signed()..=ahead.end() + ROUNDING_MS.cast_signed()
 }
 
 /// The wall clocks that a leader may have believed.

@@ -4,15 +4,16 @@
 //! Redis's documentation of WAIT: the command returns the number of replicas that acknowledged the
 //! writes of the connection. Ongaro's thesis, section 3.8, says what an acknowledgement means.
 //!
-//! Finds: `WaitCountsConnected`, `AllIsMajority`, `LostLocalWriteCounted`.
+//! Finds: `WaitCountsConnected`, `AllIsMajority`, `LostLocalWriteCounted`, `WaitMissesParticipants`.
 
 use std::collections::BTreeMap;
 
-use driftless_core::{Index, PartitionId, Role};
+use driftless_core::{Index, PartitionId, Role, Term};
 
 use crate::check::cluster_view::{ClusterView, Partition, Replica, Violations};
-use crate::check::observe::Moment;
+use crate::check::observe::{Moment, Voters};
 use crate::check::reply_matches_commit::{Copies, ReplyMatchesCommit};
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "WaitIsTrue";
@@ -21,8 +22,26 @@ pub const NAME: &str = "WaitIsTrue";
 #[derive(Debug, Default)]
 pub struct WaitIsTrue {
     written: BTreeMap<u32, BTreeMap<PartitionId, Index>>,
-    /// By client, the tokens of writes that were answered before their commit.
-    early: BTreeMap<u32, Vec<u32>>,
+    /// By client, the writes that were answered before their commit.
+    early: BTreeMap<u32, Vec<Early>>,
+    /// The voters of each partition, and its commit index when they were first seen.
+    voters: BTreeMap<PartitionId, (Voters, Index)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Early {
+    token: u32,
+    /// Whether a power cut has taken committed entries since.
+    may_be_lost: bool,
+}
+
+/// A reply says that `count` replicas beside a leader have had the writes of a client, at some
+/// moment from `since` on.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::check) struct Claim {
+    pub(in crate::check) client: u32,
+    pub(in crate::check) since: Moment,
+    pub(in crate::check) count: i64,
 }
 
 impl WaitIsTrue {
@@ -34,24 +53,43 @@ impl WaitIsTrue {
         *last = write.first.index.max(*last);
     }
 
-    /// A write of level `local` is acknowledged before its commit.
+    /// A write of level `local`, or one across partitions, is acknowledged before its commit.
     pub(in crate::check) fn wrote_early(&mut self, client: u32, token: u32) {
-        self.early.entry(client).or_default().push(token);
+        self.early.entry(client).or_default().push(Early { token, may_be_lost: false });
     }
 
-    /// WAIT has counted a replica for a client, so all such writes must be committed by now.
+    /// Replicas were counted for a client, so all such writes must be committed by now. The piece
+    /// of a transaction cannot be lost, so it only has to be on that many disks.
     pub(in crate::check) fn confirm(
         &mut self,
-        client: u32,
+        claim: Claim,
         log: &ReplyMatchesCommit,
+        cluster: &ClusterView,
         found: &mut Violations,
     ) {
-        for token in self.early.remove(&client).into_iter().flatten() {
+        let client = claim.client;
+        let is_on_disks = |(id, index, term)| {
+            serving(cluster, id).is_none_or(|partition| {
+                claim.holds(partition, index, term)
+                    || Excuse::CopyGone
+                        .count_if(partition.replicas.iter().any(|it| it.state.term > term))
+            })
+        };
+        for early in self.early.remove(&client).into_iter().flatten() {
+            let (token, is_piece) = (early.token, log.is_decided(early.token));
             match log.copies(token) {
+                // An earlier copy is in a script that was handed back.
+                Some(write) if is_piece => {
+                    self.wrote(client, Copies { first: write.done, ..write })
+                }
                 Some(write) => self.wrote(client, write),
-                None if log.is_blind() => {}
+                None if is_piece && log.uncommitted(token).any(is_on_disks) => {
+                    self.early.entry(client).or_default().push(early);
+                }
+                None if Excuse::LogNotFollowed.count_if(log.is_blind())
+                    || Excuse::LostWrite.count_if(early.may_be_lost) => {}
                 None => found.report(NAME, || {
-                    format!("WAIT counts replicas for client {client}, whose write {token} is lost")
+                    format!("replicas are counted for client {client}, but lack its write {token}")
                 }),
             }
         }
@@ -60,9 +98,11 @@ impl WaitIsTrue {
     /// Forgets the writes of a partition from an index on, because a power cut has taken them.
     pub fn forget(&mut self, partition: PartitionId, from: Index) {
         // These may have been committed there.
-        self.early.clear();
+        self.early.values_mut().flatten().for_each(|it| it.may_be_lost = true);
         for written in self.written.values_mut() {
-            written.retain(|id, index| *id != partition || *index < from);
+            written.retain(|id, index| {
+                !Excuse::LostWrite.count_if(*id == partition && *index >= from)
+            });
         }
     }
 
@@ -72,14 +112,31 @@ impl WaitIsTrue {
         self.early.remove(&client);
     }
 
+    /// Notes which voters have changed.
+    pub(in crate::check) fn follow_voters(&mut self, cluster: &ClusterView) {
+        for partition in cluster.partitions() {
+            if self.voters.get(&partition.id).is_none_or(|it| it.0 != partition.voters) {
+                self.voters.insert(partition.id, (partition.voters, partition.commit()));
+            }
+        }
+    }
+
+    /// Whether the voters of a partition are those that it had before an entry, and none leaves.
+    fn has_same_voters(&self, partition: &Partition, index: Index) -> bool {
+        let Voters { sets: [_, outgoing], epoch } = partition.voters;
+        let are_older = self.voters.get(&partition.id).is_some_and(|(_, seen)| *seen < index);
+        epoch.0 == 0 || outgoing.0 == 0 && are_older
+    }
+
     /// Checks the writes of a client with the level `all`. A voter that was added later may lag.
     pub fn all_have(&self, client: u32, cluster: &ClusterView, found: &mut Violations) {
         for (&id, &index) in self.written.get(&client).into_iter().flatten() {
-            let is_whole = |it: &&Partition| it.voters.epoch.0 == 0 && !it.forgotten.covers(index);
-            let Some(partition) = cluster.partition(id).filter(is_whole) else { continue };
-            let Some(entry) = partition.committed(index) else { continue };
+            let Some((partition, term)) = kept(cluster, id, index) else { continue };
             let lacks = |it: &&Replica| {
-                partition.voters.has(it.node) && !it.disk_damaged && !it.holds(index, entry.term)
+                partition.voters.has(it.node)
+                    && !it.holds(index, term)
+                    && !Excuse::CopyGone.count_if(it.disk_damaged)
+                    && !Excuse::ReplicasChanged.count_if(!self.has_same_voters(partition, index))
             };
             if let Some(replica) = partition.replicas.iter().find(lacks) {
                 found.report(NAME, || {
@@ -101,9 +158,11 @@ impl WaitIsTrue {
     ) -> bool {
         let Some(written) = self.written.get(&client) else { return false };
         for (&id, &index) in written {
-            let Some(partition) = cluster.partition(id) else { continue };
-            let most = others(partition, index, since);
-            if count > most {
+            if count > 0
+                && let Some((partition, term)) = kept(cluster, id, index)
+                && !(Claim { client, since, count }).holds(partition, index, term)
+            {
+                let most = others(partition, since, |it| it.holds(index, term));
                 found.report(NAME, || {
                     format!(
                         "client {client} got {count} for WAIT, but index {} of partition {} is on {most} replicas",
@@ -116,20 +175,38 @@ impl WaitIsTrue {
     }
 }
 
-/// The number of replicas with an entry on disk, apart from the leader that answered. That may be
-/// any replica that has led since `since`.
-fn others(partition: &Partition, index: Index, since: Moment) -> i64 {
+impl Claim {
+    fn holds(self, partition: &Partition, index: Index, term: Term) -> bool {
+        let Self { since, count, .. } = self;
+        // The promise of a damaged disk or a deleted replica was true when it was made.
+        let may_have_had =
+            |it: &Replica| it.holds(index, term) || it.disk_damaged || it.deleted_at >= Some(since);
+        others(partition, since, |it| it.holds(index, term)) >= count
+            || Excuse::CopyGone.count_if(others(partition, since, may_have_had) >= count)
+    }
+}
+
+/// A partition, unless a resharding has replaced it.
+fn serving(cluster: &ClusterView, id: PartitionId) -> Option<&Partition> {
+    let partition = cluster.partition(id).filter(|it| !it.replicas.is_empty());
+    Excuse::PartitionReplaced.count_if(partition.is_none());
+    partition
+}
+
+/// The partition and the term of a committed entry, unless it is excused.
+fn kept(cluster: &ClusterView, id: PartitionId, index: Index) -> Option<(&Partition, Term)> {
+    let partition = serving(cluster, id)?;
     let entry = partition.committed(index).filter(|_| !partition.forgotten.covers(index));
-    let Some(entry) = entry else { return i64::MAX };
-    // The promise of a damaged disk or a deleted replica was true when it was made.
-    let has = |replica: &&Replica| {
-        replica.disk_damaged
-            || replica.deleted_at >= Some(since)
-            || replica.holds(index, entry.term)
-    };
-    let all = partition.replicas.iter().filter(has).count() as i64;
+    Excuse::LostWrite.count_if(entry.is_none());
+    Some((partition, entry?.term))
+}
+
+/// The number of replicas that have an entry, apart from the leader that answered. That may be any
+/// replica that has led since `since`.
+fn others(partition: &Partition, since: Moment, has: impl Fn(&Replica) -> bool) -> i64 {
+    let all = partition.replicas.iter().filter(|it| has(it)).count() as i64;
     let led = |replica: &&Replica| replica.state.role == Role::Leader || replica.led_until >= since;
-    let without = |replica| all - i64::from(has(&replica));
+    let without = |replica| all - i64::from(has(replica));
     partition.replicas.iter().filter(led).map(without).max().unwrap_or(all)
 }
 

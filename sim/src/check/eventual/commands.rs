@@ -8,7 +8,7 @@ use driftless_core::{Key, Keyspace};
 use super::copies::{self, Claim, Set};
 use super::ledger::Place;
 use super::sums::Outcome;
-use super::{EventualCheckers, last_write_wins, no_false_miss};
+use super::{EventualCheckers, deadlines, last_write_wins, no_false_miss};
 use crate::check::Moment;
 use crate::check::history::Reply;
 
@@ -18,9 +18,6 @@ pub const KEPT: &str = "kept";
 pub const OPEN: &str = "open";
 /// Values that are written only once begin with this.
 pub const UNIQUE: char = '#';
-
-/// WAIT is checked against this many writes of its connection, the latest ones.
-const WAITED_FOR: usize = 4;
 
 /// The connection on which a command is sent.
 #[derive(Clone, Copy, Debug)]
@@ -50,8 +47,8 @@ struct Command {
 #[derive(Debug, Default)]
 pub(super) struct Commands {
     all: Vec<Command>,
-    /// By client: the answered writes of its connection.
-    written: BTreeMap<u32, Vec<Set>>,
+    /// By client: the answered writes of its connection, each with the highest reply to WAIT since.
+    written: BTreeMap<u32, Vec<(Set, i64)>>,
     /// The values of the answered writes that begin with [`UNIQUE`], and when each was answered.
     pub(super) answered: BTreeMap<Vec<u8>, Moment>,
     /// The answered writes of keys that begin with [`OPEN`].
@@ -99,8 +96,16 @@ impl EventualCheckers {
             |name: &str| Place::of_key(Key { keyspace: sender.keyspace, name: name.as_bytes() });
         match line.split(' ').collect::<Vec<_>>()[..] {
             _ if outcome != Outcome::Done => {}
-            ["SET", key, value, ..] => {
-                self.set(sender, Set { place: place(key), value: value.into(), sent });
+            ["SET", key, value, ref options @ ..] => {
+                let set = Set { place: place(key), value: value.into(), sent };
+                if let ["PX", ttl] = options {
+                    let ttl = ttl.parse().expect("it was accepted");
+                    for id in self.partitions_of(&set.place) {
+                        let partition = &self.partitions[&id];
+                        deadlines::check(partition, &set, ttl, &self.walls, &mut self.found);
+                    }
+                }
+                self.set(sender, set);
             }
             ["MSET", ref pairs @ ..] => {
                 for key in pairs.iter().step_by(2) {
@@ -115,6 +120,7 @@ impl EventualCheckers {
                     no_false_miss::check(&self.partitions[&id], &place, sent, &mut self.found);
                 }
             }
+            ["GET" | "PTTL", key] => self.check_read(&place(key), sent, reply),
             ["WAIT", ..] => self.waited(sender, reply),
             _ => {}
         }
@@ -131,7 +137,7 @@ impl EventualCheckers {
                 copies::check(&self.partitions[&id], &set, claim, &mut self.found);
             }
             self.commands.answered.insert(set.value.clone(), self.found.at);
-            self.commands.written.entry(sender.client).or_default().push(set);
+            self.commands.written.entry(sender.client).or_default().push((set, 0));
         }
     }
 
@@ -143,12 +149,14 @@ impl EventualCheckers {
 
     fn waited(&mut self, sender: Sender, reply: &Reply) {
         let Reply::Integer(count @ 1..) = *reply else { return };
-        let written = self.commands.written.get(&sender.client).into_iter().flatten();
-        for set in written.rev().take(WAITED_FOR) {
+        let mut written = self.commands.written.remove(&sender.client).unwrap_or_default();
+        for (set, highest) in written.iter_mut().filter(|it| it.1 < count) {
+            *highest = count;
             for id in self.partitions_of(&set.place) {
                 let claim = Claim::Others(count as usize);
                 copies::check(&self.partitions[&id], set, claim, &mut self.found);
             }
         }
+        self.commands.written.insert(sender.client, written);
     }
 }

@@ -6,7 +6,7 @@ use driftless_core::ring::Ack;
 
 use super::ledger::{Place, Written};
 use super::partition::Partition;
-use super::replica::{Replica, RowState};
+use super::replica::Replica;
 use crate::check::Moment;
 use crate::check::cluster_view::Violations;
 use crate::check::wait_is_true::NAME;
@@ -40,30 +40,8 @@ impl Set {
 
 /// Checks a claim about a write.
 pub(super) fn check(partition: &Partition, set: &Set, claim: Claim, found: &mut Violations) {
-    let holds = |written: &Written| {
-        let may_have_had = |replica: &&Replica| {
-            let deleted_at = replica.handed_over.map(|(at, _)| at);
-            replica.on_disk().knows(written.dot())
-                || replica.unsure_at.max(deleted_at) >= Some(written.at)
-                || Excuse::TurnPartlyDurable.count_if(replica.entries.has_saved(written.dot()))
-        };
-        // The target may have changed while the write waited. Levels count no filling newcomers.
-        let states = partition.replica(written.writer).states();
-        let since = states.partition_point(|state| state.since <= written.at).saturating_sub(1);
-        let counted = |row: RowState| if row.is_moving { 1 } else { row.target.0.count_ones() };
-        let targets = states[since..].iter().map(|state| counted(state.row) as usize);
-        let target = targets.filter(|nodes| *nodes > 0).min().unwrap_or(1);
-        let needed = match claim {
-            Claim::Level(Ack::Local) => 1,
-            Claim::Level(Ack::Majority) => target / 2 + 1,
-            Claim::Level(Ack::All) => target,
-            Claim::Others(count) => count + 1,
-        };
-        partition.replicas.iter().filter(may_have_had).count() >= needed
-    };
-    if let Some(first) = set.records(partition).next()
-        && !set.records(partition).any(holds)
-    {
+    let Some(first) = set.records(partition).next() else { return Excuse::RecordUnseen.count() };
+    if !set.records(partition).any(|written| holds(partition, written, claim)) {
         let disks = partition.replicas.iter().filter(|it| it.on_disk().knows(first.dot())).count();
         let claim = match claim {
             Claim::Level(level) => format!("the ack level {}", level.name()),
@@ -71,6 +49,33 @@ pub(super) fn check(partition: &Partition, set: &Set, claim: Claim, found: &mut 
         };
         found.report(NAME, || format!("{disks} disks are too few for {claim}: they have {first}"));
     }
+}
+
+/// Whether enough disks have had a record.
+fn holds(partition: &Partition, written: &Written, claim: Claim) -> bool {
+    let has = |replica: &&Replica| {
+        replica.on_disk().knows(written.dot())
+            || Excuse::TurnPartlyDurable.count_if(replica.entries.has_saved(written.dot()))
+    };
+    let (disks, mut gone): (Vec<_>, Vec<_>) = partition.replicas.iter().partition(has);
+    gone.retain(|it| it.unsure_at.max(it.handed_over.map(|(at, _)| at)) >= Some(written.at));
+    // The target may have changed while the write waited.
+    let states = partition.replica(written.writer).states();
+    let since = states.partition_point(|state| state.since <= written.at).saturating_sub(1);
+    let mut rows = states[since..].iter().map(|state| state.row);
+    let targets = rows.clone().map(|row| row.target.0.count_ones() as usize);
+    let target = targets.filter(|nodes| *nodes > 0).min().unwrap_or(1);
+    let needed = match claim {
+        Claim::Level(Ack::Local) => 1,
+        Claim::Level(Ack::Majority) => target / 2 + 1,
+        Claim::Level(Ack::All) => target,
+        Claim::Others(count) => count + 1,
+    };
+    // Levels count no filling newcomers.
+    let one_suffices = matches!(claim, Claim::Level(_)) && rows.any(|row| row.is_moving);
+    disks.len() >= needed
+        || Excuse::CopyGone.count_if(disks.len() + gone.len() >= needed)
+        || Excuse::ReplicasChanged.count_if(one_suffices && disks.len() + gone.len() > 0)
 }
 
 #[cfg(test)]

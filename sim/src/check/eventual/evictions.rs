@@ -14,6 +14,7 @@ use super::partition::Partition;
 use super::shown::Shown;
 use crate::check::cluster_view::Violations;
 use crate::check::evicts_by_policy::NAME;
+use crate::excuse::Excuse;
 
 /// A replica has evicted a key by this tombstone, in the turn that has made its last state.
 pub(super) fn check(
@@ -46,7 +47,8 @@ fn was_permanent(partition: &Partition, node: NodeId, tombstone: &Written) -> bo
         it.dot() != tombstone.dot() && after.knows(it.dot()) && !before.knows(it.dot())
     };
     if replica.unsure_at >= Some(before.since) || records().any(is_new) {
-        return records().filter(has_deadline).all(|it| before.has_removed(it.dot()));
+        let may_expire = records().filter(has_deadline).any(|it| !before.has_removed(it.dot()));
+        return !Excuse::KeyInFlux.count_if(may_expire);
     }
     let held = records().filter(|it| before.holds(it.dot())).collect();
     Shown::of_records(held, WallTime(0)).is_some_and(|shown| shown.deadline.is_none())

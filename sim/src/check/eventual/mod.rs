@@ -20,11 +20,13 @@ mod clock;
 mod commands;
 mod converged;
 mod copies;
+mod deadlines;
 mod entries;
 mod evictions;
 mod exported;
 #[cfg(test)]
 mod fixture;
+mod from_one_replica;
 mod implicit_ends;
 mod kind_change;
 mod ledger;
@@ -46,6 +48,7 @@ use driftless_core::store::Store;
 use driftless_core::{Engine, Event, Key, NodeId, Outputs, PartitionId, WallTime};
 
 use super::cluster_view::Violations;
+use super::wall_clocks::Clocks;
 use super::{Moment, Violation};
 use crate::network::MOST_NODES;
 use clock::Clock;
@@ -58,6 +61,7 @@ use sums::Sums;
 use sweeps::Sweep;
 
 pub use commands::{CommandId, KEPT, OPEN, Sender, UNIQUE};
+pub(crate) use from_one_replica::EventualBackup;
 pub(crate) use limits::SweepLimits;
 pub use shown::Shown;
 
@@ -70,6 +74,8 @@ pub struct EventualCheckers {
     partitioning: Option<Partitioning>,
     partitions: BTreeMap<PartitionId, Partition>,
     clocks: [Clock; MOST_NODES],
+    /// What those clocks have shown over time.
+    walls: Clocks,
     commands: Commands,
     sums: Sums,
     /// Those of the engine whose turn is checked next.
@@ -212,6 +218,7 @@ impl EventualCheckers {
     fn begin(&mut self, at: Moment, node: NodeId, engine: &Engine) -> bool {
         self.found.at = at;
         self.clocks[node.0 as usize - 1].shows(at, engine.wall());
+        self.walls.shows(at, node, engine.wall());
         let ring = engine.ring();
         if let Some(partitioning) = ring.eventual_partitioning()
             && ring.eventual_keyspaces() != self.keyspaces

@@ -67,6 +67,11 @@ impl LogClocks {
         self.logs.get(&partition).copied().unwrap_or_default()
     }
 
+    /// The sum of [`LogClock::slipped`] over all logs.
+    pub(crate) fn slipped(&self) -> u64 {
+        self.logs.values().map(|log| log.slipped).sum()
+    }
+
     /// New partitions take over, and keys may lose this many milliseconds by that.
     pub(crate) fn resharded(&mut self, at: Moment, millis: u64) {
         self.jumps.iter_mut().for_each(|jump| jump.1 = None);

@@ -1,5 +1,7 @@
 //! The wall clocks of all nodes over time. They bound when a key may expire.
 
+use std::ops::RangeInclusive;
+
 use driftless_core::{NodeId, WallTime};
 
 use crate::check::observe::Moment;
@@ -37,16 +39,36 @@ impl Clocks {
     /// Log time never stands still: after a clock is put back, it goes on from the latest time
     /// shown.
     pub fn latest(&self, from: Moment, to: Moment) -> WallTime {
-        let of_node = |known: &Vec<(Moment, i64)>| {
-            let before = known.iter().rposition(|(since, _)| *since <= from).unwrap_or(0);
-            known[before..].iter().map(|(_, ahead)| *ahead).max()
-        };
-        let ahead = self.ahead.iter().filter_map(of_node).max().unwrap_or(0);
-        WallTime((milliseconds(to) + ahead + TOLERANCE_MS).cast_unsigned())
+        WallTime((milliseconds(to) + self.offsets_since(from).end()).cast_unsigned())
+    }
+
+    /// By how many milliseconds any clock may have been ahead of virtual time since some moment.
+    pub(crate) fn offsets_since(&self, from: Moment) -> RangeInclusive<i64> {
+        offsets(&self.ahead, from).unwrap_or(-TOLERANCE_MS..=TOLERANCE_MS)
+    }
+
+    /// The times that the clock of a node may have shown between two moments, if it has ever run.
+    pub(crate) fn shown_by(
+        &self,
+        node: NodeId,
+        (from, to): (Moment, Moment),
+    ) -> Option<RangeInclusive<WallTime>> {
+        let ahead = offsets(std::slice::from_ref(&self.ahead[node.0 as usize - 1]), from)?;
+        let time = |at, ahead: i64| WallTime((milliseconds(at) + ahead).max(0).cast_unsigned());
+        Some(time(from, *ahead.start())..=time(to, *ahead.end()))
     }
 }
 
-fn milliseconds(at: Moment) -> i64 {
+/// The range of the offsets that some clocks have had since a moment.
+fn offsets(clocks: &[Vec<(Moment, i64)>], from: Moment) -> Option<RangeInclusive<i64>> {
+    let all = clocks.iter().flat_map(|known| {
+        let before = known.iter().rposition(|(since, _)| *since <= from).unwrap_or(0);
+        known[before..].iter().map(|(_, ahead)| *ahead)
+    });
+    Some(all.clone().min()? - TOLERANCE_MS..=all.max()? + TOLERANCE_MS)
+}
+
+pub(crate) fn milliseconds(at: Moment) -> i64 {
     (at.0 / 1_000_000).cast_signed()
 }
 

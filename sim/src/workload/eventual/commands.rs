@@ -4,7 +4,7 @@ use crate::check::Moment;
 use crate::check::eventual::{KEPT, Sender, UNIQUE};
 use crate::connections::Clients;
 use crate::options::EventualWorkload;
-use crate::workload::eventual::{Eventual, KEYSPACES, send_known};
+use crate::workload::eventual::{Eventual, EventualAnswer, KEYSPACES, send_known};
 use crate::workload::mixed::other_commands::OnAnswer;
 
 /// The first letter of the keys of each type: strings, counters, sets, hashes and sorted sets.
@@ -36,9 +36,13 @@ impl Eventual {
             12..16 if !is_flushed => {
                 (format!("SET {KEPT}{some} {}", unique_value(0, clients)), true)
             }
-            16..26 if !is_flushed => (format!("GET {KEPT}{some}"), false),
+            22..26 if !is_flushed => {
+                let read = ["PTTL t", "GET t", "PTTL h", "PTTL c"][other as usize % 4];
+                (format!("{read}{}", some % workload.keys), false)
+            }
+            16..22 if !is_flushed => (format!("GET {KEPT}{some}"), false),
             26..31 => (format!("WAIT {} {}", chance.between(1, 2), chance.between(1, 100)), false),
-            31..34 => return send_eventual_transaction(client, workload, clients),
+            31..34 => return send_eventual_transaction(client, sender, workload, clients),
             34..36 => (format!("MSET t{some} {other} c{other} {some}"), true),
             36..38 => (format!("DEL t{some} h{other}"), true),
             38..40 => (format!("{} h{some}", ["HGETALL", "EXISTS"][other as usize % 2]), false),
@@ -52,14 +56,20 @@ impl Eventual {
     }
 }
 
-/// A few writes between MULTI and EXEC. Their keys may be in several partitions.
-fn send_eventual_transaction(client: usize, workload: EventualWorkload, clients: &mut Clients<'_>) {
-    let writes = [(); 3].map(|()| eventual_write(workload, clients));
-    let lines = writes.iter().map(String::as_str);
-    for line in ["MULTI"].into_iter().chain(lines).chain(["EXEC"]) {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        clients.send_untagged(client, &words);
-    }
+/// A few writes and a read between MULTI and EXEC. Their keys may be in several partitions.
+fn send_eventual_transaction(
+    client: usize,
+    sender: Sender,
+    workload: EventualWorkload,
+    clients: &mut Clients<'_>,
+) {
+    let [first, second, third] = [(); 3].map(|()| eventual_write(workload, clients));
+    clients.send_untagged(client, &[b"MULTI"]);
+    let ids = [first, second, third, "PTTL t0".into()].map(|line| {
+        clients.send_untagged(client, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        clients.findings.eventual.sent(Moment(clients.machines.now), sender, line)
+    });
+    clients.send_unrecorded(client, &[b"EXEC"], EventualAnswer::Executed(ids));
 }
 
 /// A write of one key.

@@ -2,8 +2,8 @@
 
 pub(crate) mod commands;
 
-use driftless_core::Keyspace;
 use driftless_core::ring::Ack;
+use driftless_core::{Key, Keyspace};
 
 use crate::check::error_fits::PROTOCOL;
 use crate::check::eventual::{CommandId, OPEN, Sender};
@@ -38,6 +38,8 @@ pub(crate) enum EventualAnswer {
     Prepared,
     /// The checkers of eventual keyspaces know the command.
     Known { id: CommandId, writes: bool },
+    /// They know the commands of this transaction.
+    Executed([CommandId; 4]),
 }
 
 /// What a client does in eventual keyspaces.
@@ -144,6 +146,12 @@ impl Workload for Eventual {
                 self.eventual_client(client).is_spoiled |= answer.starts_with(b"-");
             }
             EventualAnswer::Known { id, .. } => self.eventual_answered(client, id, answer, clients),
+            EventualAnswer::Executed(ids) => {
+                let Ok((Answer::Many(replies), ..)) = reply::take(answer) else { return };
+                for (id, reply) in ids.into_iter().zip(&replies) {
+                    self.judge(client, id, reply, clients);
+                }
+            }
         }
     }
 }
@@ -220,8 +228,18 @@ impl Eventual {
         }
         if let Ok((Answer::One(reply), ..)) = reply::take(answer) {
             self.eventual_client(client).is_served = reply == Reply::Ok;
-            clients.findings.eventual.answered(Moment(clients.machines.now), id, &reply);
+            self.judge(client, id, &reply, clients);
         }
+    }
+
+    /// Shows the checkers the reply to one command, which may be part of a transaction.
+    fn judge(&mut self, client: usize, id: CommandId, reply: &Reply, clients: &mut Clients<'_>) {
+        let mut words = clients.findings.eventual.line(id).split(' ');
+        if let (Some("SET"), Some(name), Reply::Ok) = (words.next(), words.next(), reply) {
+            let (keyspace, name) = (self.eventual_client(client).keyspace, name.to_owned());
+            clients.check_growth(client, Key { keyspace, name: name.as_bytes() }, false);
+        }
+        clients.findings.eventual.answered(Moment(clients.machines.now), id, reply);
     }
 
     /// The write that is the only command of a client to wait for its answer.

@@ -93,7 +93,7 @@ impl Mixed {
 }
 
 /// Sends WAIT or WAITAOF. The timeout is shorter than the client's patience.
-fn send_wait(client: usize, clients: &mut Clients<'_>) {
+pub(crate) fn send_wait(client: usize, clients: &mut Clients<'_>) {
     let chance = &mut clients.machines.chances.extras;
     let replicas = chance.up_to(clients.options.factor as u64).to_string();
     let longest = [5, 50, 500][chance.up_to(2) as usize];
@@ -111,7 +111,7 @@ pub(super) fn check_wait(client: usize, since: Time, answer: &[u8], clients: &mu
     let count = match decode(answer) {
         Ok(Some((Value::Integer(count), _))) => count,
         Ok(Some((Value::Array(mut parts), _))) => match (parts.next(), parts.next()) {
-            (Some(Value::Integer(1)), Some(Value::Integer(count))) => count,
+            (Some(Value::Integer(_)), Some(Value::Integer(count))) => count,
             _ => return,
         },
         _ => return,

@@ -7,6 +7,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::command::connection::Connection;
 use crate::command::{self, Ceiling, Growth, Scope, Spec};
+use crate::config::Flaw;
 use crate::context::{Context, writes};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::engine::partitions::Partitions;
@@ -146,6 +147,7 @@ fn holders(
         }
     };
     match connection.transaction.as_ref().filter(|transaction| transaction.open) {
+        Some(_) if Flaw::FullNodeTakesTransactions.active(context.flaw) => {}
         Some(transaction) if spec.scope == Scope::Exec => transaction.collected.each(&mut add),
         Some(transaction) => add(spec, transaction.keyspace, args),
         None => add(spec, connection.keyspace, args),

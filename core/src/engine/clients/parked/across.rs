@@ -155,6 +155,9 @@ impl Submitter {
             let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
             for id in written {
                 client.written.add(id);
+                if Flaw::WaitMissesParticipants.active(context.flaw) {
+                    break;
+                }
             }
         }
         let goes_on = asked.spec.id == FLUSHALL && context.ring.eventual_partitioning().is_some();

@@ -1,0 +1,62 @@
+//! Compares replies with the sizes of nodes, for [`FullRefuses`](crate::check::full_refuses).
+
+use driftless_core::ring::Ring;
+use driftless_core::{Key, NodeId};
+
+use crate::check::full_refuses::{NAME, needs_no_room};
+use crate::connections::Clients;
+use crate::connections::harm::REPORT_AGE;
+use crate::excuse::Excuse;
+use crate::machines::tracing::id_of;
+use crate::queue::Time;
+
+impl Clients<'_> {
+    /// The next reply to a client acknowledges a write that may grow a key.
+    pub(crate) fn check_growth(&mut self, client: usize, key: Key<'_>, is_script: bool) {
+        let (state, sizes) = (&self.connections[client], &self.connections.harm.sizes);
+        let pending = state.pending.front().expect("it gets a reply");
+        let since = pending.since.saturating_sub(REPORT_AGE);
+        let rings = || self.machines.rings.since(pending.epoch);
+        let is_member =
+            || rings().all(|ring| ring.rows().any(|it| it.1.target.contains(&id_of(state.node))));
+        let forbids = |&full: &usize| {
+            let is_heard =
+                || full == state.node || is_member() && self.hears(state.node, full, since);
+            self.machines.nodes[full].runs()
+                && sizes.stays_full(full, since)
+                && rings().all(|ring| has_replica(ring, id_of(full), key))
+                && !Excuse::FullUnheard.count_if(!is_heard())
+                && !Excuse::ScriptAmidEviction.count_if(is_script && sizes.may_evict(full, since))
+        };
+        if let Some(full) = (0..self.machines.nodes.len()).find(forbids) {
+            let (name, full) = (key.name.escape_ascii(), full + 1);
+            let what = format!("a write of `{name}` is accepted, although node {full} is full");
+            self.report_violation(NAME, what);
+        }
+    }
+
+    /// Checks the next reply to a client, if it is `OOM`.
+    pub(crate) fn check_oom(&mut self, client: usize, reply: &[u8]) {
+        if reply.starts_with(b"-OOM")
+            && let Some(spec) = self.connections[client].pending.front().and_then(|it| it.sent.spec)
+            && needs_no_room(spec)
+        {
+            self.report_violation(NAME, format!("`{}` gets OOM, but grows no key", spec.name));
+        }
+    }
+
+    /// Whether a node has got all reports of another one since some time.
+    fn hears(&self, node: usize, other: usize, since: Time) -> bool {
+        let connected = since.saturating_sub(REPORT_AGE);
+        let has_run = |it| self.connections.harm.sizes.runs_since(it, connected);
+        self.options.nodes <= self.options.limits.mesh_nodes
+            && !self.machines.releases.were_mixed()
+            && self.machines.network.is_prompt(node, other, connected)
+            && has_run(node)
+            && has_run(other)
+    }
+}
+
+fn has_replica(ring: &Ring, node: NodeId, key: Key<'_>) -> bool {
+    ring.row(ring.partitioning_for(key.keyspace).home_of(key)).nodes().any(|it| it == node)
+}

@@ -1,0 +1,12 @@
+//! Draws whether a seed has a client that sets timers.
+
+use driftless_core::rng::Chance;
+
+use crate::options::Options;
+
+/// All seeds with full nodes get one, and a third of the others, unless some client flushes.
+pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
+    let is_wanted = options.pressure.is_some() || chance.chance(1, 3);
+    let timers = is_wanted && !super::clears_all(&options.workload);
+    options.workload.change_transaction_mix(|mix| mix.timers = timers);
+}
