@@ -4,7 +4,8 @@
 //! Redis's documentation of WAIT: the command returns the number of replicas that acknowledged the
 //! writes of the connection. Ongaro's thesis, section 3.8, says what an acknowledgement means.
 //!
-//! Finds: `WaitCountsConnected`, `AllIsMajority`, `LostLocalWriteCounted`, `WaitMissesParticipants`.
+//! Finds: `WaitCountsConnected`, `AllIsMajority`, `LostLocalWriteCounted`,
+//! `WaitMissesParticipants`.
 
 use std::collections::BTreeMap;
 
