@@ -7,6 +7,7 @@ pub(crate) mod client;
 pub(crate) mod commands;
 pub(crate) mod exchange;
 mod features;
+mod full_refuses;
 mod harm;
 mod idle;
 mod model;
@@ -17,6 +18,7 @@ mod route;
 mod scripted;
 mod situations;
 mod unchecked;
+mod unix_time;
 
 use std::collections::{BTreeSet, VecDeque};
 
