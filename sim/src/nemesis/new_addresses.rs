@@ -5,7 +5,7 @@ use driftless_core::rng::{Chance, Seed};
 use crate::draw::stream;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, NodeFault};
-use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::steps::FaultStep;
 
 impl Draw<'_> {
     /// In a quarter of the seeds, each node loses its address up to three times. Other faults bring
