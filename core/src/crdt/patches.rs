@@ -2,7 +2,7 @@
 //! key in one batch share one record.
 //!
 //! **Invariant: the view is ahead of the records only in the listed keys, and they get their
-//! records before anything else changes them, and before the batch closes.**
+//! records before anything else changes them, the view is lent, or the batch closes.**
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -62,10 +62,19 @@ impl Crdt {
         }
         let key = Key { keyspace: write.keyspace, name: write.args.at(1) };
         let bytes = self.view().get(key).map_or(0, |value| value.content.bytes());
-        if bytes > SHORT_MOST {
+        // Over an expired collection, the record may begin a purge, for which commands must wait.
+        if bytes > SHORT_MOST && self.state.shelf.head(key).elements.tally.records == 0 {
             self.notes.drain(usize::MAX, |note| note == Note::Key(key));
             assert!(self.notes.is_empty(), "a patch touches only its string");
             self.patched.note(key, bytes);
+        }
+    }
+
+    /// Comes before each read. A new record changes the view, so none may be due while it is lent.
+    #[inline]
+    pub(crate) fn prepare_read(&mut self, read: &Queued<'_>) {
+        if !self.patched.is_empty() && read.borrows() {
+            self.record_patches();
         }
     }
 

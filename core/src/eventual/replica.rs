@@ -184,6 +184,7 @@ impl EventualReplica {
         let request = sort.as_ref().unwrap_or(request);
         if !writes(request.spec) {
             self.eviction.note(request, &self.crdt, context);
+            self.crdt.prepare_read(&request.command());
             let long = reads::read(self.id, self.crdt.view(), request, context)?;
             if long.borrows() {
                 self.loan = Loan::Since(context.now.mono);
