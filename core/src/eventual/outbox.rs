@@ -493,6 +493,8 @@ impl Outbox {
             self.held_until = self.late_at;
         }
         (self.attempt, self.sent, self.flying) = (None, 0, 0);
+        // Reads keep their ids for now, because their late answers still count.
+        self.turns_at = until;
         self.paced.clear();
         self.remove_done();
     }

@@ -37,6 +37,9 @@ use crate::ring::Ack;
 use crate::time::{Instant, Span};
 use crate::wal::Durable;
 
+/// A batch of this size takes no more forwarded commands, so that heartbeats stay on time.
+const FORWARDED_BATCH_BYTES: usize = 8 << 20;
+
 /// One replica.
 #[derive(Debug)]
 pub(crate) struct EventualReplica {
@@ -136,7 +139,7 @@ impl EventualReplica {
     /// Whether this turn may also run a command of another node. Even a short one can fill a batch.
     pub(super) fn takes_forwarded(&self, config: &EngineConfig) -> bool {
         let most = self.most_unsynced(config).max(config.limits.forwarded_bytes);
-        self.has_room(config) && self.crdt.open_bytes() < most
+        self.has_room(config) && self.crdt.open_bytes() < most.min(FORWARDED_BATCH_BYTES)
     }
 
     fn most_unsynced(&self, config: &EngineConfig) -> usize {
