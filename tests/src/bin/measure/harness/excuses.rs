@@ -12,6 +12,7 @@ pub(super) enum Excuse {
     FurtherCopies,
     OlderRelease,
     WatchAcrossCutover,
+    AmbiguousTime,
 }
 
 impl Excuse {
@@ -40,6 +41,10 @@ impl Excuse {
             Self::WatchAcrossCutover => {
                 "EXEC returned nil for a WATCH that was open at the cutover of a resharding. A \
                  version is a place in one log, so the new partition cannot compare it."
+            }
+            Self::AmbiguousTime => {
+                "A restore warned of writes that it left out, because a leader's clock had stepped \
+                 back across its time. The log does not show whether that clock was right."
             }
             Self::OlderRelease => {
                 "In a rolling upgrade, a node of the older release refused a command, ended a pop \

@@ -211,6 +211,7 @@ impl Nodes {
 
     /// Puts one clock back, and then all clocks forward.
     pub(super) fn step_clocks(&mut self, first: usize, step_s: i64) -> Result<(), Failure> {
+        self.round.has_stepped_back.store(true, Ordering::SeqCst);
         clocks::set(self, &[first], self.clock_offset_s - step_s)?;
         self.clock_offset_s += step_s;
         clocks::set(self, &self.running(), self.clock_offset_s)
@@ -273,6 +274,7 @@ impl Nodes {
 
     pub(super) fn begin_round(&mut self) -> Arc<Round> {
         self.round = Arc::default();
+        self.round.has_stepped_back.store(self.clock_offset_s != 0, Ordering::SeqCst);
         self.round.clone()
     }
 

@@ -69,6 +69,8 @@ pub(super) struct Round {
     pub(super) reshardings: AtomicU64,
     /// Whether a node of the older release was stopped.
     pub(super) stops_older: AtomicBool,
+    /// Whether a clock has stepped back, in this round or an earlier one.
+    pub(super) has_stepped_back: AtomicBool,
     /// Whether there are more nodes than a partition has replicas.
     pub(super) is_sharded: AtomicBool,
     /// The backups that were saved.

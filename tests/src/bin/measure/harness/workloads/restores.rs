@@ -19,6 +19,9 @@ use crate::table::pause;
 const KEYS: usize = 64;
 /// The times in a log may be this far off after a failover.
 const UNCERTAIN: Duration = Duration::from_secs(1);
+/// The last line of a restore whose only doubt is about clocks. Its keys are checked all the same.
+const AMBIGUOUS: &str = "may be incomplete: the last writes before that time are left out, \
+                         because clocks differed\n";
 
 #[derive(Default)]
 pub(super) struct Restores {
@@ -57,6 +60,7 @@ impl Restores {
         let program = format!("/proc/{}/exe", info.get::<u32>("process_id").unwrap_or_default());
         let time = calendar::show(self.time.expect("the round was prepared"));
         let (port, round) = (client.address().port().to_string(), client.round());
+        let mut is_ambiguous = false;
         let is_done = client.call("restore", |_| {
             let mut command = Command::new(program);
             command.args([
@@ -75,14 +79,18 @@ impl Restores {
             }
             let said = [output.stdout, output.stderr].concat();
             let said = String::from_utf8_lossy(&said).into_owned();
+            is_ambiguous =
+                round.has_stepped_back.load(Ordering::SeqCst) && said.ends_with(AMBIGUOUS);
             // A full cache evicts all the time, which `restore` reports after its last write.
-            if said.contains("keys were evicted during the restore") {
+            if is_ambiguous || said.contains("keys were evicted during the restore") {
                 return Ok(true);
             }
             Err(RedisError::from((ErrorKind::Client, "it has failed", said)))
         })?;
         if !is_done {
             client.excuse(Excuse::OlderRelease);
+        } else if is_ambiguous {
+            client.excuse(Excuse::AmbiguousTime);
         }
         Ok(is_done)
     }
