@@ -54,7 +54,7 @@ impl Draw<'_> {
     }
 
     /// A refusal drops the messages in flight, and lets the others campaign at once.
-    fn depose(&mut self, leader: usize, partition: PartitionId) {
+    pub(super) fn depose(&mut self, leader: usize, partition: PartitionId) {
         self.cut_off_old_leader(leader, partition, LinkFault::Cut);
         for other in (0..self.target.machines().nodes.len()).filter(|it| *it != leader) {
             self.emit(Action::Refuse(other, leader));

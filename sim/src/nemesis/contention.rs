@@ -26,10 +26,15 @@ impl Draw<'_> {
     pub(super) fn contended_key(&mut self, partition: PartitionId) -> u8 {
         let most = self.target.options().workload.keys - 1;
         let first = self.target.chances().lease_ends.up_to(most) as u8;
-        let of_partition = |key: &u8| {
-            self.target.machines().partitioning().partition_of(format!("s{key}").as_bytes())
-                == partition
-        };
-        (first..=u8::MAX).find(of_partition).unwrap_or(first)
+        (first..=u8::MAX).find(|key| self.partition_of_key(*key) == partition).unwrap_or(first)
+    }
+
+    /// A key of a partition, far from the contended ones.
+    pub(super) fn spare_key(&self, partition: PartitionId) -> u8 {
+        (0..=u8::MAX).rfind(|key| self.partition_of_key(*key) == partition).unwrap_or(u8::MAX)
+    }
+
+    fn partition_of_key(&self, key: u8) -> PartitionId {
+        self.target.machines().partitioning().partition_of(format!("s{key}").as_bytes())
     }
 }

@@ -34,8 +34,26 @@ impl Draw<'_> {
                 self.target.nemesis().next_leader_retires = true;
                 self.replace_forgotten(leader, key);
             }
+            2 => self.depose_during_read(leader, partition),
             _ => self.replace_forgotten(leader, key),
         }
+    }
+
+    /// Replaces a leader at which a read waits for a write. Followers with stalled disks confirm
+    /// the round of that read, but neither commit the write nor renew the lease.
+    fn depose_during_read(&mut self, leader: usize, partition: PartitionId) {
+        let nodes = self.target.machines().nodes.len();
+        let stall = self.target.options().timing.election_timeout.0 / 2;
+        let key = self.spare_key(partition);
+        // Clients get their replies first, so that they are free to visit.
+        let begin = stall / 4;
+        self.emit(Action::Quiet(begin + stall));
+        for node in (0..nodes).filter(|&node| node != leader) {
+            self.hit_later(begin, node, NodeFault::StallDisk(stall + MS));
+        }
+        self.hit_later(begin + MS, leader, NodeFault::Contend { key, writes: true });
+        self.hit_later(begin + stall * 3 / 4, leader, NodeFault::Contend { key, writes: false });
+        self.later(begin + stall, FaultStep::Depose { leader, partition });
     }
 
     /// Restarts all other nodes right after the leader's last entry. They remember no leader and

@@ -34,6 +34,8 @@ pub(crate) enum FaultStep {
     ForgetVote { partition: PartitionId, candidate: usize },
     /// A node loses power, and its disk is replaced by an empty one.
     ReplaceDisk { node: usize },
+    /// The others take a leader for crashed, while clients go on reading there.
+    Depose { leader: usize, partition: PartitionId },
     /// A node shuts down gracefully.
     Retire { node: usize },
     /// A minority of the nodes loses power for ever.
@@ -93,6 +95,7 @@ impl Draw<'_> {
                 }
             }
             FaultStep::Retire { node } => self.retire_new_leader(node),
+            FaultStep::Depose { leader, partition } => self.depose(leader, partition),
             FaultStep::HideLeader => self.hide_leader(),
             FaultStep::ForgetVote { partition, candidate } => {
                 self.forget_vote(partition, candidate);
