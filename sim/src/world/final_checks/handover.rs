@@ -3,6 +3,7 @@
 use driftless_core::ring::Level;
 use driftless_core::{PartitionId, Term};
 
+use crate::check::liveness;
 use crate::check::waiter_first::{self, FROM_AFAR, HANDOVERS, Handover, QUEUE, WaiterFirst};
 use crate::coverage::Situation;
 use crate::excuse::Excuse;
@@ -14,11 +15,13 @@ use crate::world::World;
 /// The leader waits this long for a woken client. Slower handovers prove nothing.
 const PATIENCE: Time = 100 * MS;
 
-/// Plays one handover at random nodes of the settled cluster. Links keep their order meanwhile:
+/// Plays handovers at random nodes of the settled cluster. Links keep their order meanwhile:
 /// a message that is overtaken counts as lost, and the promise ends with a lost message.
 pub(super) fn check_handover(world: &mut World) {
     let reordering = std::mem::take(&mut world.machines.network.settings.reordering);
     play_handover(world);
+    wait_behind_push(world, "RPUSH {h}7 x", "BLPOP {h}7 0");
+    wait_behind_push(world, "ZADD {h}8 1 x", "BZPOPMIN {h}8 0");
     world.machines.network.settings.reordering = reordering;
 }
 
@@ -54,6 +57,33 @@ fn play_handover(world: &mut World) {
         }
     }
     for (client, _) in clients {
+        clients!(world).disconnect_client(client);
+    }
+}
+
+/// A client begins to wait while its element is on the way. No later write or timeout wakes it.
+fn wait_behind_push(world: &mut World, push: &str, pop: &str) {
+    let partition = world.machines.partitioning().partition_of(b"{h}");
+    let Some((term, _)) = waiting_at_leader(world, partition) else { return };
+    if world.violation().is_some() {
+        return;
+    }
+    world.workloads.queues.waiter_first = WaiterFirst::default();
+    let commands = [(push, "1")];
+    let pusher = start_with(world, &commands);
+    let waiter = start_with(world, &[(pop, "")]);
+    let has_pushed = world.run_while(world.machines.now + PATIENCE, |world| !world.waits(pusher))
+        && world.connection(pusher).is_some()
+        && world.workloads.queues.waiter_first.check(pusher, &commands).is_ok();
+    let is_served = world.run_while(world.machines.now + 2 * SECOND, |world| !world.waits(waiter));
+    if !is_served
+        && world.violation().is_none()
+        && !Excuse::HandoverDisturbed.count_if(!has_pushed || !has_term(world, partition, term))
+    {
+        let what = format!("`{pop}` still waits for the element of `{push}`");
+        world.report_violation(liveness::LIVENESS, what);
+    }
+    for client in [pusher, waiter] {
         clients!(world).disconnect_client(client);
     }
 }
