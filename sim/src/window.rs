@@ -49,6 +49,8 @@ pub(crate) enum Blow {
     PowerCut,
     Pause,
     StallDisk,
+    /// Its wall clock is put forward, as far as the seed allows.
+    StepClock,
     /// It is cut off, with at most one companion.
     Isolate,
     /// Its messages are held until after an election.
@@ -168,11 +170,24 @@ pub(crate) const WINDOWS: &[Window] = windows! {
     StandIn, 1 in 1, event!(StandsIn), [BreakMove: PowerCut | Hold];
     Handover, 1 in 1, Sign::Engine(|it, _| it.eventual_views().any(|it| it.leaving)), [];
     HandedOver, 1 in 1, event!(HandedOver), [BreakMove: PowerCut | Hold];
+
+    // TTLs. Without any, the time of a log follows the wall clock.
+    FirstTtl, 1 in 1, Sign::Leader(awaits_first_ttl), [ClockForward: StepClock];
 };
 
 /// Whether a working leader has proposed another length of its lease.
 fn changes_lease(leader: &ReplicaView<'_>) -> bool {
     leader.has_caught_up() && leader.config.lease != leader.config_at(leader.commit).lease
+}
+
+/// Whether no key has a TTL, and the last entry has a write with `PX` that is not applied yet.
+fn awaits_first_ttl(leader: &ReplicaView<'_>) -> bool {
+    const PX: &[u8] = b"\x02PX";
+    leader.applied < leader.last
+        && leader.store().next_deadline().is_none()
+        && leader
+            .entry(leader.last)
+            .is_some_and(|(_, bytes)| bytes.windows(PX.len()).any(|it| it == PX))
 }
 
 fn is_unfounded(ring: &Ring) -> bool {

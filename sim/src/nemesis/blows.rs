@@ -29,12 +29,14 @@ impl Draw<'_> {
         let (nodes, other) = (context.machines.nodes.len(), context.machines.any_node());
         let coordinator = context.machines.leader(PartitionId::RING).unwrap_or(other);
         let timeout = context.options.timing.election_timeout.0;
+        let step = context.options.clocks.step_ms.cast_signed();
         let (links, fault, timeouts) = match blow {
             Blow::Crash => return self.hit(node, NodeFault::Crash(span)),
             Blow::Restart => return self.hit(node, NodeFault::Crash(MS)),
             Blow::PowerCut => return self.hit(node, NodeFault::PowerCut(span)),
             Blow::Pause => return self.hit(node, NodeFault::Pause(span)),
             Blow::StallDisk => return self.hit(node, NodeFault::StallDisk(span)),
+            Blow::StepClock => return self.hit(node, NodeFault::SetClock(step)),
             Blow::CrashCoordinator => return self.hit(coordinator, NodeFault::Crash(span)),
             Blow::Isolate => return self.isolate(node, span),
             Blow::IsolatePeer => return self.isolate(peer, span),
