@@ -3,6 +3,7 @@
 //!
 //! * It evicts only for a node above 80% of its limit, and at most one key beyond that excess.
 //!   [`Sizes`](super::sizes::Sizes) tells the excess.
+//! * It evicts no key that it has locked for a transaction.
 //! * Under `volatile-ttl`, it keeps no key with an earlier deadline than a victim.
 //! * Under LRU and LFU, it keeps no *cold* key, which was written once and never read, instead of a
 //!   *hot* one, which was read twice since then.
@@ -51,6 +52,8 @@ struct Leader {
     applied: Option<Index>,
     /// The locks in the entries that it has yet to apply.
     locks: BTreeMap<Index, Vec<LockSet>>,
+    /// The locks that it has logged and not ended, with their entry.
+    open_locks: Option<(Index, LockSet)>,
     /// The entry of the last eviction that it had chosen before this turn.
     chosen: Index,
     /// The parts of a large batch, so far.
@@ -118,6 +121,7 @@ impl Leader {
         for index in self.last.0 + 1..=view.last.0 {
             let Some((_, entry)) = view.entry(Index(index)) else {
                 self.cold.values_mut().for_each(|it| *it = None);
+                self.open_locks = None;
                 continue;
             };
             let (part, is_last) = part_of_batch(entry).unwrap_or((batch::body_of(entry), true));
@@ -128,6 +132,7 @@ impl Leader {
             {
                 self.cold.entry(name.to_vec()).and_modify(|it| *it = None).or_insert(now);
             }
+            self.check_locks(Index(index), &body, view)?;
             _ = batch::each(&body, |_, operation, _| {
                 victims.extend(batch::evicted(operation).into_iter().flatten().map(|it| it.0));
                 if let Some(keys) = LockSet::of_operation(operation) {
@@ -157,6 +162,34 @@ impl Leader {
         self.chosen = cause.map_or(Index(0), |it| it.0);
         self.clock = now.filter(|_| view.serves && view.lease_age().is_some());
         Ok(())
+    }
+
+    /// Follows the locks through a new batch, which must evict none of their keys.
+    fn check_locks(
+        &mut self,
+        index: Index,
+        body: &[u8],
+        view: &ReplicaView<'_>,
+    ) -> Result<(), String> {
+        // A seal before the locks makes them void.
+        let mut open =
+            self.open_locks.take().filter(|(at, _)| *at > view.applied || view.store().has_locks());
+        let mut verdict = Ok(());
+        let decoded = batch::each(body, |_, operation, _| {
+            if let Some(keys) = LockSet::of_operation(operation) {
+                open = Some((index, keys));
+            } else if LockSet::is_ended_by(operation) {
+                open = None;
+            } else if let Some((_, keys)) = &open
+                && let Some(victims) = batch::evicted(operation)
+                && let Some(((_, name), _)) =
+                    victims.iter().find(|(place, _)| keys.covers(&place.1))
+            {
+                verdict = Err(format!("evicts `{}`, which is locked", name.escape_ascii()));
+            }
+        });
+        self.open_locks = open.filter(|_| decoded.is_ok());
+        verdict
     }
 
     fn check_choice(

@@ -23,6 +23,12 @@ impl LockSet {
         operation.strip_prefix(&[LOCK])?.get(size_of::<BatchId>()..).map(Self::decode)
     }
 
+    /// Whether an operation of a log ends the locks.
+    pub(crate) fn is_ended_by(operation: &[u8]) -> bool {
+        const FINISH: u8 = 37;
+        operation.starts_with(&[FINISH])
+    }
+
     /// The locks that a replica has applied.
     pub(crate) fn of_store(store: &Store) -> Option<Self> {
         let value = store.get(Self::KEY)?.text().ok()?.whole()?;
