@@ -290,6 +290,9 @@ impl Checkers {
                 }
             }
         }
+        if !self.has_lost_rings {
+            self.owners.check_reports(out, &mut self.found);
+        }
         if let Some((place, digest)) = engine.users_known() {
             self.users.goes_by(node, id, place, digest, &mut self.found);
         }

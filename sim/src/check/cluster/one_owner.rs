@@ -1,6 +1,8 @@
 //! **`OneOwner`**: the keys of a sealed partition do not change. When new partitions take over, all
 //! old ones are sealed, and the new ones have the same keys. `TtlKept` judges their times.
 //!
+//! A sealed partition reports as ready only when the new ones have applied its last imports.
+//!
 //! Keys with a deadline may end on either side meanwhile, so they are compared only if both sides
 //! have them.
 //!
@@ -9,9 +11,11 @@
 
 use std::collections::BTreeMap;
 
+use driftless_core::engine::{frames, kind_of_frame};
 use driftless_core::placement::Partitioning;
+use driftless_core::ring::{Change, Participant};
 use driftless_core::store::{Content, Field, Kind, Value};
-use driftless_core::{Epoch, Index, Keyspace, PartitionId, ReplicaView, Term, WallTime};
+use driftless_core::{Epoch, Index, Keyspace, Outputs, PartitionId, ReplicaView, Term, WallTime};
 
 use crate::check::as_modelled::item_of;
 use crate::check::cluster_view::Violations;
@@ -34,6 +38,8 @@ pub struct OneOwner {
     /// The epoch of that seal, while the ring has decided nothing after it.
     seal: Option<Seal>,
     states: BTreeMap<PartitionId, State>,
+    /// By old and new partition: whether any replica has applied the last import.
+    imported: BTreeMap<(PartitionId, PartitionId), bool>,
 }
 
 #[derive(Debug)]
@@ -48,6 +54,7 @@ impl OneOwner {
     pub fn seals(&mut self, seal: Option<Seal>) {
         if std::mem::replace(&mut self.seal, seal) != seal {
             self.states.clear();
+            self.imported.clear();
         }
     }
 
@@ -62,6 +69,13 @@ impl OneOwner {
     #[cold]
     fn compare(&mut self, (epoch, to): Seal, view: &ReplicaView<'_>, found: &mut Violations) {
         let (id, is_new) = (view.partition, to.has(view.partition));
+        if is_new {
+            view.store().scan(Keyspace::IMPORTS, 0, usize::MAX, &mut |name, value| {
+                if let Some((source, complete)) = progress_in(name, value) {
+                    *self.imported.entry((source, id)).or_default() |= complete >= epoch;
+                }
+            });
+        }
         // After lost writes, a shorter log may be the later one.
         let last = view.entry(view.applied).filter(|_| found.may_lose_writes());
         let applied = (last.map_or(Term(0), |(term, _)| term), view.applied);
@@ -88,6 +102,21 @@ impl OneOwner {
         }
     }
 
+    /// Checks the reports that an engine sends to partition 0.
+    pub(crate) fn check_reports(&self, out: &Outputs, found: &mut Violations) {
+        let Some((epoch, _)) = self.seal else { return };
+        let sent = out.sends.filled().flat_map(|(_, bytes)| frames(bytes));
+        for report in sent.filter_map(reports_in).flatten() {
+            if let Change::Ready(since, Participant::Source(source)) = report
+                && since == epoch
+                && self.imported.iter().any(|((from, _), is_done)| *from == source && !*is_done)
+            {
+                let id = source.0;
+                found.report(NAME, || format!("partition {id} is ready before its last imports"));
+            }
+        }
+    }
+
     /// The ring replaces some partitions by others.
     pub fn switches(&self, from: &Partitioning, to: &Partitioning, found: &mut Violations) {
         let mut all = from.each_partition().chain(to.each_partition());
@@ -103,6 +132,25 @@ impl OneOwner {
             found.report(NAME, || format!("{key} in the new partitions"));
         }
     }
+}
+
+/// The reports in a frame, if it is one for partition 0.
+fn reports_in(frame: &[u8]) -> Option<Vec<Change>> {
+    /// The length, checksum and kind of the frame, and the length of its reports.
+    const HEADER: usize = 4 + 8 + 1 + 4;
+    if kind_of_frame(frame) != "RingChanges" {
+        return None;
+    }
+    Change::decode(&frame[HEADER..]).ok()
+}
+
+/// The source that a hidden key stands for, and the last seal under which its imports have ended.
+fn progress_in(name: &[u8], value: Value<'_>) -> Option<(PartitionId, Epoch)> {
+    /// The term and number of the attempt, and the number of the next import.
+    const BEFORE: usize = 3 * size_of::<u64>();
+    let source = PartitionId(u32::from_le_bytes(name.try_into().ok()?));
+    let bytes = value.text().ok()?.whole()?.get(BEFORE..)?;
+    Some((source, Epoch(u64::from_le_bytes(*bytes.first_chunk()?))))
 }
 
 /// A key that differs between two replicas, except those whose names begin with `but`.
