@@ -35,6 +35,9 @@ impl Queue {
 
     /// Prepares the commands for another attempt. Returns those that cannot be sent again, each
     /// with its error. `None` if a command at risk is unanswered, and its reply `may_come`.
+    ///
+    /// An overdue message is not awaited at the cost of new commands: they would run out of
+    /// patience behind it, although they have a leader.
     pub(crate) fn unrepeatable(
         &mut self,
         Resend { attempt, is_same, checks_reads }: Resend,
@@ -46,6 +49,8 @@ impl Queue {
         }
         let (mut buffer, mut answered) = (ArgsBuffer::default(), LatestReads::default());
         let (mut next_writes, mut is_awaited) = (BTreeMap::new(), false);
+        let mut unsent = self.items.range((self.reached - self.first) as usize..).rev();
+        let awaited_from = if unsent.any(|item| !item.done) { self.overdue } else { self.first };
         for id in (self.next..self.reached).rev() {
             let item = &mut self.items[(id - self.first) as usize];
             let Some(client) = item.origin.client() else { continue };
@@ -68,7 +73,7 @@ impl Queue {
                     error = (!is_same).then_some(PASSED);
                 }
             }
-            is_awaited |= error.is_some() && item.attempt != 0;
+            is_awaited |= error.is_some() && item.attempt != 0 && id >= awaited_from;
             refused.extend(error.map(|error| (id, item.proto, error)));
         }
         self.rewound = is_awaited && may_come;
