@@ -112,11 +112,11 @@ fn number(text: &[u8]) -> Option<f64> {
 }
 
 /// A score has the fewest digits that tell it from all others. Only extreme ones have an exponent,
-/// and those from 10,000 on that have more than six decimals.
+/// and those below 0.001 or from 10,000 on that have more than six decimals.
 fn is_score(right: f64, got: &[u8]) -> bool {
     let plain = right.to_string();
     let is_long = plain.split_once('.').is_some_and(|(_, decimals)| decimals.len() > 6);
-    let usual = 1e-4..if is_long { 1e4 } else { 1e7 };
+    let usual = if is_long { 1e-3..1e4 } else { 1e-4..1e7 };
     let is_extreme = right != 0.0 && right.is_finite() && !usual.contains(&right.abs());
     plain.as_bytes() == got
         || is_extreme && number(got).is_some_and(|got| got.total_cmp(&right).is_eq())
@@ -164,6 +164,8 @@ mod tests {
             (Answer::Double(1.5), "$4 1.50", false),
             (Answer::Double(42_153.840_074_1), "$16 4.21538400741e+4", true),
             (Answer::Double(42_153.84), "$11 4.215384e+4", false),
+            (Answer::Double(0.000_175_1), "$8 1.751e-4", true),
+            (Answer::Double(0.000_175), "$7 1.75e-4", false),
             (Answer::Error("WRONGTYPE"), "-ERR", false),
         ] {
             let bytes = got.replace(' ', "\r\n") + "\r\n";
