@@ -82,6 +82,7 @@ impl Clients<'_> {
                 machines.all_partitions(options).any(|id| self.has_had_outage(node, id, sent.0))
             }
             Seen::RingOutage => self.has_had_outage(node, PartitionId::RING, earlier),
+            Seen::RingUnsaved => self.has_been_saving_ring(client, earlier),
             Seen::UsersOutOfReach => self.are_users_out_of_reach(client, pending),
             Seen::NoReplica => eventual.any(|id| self.has_lacked_replicas(node, *id, sent.0)),
             Seen::ReplicaLost => eventual.any(|id| self.has_lost_replica(node, *id, sent.0)),
@@ -127,6 +128,15 @@ impl Clients<'_> {
                 state.transaction.clean_since.is_none_or(|at| switched >= Moment(at))
             }
         }
+    }
+
+    /// Whether a slow disk has kept the engine of a client from adopting a ring since then.
+    fn has_been_saving_ring(&self, client: usize, since: Time) -> bool {
+        let place @ (node, thread) = self.connections.place_of(client);
+        let worker = &self.machines.nodes[node].threads[thread].worker;
+        let own = self.connections.readiness.of(place, self.machines);
+        worker.slow_until.max(worker.snapshot_slow_until) > since
+            && own.is_some_and(|it| it.outdated > since)
     }
 
     /// Whether the engine of a client has waited for the users since its start, and has had no way

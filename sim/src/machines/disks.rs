@@ -37,6 +37,8 @@ pub(crate) struct Worker {
     unsynced_since: Option<Time>,
     /// When the latest sync of the log that takes longer than [`PROMPT_SYNC`] returns.
     pub(crate) slow_until: Time,
+    /// The same for snapshots, such as the copy of the ring.
+    pub(crate) snapshot_slow_until: Time,
 }
 
 #[derive(Debug, Default)]
@@ -234,8 +236,13 @@ impl Context<'_> {
             return;
         }
         worker.state = State::Syncing(token, file, writes);
-        if queue != SNAPSHOTS && at > self.machines.now + PROMPT_SYNC {
-            machine.threads[usize::from(thread)].worker.slow_until = at;
+        if at > self.machines.now + PROMPT_SYNC {
+            let worker = &mut machine.threads[usize::from(thread)].worker;
+            if queue == SNAPSHOTS {
+                worker.snapshot_slow_until = at;
+            } else {
+                worker.slow_until = at;
+            }
         }
         self.machines.queue.push(at, SimEvent::Synced { node, thread, boot, token });
     }

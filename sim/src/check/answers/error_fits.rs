@@ -49,6 +49,8 @@ pub(crate) enum Seen {
     AnyOutage,
     /// An outage of partition 0, also within the patience before it was sent.
     RingOutage,
+    /// In that time its engine lacked the newest ring, and the disk that must store it was slow.
+    RingUnsaved,
     /// Its engine has waited for the users since its start, and their partition had an outage.
     UsersOutOfReach,
     /// Each replica of its eventual partition was down, slow, filling or cut off from its node.
@@ -91,8 +93,8 @@ const TRANSIENT: [(&str, &[&[Seen]]); 21] = {
     use Seen::{
         AnyOutage, EarlierOutage, FullQueue, Idle, KindChange, LaterCommandLost, LaterWrite,
         LongWait, MemoryLimit, NoReplica, Outage, QueueError, RecordLost, ReplicaBehind,
-        ReplicaLost, RingOutage, Seal, StuckCutover, StuckLocks, Switch, TrackingGap, Unrepeatable,
-        UsersOutOfReach,
+        ReplicaLost, RingOutage, RingUnsaved, Seal, StuckCutover, StuckLocks, Switch, TrackingGap,
+        Unrepeatable, UsersOutOfReach,
     };
     [
         ("has not asked for the next page", &[&[Idle]]),
@@ -106,7 +108,7 @@ const TRANSIENT: [(&str, &[&[Seen]]); 21] = {
         ("no memory for the reply", &[&[MemoryLimit]]),
         ("TRYAGAIN The ring cannot raise", &[&[RingOutage]]),
         ("TRYAGAIN The ring cannot record", &[&[RingOutage]]),
-        ("still being founded", &[&[RingOutage]]),
+        ("still being founded", &[&[RingOutage], &[RingUnsaved]]),
         ("TRYAGAIN", &[&[LongWait, Outage]]),
         (
             "CLUSTERDOWN No replica",
