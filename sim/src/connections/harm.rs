@@ -46,7 +46,7 @@ impl Clients<'_> {
         if harm.firsts.insert((node, thread), first).is_some_and(|before| before != first) {
             self.connections.serializable.switched(Moment(now));
         }
-        if harm.closes.has_broadcast() {
+        if harm.closes.has_tracked() {
             let all_sync = self.options.fsync == Fsync::Always && !self.options.settings_differ;
             harm.closes.after_turn(now, (node, engine), all_sync);
         }

@@ -28,6 +28,7 @@ pub(crate) struct StaysConnected {
     /// Whether any client has changed users.
     has_changed_users: bool,
     has_flushed: bool,
+    has_tracked: bool,
     /// By node: when `CLIENT KILL` last had a victim.
     killed_at: BTreeMap<usize, Time>,
     /// The shortest `timeout` that a client has set.
@@ -85,7 +86,10 @@ impl StaysConnected {
             "quit" => asked.end = true,
             "flushall" | "flushdb" | "swapdb" => self.has_flushed = true,
             "auth" | "hello" => asked.login |= has("auth"),
-            "client|tracking" => asked.broadcast |= has("bcast"),
+            "client|tracking" => {
+                self.has_tracked = true;
+                asked.broadcast |= has("bcast");
+            }
             "acl|setuser" | "acl|deluser" => self.has_changed_users = true,
             "config|set" => {
                 self.idle_limit = idle_limit_in(words).into_iter().chain(self.idle_limit).min()
@@ -154,9 +158,10 @@ impl StaysConnected {
         self.gap_at = has_gap.then_some(now).or(self.gap_at);
     }
 
-    /// Whether some client tracks in broadcast mode.
-    pub(crate) fn has_broadcast(&self) -> bool {
-        self.clients.values().any(|it| it.broadcast)
+    /// Whether any client has tracked keys. A later one in broadcast mode shares its feeds, whose
+    /// places may be from earlier leaders.
+    pub(crate) fn has_tracked(&self) -> bool {
+        self.has_tracked
     }
 
     /// Whether a client tracks by broadcast, and some changes of keys could not be listed in time.
