@@ -10,6 +10,7 @@ use crate::config::Flaw;
 use crate::context::Context;
 use crate::context::read_queue::lacks_room;
 use crate::replica::submissions::Submissions;
+use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// All transactions wait with a batch. So it waits only until the clients that do not read are
@@ -58,9 +59,11 @@ impl Pace {
     pub(super) fn waits(&mut self, submissions: &Submissions, context: &Context<'_>) -> bool {
         let now = context.now.mono;
         let since = self.waits_since.take().unwrap_or(now);
-        let waits = self.has_large_replies
-            && now.since(since) < LONGEST_WAIT
+        // No node submits a transaction below this level, so a newer ring is about to take effect.
+        let lacks_ring = context.ring.level() < Level::RELEASE_0_3 && !submissions.is_empty();
+        let is_crowded = self.has_large_replies
             && submissions.origins().take(self.len).any(|origin| lacks_room(origin, 0, context));
+        let waits = (lacks_ring || is_crowded) && now.since(since) < LONGEST_WAIT;
         self.waits_since = waits.then_some(since);
         waits
     }
