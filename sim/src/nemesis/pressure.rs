@@ -1,8 +1,12 @@
 //! Nodes that run short of memory or disk while faults go on.
 
+use driftless_core::ids::KEYSPACES;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::room::{Capacity, Policy, Usage};
+use driftless_core::store::Store;
+use driftless_core::{Keyspace, Role};
 
+use crate::check::as_modelled::LockSet;
 use crate::draw::stream;
 use crate::machines::chances::Indices as _;
 use crate::machines::{Context, Machines};
@@ -62,10 +66,32 @@ impl Nemesis {
         let (memory, disk) = (pick(&MEMORY), pick(&DISK));
         // A refusal holds up the clients of all nodes, and an eviction holds up none.
         let rarely = if policy == Policy::NoEviction { 2 * machines.nodes.len() as u64 } else { 2 };
-        Some(Capacity {
-            memory: if chance.chance(1, rarely) { memory } else { ample.memory },
-            disk: if chance.chance(1, 4 * machines.nodes.len() as u64) { disk } else { ample.disk },
-            ..ample
-        })
+        let memory = if chance.chance(1, rarely) { memory } else { ample.memory };
+        let disk =
+            if chance.chance(1, 4 * machines.nodes.len() as u64) { disk } else { ample.disk };
+        // A node that is full all along evicts its keys before a transaction can lock them.
+        let is_squeezed = policy != Policy::NoEviction
+            && chance.chance(2, 3)
+            && leads_locked_victim(node, policy, machines);
+        Some(Capacity { memory: if is_squeezed { 1 } else { memory }, disk, ..ample })
     }
+}
+
+/// Whether a node leads a partition with a key that only a lock protects from eviction.
+fn leads_locked_victim(node: usize, policy: Policy, machines: &Machines) -> bool {
+    machines.nodes[node].threads.iter().filter_map(|it| it.engine.as_ref()).any(|engine| {
+        let mut views = engine.partitions().filter_map(|id| engine.view(id));
+        views.any(|view| view.role == Role::Leader && has_locked_victim(view.store(), policy))
+    })
+}
+
+fn has_locked_victim(store: &Store, policy: Policy) -> bool {
+    let Some(locks) = LockSet::of_store(store) else { return false };
+    let mut found = false;
+    for keyspace in 0..KEYSPACES {
+        store.scan(Keyspace(keyspace), 0, usize::MAX, &mut |name, value| {
+            found |= (value.expires_at.is_some() || !policy.is_volatile()) && locks.covers(name);
+        });
+    }
+    found
 }
