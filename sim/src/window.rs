@@ -172,7 +172,7 @@ pub(crate) const WINDOWS: &[Window] = windows! {
     HandedOver, 1 in 1, event!(HandedOver), [BreakMove: PowerCut | Hold];
 
     // TTLs. Without any, the time of a log follows the wall clock.
-    FirstTtl, 1 in 1, Sign::Leader(awaits_first_ttl), [ClockForward: StepClock];
+    FirstTtl, 1 in 3, Sign::Leader(may_await_first_ttl), [ClockForward: StepClock];
 };
 
 /// Whether a working leader has proposed another length of its lease.
@@ -180,14 +180,11 @@ fn changes_lease(leader: &ReplicaView<'_>) -> bool {
     leader.has_caught_up() && leader.config.lease != leader.config_at(leader.commit).lease
 }
 
-/// Whether no key has a TTL, and the last entry has a write with `PX` that is not applied yet.
-fn awaits_first_ttl(leader: &ReplicaView<'_>) -> bool {
-    const PX: &[u8] = b"\x02PX";
-    leader.applied < leader.last
+/// Whether no key has a TTL, but an entry that is not applied yet may set one.
+fn may_await_first_ttl(leader: &ReplicaView<'_>) -> bool {
+    leader.partition != PartitionId::RING
+        && leader.applied < leader.last
         && leader.store().next_deadline().is_none()
-        && leader
-            .entry(leader.last)
-            .is_some_and(|(_, bytes)| bytes.windows(PX.len()).any(|it| it == PX))
 }
 
 fn is_unfounded(ring: &Ring) -> bool {

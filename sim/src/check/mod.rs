@@ -36,7 +36,7 @@ use driftless_core::config::Fsync;
 use driftless_core::ring::Ring;
 use driftless_core::room::Policy;
 use driftless_core::{
-    DiskOp, Engine, EngineId, Event, FileId, Index, Keyspace, NodeId, Outline, Outputs,
+    DiskOp, Engine, EngineId, Event, FileId, Index, Keyspace, NodeId, Now, Outline, Outputs,
     PartitionId, Span, Term, WallTime,
 };
 
@@ -175,6 +175,7 @@ pub struct Checkers {
     linearizable: Linearizable,
     exactly_once: ExactlyOnce,
     ttl_bounds: TtlBounds,
+    log_pace: answers::log_pace::LogPace,
     pub(crate) ttl_kept: ttl_kept::TtlKept,
     membership: MembershipLattice,
     false_suspicion: FalseSuspicion,
@@ -216,6 +217,7 @@ impl Checkers {
             linearizable: Linearizable::default(),
             exactly_once: ExactlyOnce::default(),
             ttl_bounds: TtlBounds::new(setup.clock_errors),
+            log_pace: answers::log_pace::LogPace::default(),
             ttl_kept: ttl_kept::TtlKept::default(),
             membership: MembershipLattice::default(),
             false_suspicion: FalseSuspicion::default(),
@@ -234,6 +236,12 @@ impl Checkers {
             killed: Vec::new(),
             setup,
         }
+    }
+
+    /// An engine begins a turn, and has read both of its clocks.
+    pub(crate) fn begins_turn(&mut self, at: Moment, node: NodeId, now: Now) {
+        self.log_pace.begins_turn(now);
+        self.clock_shows(at, node, now.wall);
     }
 
     /// An engine begins a turn, and has read its wall clock.
@@ -276,6 +284,8 @@ impl Checkers {
                 self.replies.follow_seal(partition, view.store());
                 self.owners.observe(view, &mut self.found);
                 self.ttl_kept.observe(at, node, view);
+                let imports = !engine.ring().partitioning().has(partition);
+                self.log_pace.observe(node, view, imports, &mut self.found);
                 self.check_evictions(view.store());
                 if let Some(changes) = &mut self.watched_changes
                     && !is_astray
@@ -393,6 +403,7 @@ impl Checkers {
         self.found.at = at;
         self.ttl_bounds.starts(at);
         self.ttl_kept.clocks.started(node);
+        self.log_pace.started(node);
         let life = engine.life();
         let disk_damaged = self.cluster.on_node(node).any(|replica| replica.disk_damaged);
         self.lives.started(node, id, life, disk_damaged, &mut self.found);

@@ -74,7 +74,7 @@ impl World {
         let is_request = |input: &Input| matches!(input, Input::Request(..));
         self.machines.only_requests = !state.inbox.is_empty() && state.inbox.iter().all(is_request);
         let caused = !state.inbox.is_empty() || !state.stalled.is_empty();
-        self.checkers.clock_shows(Moment(now), id_of(node), time.wall);
+        self.checkers.begins_turn(Moment(now), id_of(node), time);
         let taken: usize = state.inbox.iter().map(Input::bytes).sum();
         short_turns::begin_turn(&self.options.limits);
         let mut turn = engine.turn(time, &mut out);

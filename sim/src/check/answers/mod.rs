@@ -14,6 +14,7 @@ pub(crate) mod full_refuses;
 pub(crate) mod guarded;
 pub mod heard;
 pub mod linearizable;
+pub(crate) mod log_pace;
 pub mod one_holder;
 pub mod one_moment;
 pub mod popped;
