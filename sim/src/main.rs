@@ -235,7 +235,9 @@ fn bug_named(name: &str) -> Result<Bug, String> {
         flaws::plant(witness.flaw);
         return Ok(Bug::None);
     }
-    Ok(planted::select(Some(name)).first().ok_or_else(|| format!("unknown bug `{name}`"))?.bug)
+    let unknown =
+        || format!("unknown bug `{name}`; see sim/planted.txt and sim/src/planted/flaws.rs");
+    Ok(planted::select(Some(name)).first().ok_or_else(unknown)?.bug)
 }
 
 /// Prints settings as the first line of a scenario would have them, in lines of 100 columns.

@@ -39,7 +39,7 @@ impl Shrink {
         if let Some(name) = &self.bug {
             options.bug = bug_named(name)?;
         }
-        let Shrunk { text, finding, runs } =
+        let Shrunk { text, finding, runs, is_cut_short } =
             shrink(&options, self.events).map_err(|what| format!("seed {seed}: {what}"))?;
         let with = self.bug.as_ref().map(|name| format!(" with `--bug {name}`"));
         let what = finding.what.replace('\n', " ");
@@ -50,6 +50,12 @@ impl Shrink {
             None => _ = write!(io::stdout(), "{text}"),
         }
         eprintln!("seed {seed} shrinks to {} lines in {runs} runs", text.lines().count());
+        if is_cut_short {
+            eprintln!(
+                "the budget ran out: more than `--events {}` may shrink it further",
+                self.events
+            );
+        }
         Ok(ExitCode::SUCCESS)
     }
 }

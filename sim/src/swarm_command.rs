@@ -158,10 +158,14 @@ impl Swarm {
     /// `Err` says why the swarm fails.
     fn verdict(&self, sum: &Summary) -> Result<(), String> {
         if let Some((seed, finding)) = &sum.failed {
-            let (checker, what, command) = (&finding.checker, &finding.what, self.reproduce(*seed));
+            let (checker, what, command) =
+                (&finding.checker, details(finding), self.reproduce(*seed));
             return Err(format!(
                 "VIOLATION in seed {seed}, {checker}: {what}\nto reproduce it: {command}"
             ));
+        }
+        if sum.seeds == 0 {
+            return Err("FAILED: no seed of the range fits the flags; widen `--seeds`".into());
         }
         // Among fewer seeds, one long history may exceed the limit.
         if sum.seeds >= 1_000 && sum.searched.percent_given_up() > MOST_GIVEN_UP {
@@ -203,7 +207,7 @@ impl Swarm {
         let (count, more) = (seeds.len(), if seeds.len() > MOST_NAMED { " ..." } else { "" });
         let plural = if count == 1 { "" } else { "s" };
         say!("\n{} in {count} seed{plural}: {}{more}", finding.checker, named.join(" "));
-        say!("  {}\n  {}", finding.what, self.reproduce(seeds[0]));
+        say!("  {}\n  {}", details(finding), self.reproduce(seeds[0]));
     }
 
     /// The hashes of all shards add up to that of the whole range, modulo 2^64.
@@ -248,6 +252,11 @@ impl Swarm {
             "causes": causes.iter().map(cause).collect::<Value>(),
         })
     }
+}
+
+/// The text of a violation, without the name of its checker in front.
+fn details(Finding { checker, what, .. }: &Finding) -> &str {
+    what.strip_prefix(format!("{checker} ").as_str()).unwrap_or(what.as_str())
 }
 
 fn by_name(counts: impl Iterator<Item = (impl Debug, u64)>) -> Map<String, Value> {

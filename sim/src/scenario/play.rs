@@ -452,7 +452,13 @@ impl Runner<'_> {
             Target::LastFollower => others.next_back(),
             Target::Named(name) => self.names.get(name).copied(),
         };
-        found.ok_or_else(|| format!("no such node: {target:?}"))
+        found.ok_or_else(|| match target {
+            Target::Node(node) => format!("no such node: n{}", node + 1),
+            Target::Leader(partition) => format!("no such node: leader p{partition}"),
+            Target::Follower => "no such node: follower".to_owned(),
+            Target::LastFollower => "no such node: last-follower".to_owned(),
+            Target::Named(name) => format!("no such node: {name}"),
+        })
     }
 
     fn any_up(&self) -> Result<usize, String> {

@@ -36,6 +36,8 @@ pub struct Shrunk {
     pub finding: Finding,
     /// The number of candidates that were played.
     pub runs: u64,
+    /// Whether the events ran out, so that more of them may give a shorter scenario.
+    pub is_cut_short: bool,
 }
 
 /// Shrinks the run of these options. It proposes no more candidates once they have played this
@@ -67,7 +69,12 @@ pub fn shrink(options: &Options, events: u64) -> Result<Shrunk, String> {
         shrinker.pass(pass);
     }
     let Best { draft, finding, .. } = shrinker.best;
-    Ok(Shrunk { text: draft.text(), finding, runs: shrinker.runs })
+    Ok(Shrunk {
+        text: draft.text(),
+        finding,
+        runs: shrinker.runs,
+        is_cut_short: shrinker.events_left == 0,
+    })
 }
 
 /// The simplest scenario so far.

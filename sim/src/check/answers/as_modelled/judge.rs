@@ -127,7 +127,10 @@ impl Judge<'_> {
         Err(match homes.first().filter(|_| all.is_empty()) {
             Some(home) => {
                 let latest = self.latest(*home, work);
-                format!("a reply such as `{latest}`, from a log entry with the rights of its user")
+                format!(
+                    "no reply until a committed entry has the command with the rights of its user \
+                     (then one such as `{latest}`)"
+                )
             }
             None => describe(all, got, self.way),
         })
