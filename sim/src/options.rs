@@ -458,7 +458,7 @@ impl Workload {
         TransactionMix {
             share: self.transactions % 1_000,
             crossing: self.transactions / 1_000 % 1_000,
-            atomic_multi_key: self.transactions / 1_000_000 % 10 > 0,
+            atomic_multi_key: self.transactions / 1_000_000 % 10 == 1,
             timers: self.transactions >= 10_000_000,
         }
     }

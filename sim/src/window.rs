@@ -103,6 +103,7 @@ macro_rules! event {
 }
 
 /// All windows. An event opens only the first one that it fits.
+#[allow(clippy::redundant_closure_for_method_calls, reason = "a method fits only one lifetime")]
 pub(crate) const WINDOWS: &[Window] = windows! {
     // Elections and leases.
     Transfer, 1 in 1, Sign::OrderedCampaign,

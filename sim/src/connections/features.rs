@@ -80,7 +80,7 @@ impl Features {
                 connection.keyspace = Keyspace(number);
             }
             "client|ack" => {
-                connection.wants_all |= words.iter().any(|it| it.eq_ignore_ascii_case(b"all"))
+                connection.wants_all |= words.iter().any(|it| it.eq_ignore_ascii_case(b"all"));
             }
             "watch" => connection.has_watched = true,
             "multi" => {

@@ -44,6 +44,11 @@ impl Followed {
 }
 
 impl Clients<'_> {
+    /// Whether a scenario may have written a key with a command that the history does not know.
+    pub(crate) fn is_dropped(&self, key: &[u8]) -> bool {
+        self.connections.followed.is_dropped(key)
+    }
+
     /// Records commands that take effect together: a single one, or those of a transaction.
     fn record_scripted(
         &mut self,

@@ -216,6 +216,8 @@ impl Timers {
         let offset_error = 2 * (clients.checkers.wall_clocks().spread() + logs.slipped());
         Excuse::Evicted.count_if(ttl == MISSING && losses.is_evicted_since(&key.name, sent))
             || losses.excuses(&key.name, (sent, Moment(clients.machines.now)))
+            || Excuse::LastWriteUnknown
+                .count_if(ttl == MISSING && clients.is_dropped(key.name.as_bytes()))
             || Excuse::LogTimeSlipped.count_if(size <= logs.of(key.home).slipped - key.slipped_ms)
             || Excuse::PartitionReplaced.count_if(!clients.machines.partitioning().has(key.home))
             || Excuse::LoggedOffset

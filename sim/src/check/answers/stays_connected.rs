@@ -92,7 +92,7 @@ impl StaysConnected {
             }
             "acl|setuser" | "acl|deluser" => self.has_changed_users = true,
             "config|set" => {
-                self.idle_limit = idle_limit_in(words).into_iter().chain(self.idle_limit).min()
+                self.idle_limit = idle_limit_in(words).into_iter().chain(self.idle_limit).min();
             }
             _ => asked.messages |= matches!(spec.scope, Scope::Subscribe(_)),
         }

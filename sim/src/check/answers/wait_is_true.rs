@@ -81,7 +81,7 @@ impl WaitIsTrue {
             match log.copies(token) {
                 // An earlier copy is in a script that was handed back.
                 Some(write) if is_piece => {
-                    self.wrote(client, Copies { first: write.done, ..write })
+                    self.wrote(client, Copies { first: write.done, ..write });
                 }
                 Some(write) => self.wrote(client, write),
                 None if is_piece && log.uncommitted(token).any(is_on_disks) => {

@@ -140,7 +140,7 @@ impl TurnWork {
                 Excuse::LongEventualTransaction.count();
             }
             Task::EventualWrite | Task::EventualTransaction if removes_range => {
-                Excuse::LongEventualRemoval.count()
+                Excuse::LongEventualRemoval.count();
             }
             Task::FlushingPiece => Excuse::LongFlushingPiece.count(),
             _ => self.too_long = Some(format!("{task:?} visits {visits} items of {most} allowed")),

@@ -110,7 +110,7 @@ impl Comparison<'_> {
             None if is_useless => self.note(Claim::Ready, !keeps_all),
             Some(_) if is_useless => Rare::NotReadyInMinority.count(),
             Some(why) if serves_all && self.has_begun() => {
-                self.note(Claim::NotReady(why), !keeps_all)
+                self.note(Claim::NotReady(why), !keeps_all);
             }
             None if serves_all && !self.side.has_all_nodes() => Rare::ReadyInMajority.count(),
             _ => {}
