@@ -2,7 +2,7 @@
 //! take eventual writes in it.
 
 use driftless_core::ring::{Migration, NodeRole, State};
-use driftless_core::{Engine, NodeId};
+use driftless_core::{Engine, NodeId, PartitionId};
 
 use crate::check::eventual::KEPT;
 use crate::check::planted::AVAILABLE;
@@ -75,7 +75,10 @@ fn await_write(world: &mut World, node: usize) {
             return world.counts.coverage.reach(Situation::WrittenInSplit);
         }
         if world.machines.now >= most {
-            return world.report_violation(AVAILABLE, format!("node {} takes no write", node + 1));
+            if !cannot_record_write(world, node, most - SERVES) {
+                world.report_violation(AVAILABLE, format!("node {} takes no write", node + 1));
+            }
+            return;
         }
         world.run_until(world.machines.now + 100 * MS);
     }
@@ -85,6 +88,14 @@ fn await_write(world: &mut World, node: usize) {
 /// split, which then keeps the operator from ending it.
 fn is_open(world: &World, node: usize) -> bool {
     all_engines(world, node, |engine| engine.ring().migration() != Migration::ReadOnly)
+}
+
+/// Whether the ring has yet to record the first write of an open migration, and partition 0 is not
+/// served on a node's side of the split.
+fn cannot_record_write(world: &World, node: usize, since: Time) -> bool {
+    let machines = &world.machines;
+    let has_ring = machines.side(node, since).is_some_and(|it| it.serves(PartitionId::RING));
+    !has_ring && machines.engines_at(node).any(|it| it.ring().migration() == Migration::Open)
 }
 
 fn knows_users(world: &World, node: usize) -> bool {
