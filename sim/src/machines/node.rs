@@ -119,7 +119,7 @@ pub(crate) struct Thread {
     pub(crate) turns: u64,
     /// Results of the last read of the durable log.
     pub(crate) scans: Scans,
-    /// Number of latest turns without an input or an output.
+    /// Number of latest turns without an input, an output or a long sleep.
     pub(crate) idle_turns: u32,
     /// The longest chain among the messages that have arrived since the last turn.
     pub(crate) chain: Chain,

@@ -8,7 +8,7 @@ use driftless_core::engine::longest_frame;
 use driftless_core::event::MoveStep;
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::ring::Level;
-use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, NodeId, Outputs, Turn};
+use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, Instant, NodeId, Outputs, Turn};
 
 use crate::check::message_loop::{self, Chain};
 use crate::check::older_node::OlderEngine;
@@ -101,7 +101,7 @@ impl World {
         turn.finish();
         let too_long = short_turns::end_turn(node, engine, taken);
         let busy = caused || !out.is_empty() || works_on(engine);
-        self.check_idle(node, thread, busy, &out);
+        self.check_idle(node, thread, time.mono, busy, &out);
         if let Some(what) = too_long {
             self.report_violation(short_turns::NAME, what);
         }
@@ -124,10 +124,13 @@ impl World {
         self.machines.leaves_at = 0;
     }
 
-    /// Counts the turns in a row in which an engine has done nothing.
-    fn check_idle(&mut self, node: usize, thread: usize, busy: bool, out: &Outputs) {
+    /// Counts the turns in a row in which an engine has done nothing. Sleeping for a whole
+    /// heartbeat interval ends the row: that timer also runs in an engine without contacts.
+    fn check_idle(&mut self, node: usize, thread: usize, now: Instant, busy: bool, out: &Outputs) {
+        let interval = self.options.timing.heartbeat_every;
+        let sleeps = out.wake_at.is_some_and(|(at, _)| at.since(now) >= interval);
         let state = &mut self.machines.nodes[node].threads[thread];
-        state.idle_turns = if busy { 0 } else { state.idle_turns + 1 };
+        state.idle_turns = if busy || sleeps { 0 } else { state.idle_turns + 1 };
         if state.idle_turns > MOST_IDLE {
             let why = out.wake_at.map_or("", |(_, why)| why);
             let what = format!("node {} is in a busy loop: {why}", node + 1);
