@@ -183,6 +183,11 @@ impl Replica {
         self.state.durable.max(self.kept)
     }
 
+    /// Whether its disk is known to hold an entry of this term or a later one.
+    pub(crate) fn has_reached(&self, term: Term) -> bool {
+        self.terms.at(self.durable().min(self.terms.last())) >= Some(term)
+    }
+
     /// The last entry that must survive a power cut.
     pub fn promised(&self) -> Index {
         if self.trusted { self.durable() } else { self.kept }

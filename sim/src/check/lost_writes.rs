@@ -5,6 +5,8 @@
 //! the lost entries promise nothing. Once the leader commits, the checkers drop those entries and
 //! follow its log. All other answers, entries and replicas are checked as in any run.
 
+use std::collections::BTreeMap;
+
 use driftless_core::{Index, NodeId, PartitionId, Role, Term};
 
 use super::cluster_view::{Partition, Replica};
@@ -22,6 +24,8 @@ pub struct Forgotten {
     given_up: Vec<(Index, Term)>,
     /// The replicas that are about to give up committed entries for their leader.
     overruled: Vec<NodeId>,
+    /// The last term in which each replica was overruled. Its vote needs an entry that is as new.
+    pub(super) vote_floors: BTreeMap<NodeId, Term>,
     /// The term of the latest unclean election that has given up committed entries.
     accepted_in: Option<Term>,
 }
@@ -42,6 +46,11 @@ impl Forgotten {
     /// Whether a replica gives up its log for that of its leader.
     pub fn is_overruled(&self, node: NodeId) -> bool {
         self.overruled.contains(&node)
+    }
+
+    /// The term in which a replica was overruled, until it has an entry that is as new.
+    pub(crate) fn awaited_term(&self, replica: &Replica) -> Option<Term> {
+        self.vote_floors.get(&replica.node).copied().filter(|term| !replica.has_reached(*term))
     }
 
     /// Whether a replica has yet to commit an entry of the leader that has accepted a loss.

@@ -30,6 +30,9 @@ impl Checkers {
             Event::Overruled { partition, .. } => {
                 if let Some(partition) = self.cluster.partition_mut(partition) {
                     partition.forgotten.overrules(node);
+                    if let Some(view) = engine.view(partition.id) {
+                        partition.forgotten.vote_floors.insert(node, view.term);
+                    }
                 }
             }
             Event::Truncated { partition, .. } => self.promises.replaced(node, partition),

@@ -81,6 +81,16 @@ impl Machines {
         !self.nodes.iter().enumerate().any(unfit)
             && self.all_have_begun(options)
             && self.has_spare_copies(options)
+            && !self.all_partitions(options).any(|id| has_overruled_voter(id, checkers))
+    }
+
+    /// Whether each overruled voter in the core has a candidate there that it can vote for.
+    pub(crate) fn has_core_candidate(&self, id: PartitionId, checkers: &Checkers) -> bool {
+        let Some(partition) = checkers.cluster().partition(id) else { return true };
+        let voters = partition.replicas.iter().filter(|it| partition.voters.has(it.node));
+        let mut core = voters.filter(|it| self.core().any(|node| node + 1 == it.node.0 as usize));
+        let awaited = core.clone().filter_map(|it| partition.forgotten.awaited_term(it)).max();
+        awaited.is_none_or(|term| core.any(|it| it.has_reached(term)))
     }
 
     /// Whether the bytes on the disks of a node hold all committed entries. Only its process knows
@@ -103,4 +113,12 @@ impl Machines {
             && own().all(votes)
             && self.nodes[node].threads.iter().enumerate().all(has_all)
     }
+}
+
+/// Whether a voter has to drop its log, and has yet to get that of its leader. It is no good copy.
+fn has_overruled_voter(id: PartitionId, checkers: &Checkers) -> bool {
+    checkers.cluster().partition(id).is_some_and(|partition| {
+        let mut voters = partition.replicas.iter().filter(|it| partition.voters.has(it.node));
+        voters.any(|it| partition.forgotten.awaited_term(it).is_some())
+    })
 }

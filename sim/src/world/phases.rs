@@ -165,6 +165,7 @@ impl World {
         let was_abandoned = std::mem::replace(&mut self.machines.nodes[node].abandoned, true);
         let works = |partition| {
             self.machines.has_core_majority(partition, &self.checkers)
+                && self.machines.has_core_candidate(partition, &self.checkers)
                 && self.corruption.has_right_copy(partition, &self.machines)
         };
         let can = self.machines.all_partitions(&self.options).all(works)
