@@ -140,5 +140,7 @@ crate::tally::counted! {
         HandoverDisturbed,
         /// The client of a final check has lost its connection, or got no usable reply.
         FinalProbeFailed,
+        /// The first write of a migration cannot reach partition 0, which has to record it.
+        MigrationUnrecorded,
     }
 }

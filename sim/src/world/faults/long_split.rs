@@ -7,6 +7,7 @@ use driftless_core::{Engine, NodeId, PartitionId};
 use crate::check::eventual::KEPT;
 use crate::check::planted::AVAILABLE;
 use crate::coverage::Situation;
+use crate::excuse::Excuse;
 use crate::network::Links;
 use crate::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party, tell};
@@ -75,7 +76,8 @@ fn await_write(world: &mut World, node: usize) {
             return world.counts.coverage.reach(Situation::WrittenInSplit);
         }
         if world.machines.now >= most {
-            if !cannot_record_write(world, node, most - SERVES) {
+            let is_barred = cannot_record_write(world, node, most - SERVES);
+            if !Excuse::MigrationUnrecorded.count_if(is_barred) {
                 world.report_violation(AVAILABLE, format!("node {} takes no write", node + 1));
             }
             return;
