@@ -184,6 +184,16 @@ impl Judge<'_> {
                 answers.push((step, answer));
             }
         }
+        for before in log.shortened_since(self.since) {
+            let mut state = before.clone();
+            let answer = state.run(work, log.site(self.partitioning));
+            let is_read = if work.is_transaction {
+                work.is_reading_transaction() && self.lies_in(home, work)
+            } else {
+                !spec.has(flag::WRITE) && before.database == state.database
+            };
+            answers.extend(is_read.then_some((first, answer)));
+        }
         answers.sort_by_key(|(step, _)| *step);
         answers
     }

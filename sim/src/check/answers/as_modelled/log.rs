@@ -77,6 +77,8 @@ pub(super) struct Log {
     pub(super) undone: Vec<Work>,
     /// The step at which committed entries were last replaced.
     pub(super) replaced_at: Option<usize>,
+    /// By term: the state of a leader that was elected without some committed entries.
+    shortened: BTreeMap<Term, State>,
     pub(super) pace: Pace,
     versions: Versions,
     dumps: Rc<Dumps>,
@@ -112,6 +114,7 @@ impl Log {
             writes: Vec::new(),
             undone: Vec::new(),
             replaced_at: None,
+            shortened: BTreeMap::new(),
             pace: Pace::default(),
             versions: Versions::default(),
             dumps: Rc::default(),
@@ -145,6 +148,13 @@ impl Log {
     /// The steps that were the latest one at some moment from `since` on.
     pub(super) fn steps_since(&self, since: Moment) -> Range<usize> {
         self.steps.partition_point(|(at, _)| *at < since).saturating_sub(1)..self.steps.len()
+    }
+
+    /// The states that leaders without some committed entries may have read from `since` on, before
+    /// their first commit. They are no steps, since another leader may still keep those entries.
+    pub(super) fn shortened_since(&self, since: Moment) -> impl Iterator<Item = &State> {
+        let last = self.links.partition_point(|link| link.at < since).saturating_sub(1);
+        self.shortened.range(Term(self.links[last].term.0 + 1)..).map(|(_, state)| state)
     }
 
     /// Whether a key may have got a new version since some moment.
@@ -229,6 +239,10 @@ impl Log {
             self.proposed.insert((view.term, index), (term, bytes.to_vec()));
         }
         let latest = self.term();
+        if view.role == Role::Leader && view.term > latest && self.missing_in(view) > 0 {
+            let common = &self.links[self.links.len() - 1 - self.missing_in(view)];
+            self.shortened.entry(view.term).or_insert_with(|| common.state.clone());
+        }
         match view.entry(Index(commit)) {
             Some((term, _)) if term < latest => return applied,
             Some((term, _)) if term > latest => self.go_back_to(at, view),
@@ -246,13 +260,18 @@ impl Log {
         applied
     }
 
-    /// Forgets the entries that a replica of a later term does not have.
-    fn go_back_to(&mut self, at: Moment, view: &ReplicaView<'_>) {
+    /// How many of the last committed entries a replica does not have.
+    fn missing_in(&self, view: &ReplicaView<'_>) -> usize {
         let differs = |index: &usize| match view.entry(Index(*index as u64)) {
             Some((term, _)) => term != self.links[*index].term,
             None => *index as u64 > view.last.0,
         };
-        let lost = (1..self.links.len()).rev().take_while(differs).count();
+        (1..self.links.len()).rev().take_while(differs).count()
+    }
+
+    /// Forgets the entries that a replica of a later term does not have.
+    fn go_back_to(&mut self, at: Moment, view: &ReplicaView<'_>) {
+        let lost = self.missing_in(view);
         if lost > 0 {
             self.links.truncate(self.links.len() - lost);
             // Its snapshot may be of entries that were lost earlier.
