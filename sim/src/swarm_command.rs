@@ -177,6 +177,10 @@ impl Swarm {
         if sum.seeds >= rows::ENOUGH_SEEDS && self.plays_seeds_as_drawn() && !missing.is_empty() {
             return Err(format!("FAILED: no seed has applied {}", missing.join(", ")));
         }
+        let missed = sum.coverage.windows().missed();
+        if sum.seeds >= rows::ENOUGH_SEEDS && self.plays_seeds_as_drawn() && !missed.is_empty() {
+            return Err(format!("FAILED: no seed has hit {}", missed.join(", ")));
+        }
         let never = sum.coverage.meetings().never();
         if sum.seeds >= ENOUGH_SEEDS && self.plays_seeds_as_drawn() && !never.is_empty() {
             return Err(format!("FAILED: these features have never met on a key: {never:?}"));
