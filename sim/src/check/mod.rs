@@ -177,7 +177,7 @@ pub struct Checkers {
     ttl_bounds: TtlBounds,
     log_pace: answers::log_pace::LogPace,
     pub(crate) ttl_kept: ttl_kept::TtlKept,
-    membership: MembershipLattice,
+    pub(crate) membership: MembershipLattice,
     false_suspicion: FalseSuspicion,
     lives: LifeGrows,
     /// The newest ring.

@@ -144,6 +144,8 @@ impl Context<'_> {
             cluster.check();
         }
         self.checkers.after_gossip(Moment(now), NodeId(node as u32 + 1), &out);
+        let is_known = |other| cluster.members().any(|member| member.node == other);
+        self.checkers.membership.note_forgotten(id_of(node), is_known);
         self.carry_out_gossip(node, &out);
         self.machines.gossip_out = Some(out);
     }

@@ -1,6 +1,6 @@
 //! **`MembershipLattice`**: a node's view of another node only moves up. It moves to a later
-//! incarnation, or within an incarnation from alive to suspect to dead to left. A node never
-//! accepts members of another cluster.
+//! incarnation, or within an incarnation from alive to suspect to dead to left, until the node is
+//! forgotten. A node never accepts members of another cluster.
 //!
 //! Das, Gupta, Motivala, *SWIM* (DSN 2002), section 4.2 (suspicion, incarnation numbers, and which
 //! message overrides which).
@@ -58,6 +58,16 @@ impl MembershipLattice {
             });
         }
         *known = belief;
+    }
+
+    /// An observer has finished a turn. If it has forgotten a dead node, any incarnation is news.
+    pub(crate) fn note_forgotten(&mut self, observer: NodeId, is_known: impl Fn(NodeId) -> bool) {
+        let view = self.views.entry(observer).or_default();
+        for (subject, (incarnation, liveness)) in view {
+            if *liveness >= Liveness::Dead && !is_known(*subject) {
+                *incarnation = 0;
+            }
+        }
     }
 
     /// An observer's view of a node, if it knows the node.
