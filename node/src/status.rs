@@ -15,7 +15,7 @@ mod replication;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use driftless_core::cluster::Cluster;
@@ -69,6 +69,8 @@ pub struct NodeStatus {
     pub(crate) run_id: OnceLock<String>,
     /// By engine.
     pub(crate) log_ends: Vec<Arc<LogEnd>>,
+    /// By engine: the idle cores, while it is saturated and has no I/O threads.
+    pub(crate) spare_cores: Vec<AtomicU64>,
     ring: Mutex<Arc<Ring>>,
     engines: Vec<Mutex<EngineFacts>>,
     vitals: Vec<Mutex<Vitals>>,
@@ -252,6 +254,7 @@ impl NodeStatus {
             crossings: crossings::Crossings::default(),
             footprints: footprints::Footprints::default(),
             run_id: OnceLock::new(),
+            spare_cores: (0..engines).map(|_| AtomicU64::new(0)).collect(),
             log_ends: (0..engines).map(|_| Arc::default()).collect(),
             ring: Mutex::new(Arc::new(ring)),
             engines: (0..engines).map(|_| Mutex::default()).collect(),

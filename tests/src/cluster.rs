@@ -15,6 +15,9 @@ use crate::cargo::build;
 use crate::http::get;
 use crate::process::peak_bytes;
 
+/// Both ways in which a node serves the sockets of its clients.
+pub const IO_THREADS: [&str; 2] = ["--io-threads=0", "--io-threads=2"];
+
 /// The time limit of every wait. It is generous, because test machines are busy.
 pub const PATIENCE: Duration = Duration::from_mins(1);
 

@@ -15,9 +15,11 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::arena::Arena;
 use super::backlog::{Backlog, Stall};
-use super::connection::{Connection, READ_BYTES, ReadOutcome, State, Stream};
+use super::connection::{Connection, READ_BYTES, ReadOutcome, State};
 use super::input_claim::InputClaim;
+use super::io_threads::IoThreads;
 use super::requests::{Halt, request_all, resume};
+use super::stream::{Ending, Stream};
 use crate::inbox::{Inbox, ReadyQueue, Token};
 use crate::log::Eviction;
 use crate::memory::Pool;
@@ -40,6 +42,7 @@ pub(super) struct Clients {
     limits: ClientLimits,
     /// The node's memory for requests.
     pool: Arc<Pool>,
+    pub(super) threads: IoThreads,
     open: Slab<Client>,
     args: ArgsBuffer,
     /// New clients, each with whether it is in cluster mode. The engine learns of them in the next
@@ -168,9 +171,10 @@ impl Client {
 
 impl Clients {
     /// An engine without clients.
-    pub(super) fn new(limits: ClientLimits, pool: Arc<Pool>) -> Self {
+    pub(super) fn new(limits: ClientLimits, pool: Arc<Pool>, threads: IoThreads) -> Self {
         Self {
             pool,
+            threads,
             limits,
             open: Slab::new(),
             args: ArgsBuffer::default(),
@@ -208,10 +212,7 @@ impl Clients {
     /// Adds a client, or refuses it if there are too many.
     pub(super) fn open(&mut self, client: NewClient, ready_queue: &Arc<ReadyQueue>) {
         let NewClient { stream, place, in_cluster_mode } = client;
-        let has_file = || match &stream {
-            Stream::Socket(socket) => net::may_keep(Claimant::Client, socket.socket()),
-            Stream::Local { .. } => true,
-        };
+        let has_file = || stream.socket().is_none_or(|it| net::may_keep(Claimant::Client, it));
         let full = self.open.len() >= self.limits.count || !has_file();
         let entry = self.open.vacant_entry();
         let id = entry.key() as u32;
@@ -223,6 +224,7 @@ impl Clients {
             connection.close();
             return;
         }
+        let Ok(connection) = connection.relayed(&mut self.threads, &self.pool) else { return };
         entry.insert(Client::new(connection, place, &self.pool));
         self.opened.push((id, in_cluster_mode));
         // Its first command may be waiting already.
@@ -248,17 +250,14 @@ impl Clients {
             self.evict(id, Eviction::Stalled);
             return false;
         }
-        if connection.unsent_len() > 0 {
-            if connection.flush().is_err() {
-                self.hang_up(id, State::Unwritable);
-                return false;
-            }
-            if client.closing && connection.unsent_len() == 0 {
-                self.lose(id);
-                return false;
-            }
+        if connection.unsent_len() > 0 && connection.flush().is_err() {
+            self.hang_up(id, State::Unwritable);
+            return false;
         }
         if client.closing {
+            if connection.unsent_len() == 0 {
+                self.lose(id);
+            }
             return false;
         }
         let backlog = Backlog::of(connection, client.standing, self.limits.output_bytes);
@@ -318,7 +317,7 @@ impl Clients {
             client.input.count(connection, client.needs, client.halted && !is_own_wait);
         }
         let buffered = connection.buffered();
-        let has_changed = |known: &mut Buffered| *known != buffered || connection.shared_sent > 0;
+        let has_changed = |known: &mut Buffered| *known != buffered || connection.shared_sent() > 0;
         if client.reported.take_if(has_changed).is_some() {
             self.resized.push(id);
         }
@@ -374,7 +373,7 @@ impl Clients {
             let Some(client) = self.open.get_mut(id as usize) else { continue };
             client.reported = client.connection.as_ref().map(Connection::buffered);
             turn.give(&Input::ClientBuffered(ClientId(id), client.reported.unwrap_or_default()));
-            let sent = client.connection.as_mut().map(|it| std::mem::take(&mut it.shared_sent));
+            let sent = client.connection.as_mut().map(Connection::take_shared_sent);
             if let Some(count @ 1..) = sent {
                 turn.give_extra(&ExtraInput::SharedSent(ClientId(id), count));
             }
@@ -535,9 +534,11 @@ impl Clients {
     pub(super) fn close(&mut self, id: u32, standing: Standing) {
         let Some(client) = self.open.get_mut(id as usize) else { return };
         client.closing = true;
-        let is_served = client.connection.as_ref().is_some_and(|it| it.unsent_len() == 0);
-        if is_served || standing == Standing::Killed {
+        let Some(connection) = &mut client.connection else { return };
+        if standing == Standing::Killed || connection.has_sent_all() {
             self.lose(id);
+        } else {
+            self.stalls_due.get_or_insert_default();
         }
     }
 
@@ -567,7 +568,7 @@ impl Clients {
         let client = &mut self.open[id as usize];
         if let Some(connection) = client.connection.take() {
             if client.is_refused && connection.unsent_len() == 0 {
-                connection.linger();
+                connection.end(Ending::Linger);
             } else {
                 connection.close();
             }

@@ -2,54 +2,43 @@
 //! it is idle.
 
 use std::io;
-use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use driftless_core::SharedPart;
 use driftless_core::command::connection::Buffered;
-use tokio::io::{AsyncWrite as _, DuplexStream};
 
 use super::arena::Arena;
+use super::io_threads::{IoThreads, Relay};
+use super::outgoing::Outgoing;
 use super::pieces::{Piece, Pieces};
+use super::stream::{Ending, Stream};
 use crate::inbox::{Inbox, ReadyWaker};
+use crate::memory::Pool;
 use crate::net;
 
 /// Bytes to read from one connection in one turn, while commands are small.
 pub(super) const READ_BYTES: usize = 16 << 10;
 /// The same while commands are large.
 const LARGE_READ_BYTES: usize = 256 << 10;
-/// Bytes that a connection sends at once, so that others are served too.
-const SENT_AT_ONCE: usize = 1 << 20;
 /// Bytes that may be copied within a turn: about a millisecond.
 const MOVED_AT_ONCE: usize = 4 << 20;
 /// A larger buffer of a client is freed once it is empty: there may be many clients.
 const KEEP_BYTES: usize = 4 << 10;
-/// Another thread frees more bytes than these.
-const FREED_AT_ONCE: usize = 32 << 20;
-/// Unsent bytes lie in pieces of this size.
-const PIECE_BYTES: usize = 64 << 10;
 
-/// The transport of a connection.
+/// How the bytes of a connection travel.
 #[derive(Debug)]
-pub(super) enum Stream {
-    /// A socket.
-    Socket(net::Stream),
-    /// A pipe to a task of this process, which translates for a client of another protocol.
-    Local {
-        /// The pipe.
-        pipe: DuplexStream,
-        /// Remote and local address of that client's connection.
-        /// `None`: the node itself is the client.
-        addresses: Option<(String, String)>,
-    },
+enum Transport {
+    /// The engine reads and writes itself.
+    Direct(Stream),
+    /// An I/O thread has the socket.
+    Relayed(Relay),
 }
 
 /// A connection with its waiting bytes in both directions.
 #[derive(Debug)]
 pub(super) struct Connection {
-    stream: Stream,
+    transport: Transport,
     /// Received bytes behind the unused ones.
     ahead: Pieces<READ_BYTES>,
     state: State,
@@ -59,18 +48,14 @@ pub(super) struct Connection {
     /// Received bytes that could not be used yet: an incomplete command, or commands that were
     /// refused.
     pub(super) unused: Vec<u8>,
-    unsent: Pieces<PIECE_BYTES>,
-    /// Bytes of its first piece that are sent.
-    sent: usize,
+    outgoing: Outgoing,
     /// The memory of the sent bytes that the system held when it was last asked.
     in_socket: usize,
-    /// The shared parts that have left `unsent`, until the engine learns of them.
-    pub(super) shared_sent: usize,
-    /// Bytes that were ever sent out of `unsent`.
-    drained: u64,
+    /// The shared parts that the engine believes to be unsent.
+    shared_parts: usize,
     /// Bytes that were ever received, except into the arena.
     stored: u64,
-    /// Bytes that were received since `unsent` was empty.
+    /// Bytes that were received since `outgoing` was empty.
     received_behind: usize,
     /// Larger buffers are freed once they are empty.
     pub(super) keeps: usize,
@@ -110,43 +95,53 @@ pub(super) enum ReadOutcome {
 impl Connection {
     /// A connection that reports its readiness to `ready`.
     pub(super) fn new(stream: Stream, ready: Arc<ReadyWaker>) -> Self {
-        let waker = Waker::from(ready.clone());
-        let (ahead, unused, unsent, sent, drained, received_behind) = Default::default();
-        let (keeps, has_large_commands) = (KEEP_BYTES, false);
         Self {
-            stream,
-            ahead,
+            transport: Transport::Direct(stream),
+            ahead: Pieces::default(),
             state: State::Open,
+            waker: ready.clone().into(),
             ready,
-            waker,
-            unused,
-            unsent,
-            sent,
+            unused: Vec::new(),
+            outgoing: Outgoing::default(),
             in_socket: 0,
-            shared_sent: 0,
-            drained,
+            shared_parts: 0,
             stored: 0,
-            received_behind,
-            keeps,
-            has_large_commands,
+            received_behind: 0,
+            keeps: KEEP_BYTES,
+            has_large_commands: false,
             rdb_source: None,
         }
     }
 
+    /// Gives the socket of a new connection to an I/O thread, if there are any.
+    pub(super) fn relayed(
+        mut self,
+        threads: &mut IoThreads,
+        input: &Arc<Pool>,
+    ) -> io::Result<Self> {
+        if !threads.is_empty()
+            && let Transport::Direct(Stream::Socket(socket)) = self.transport
+        {
+            self.transport =
+                Transport::Relayed(threads.adopt(socket, self.ready.clone(), input)?);
+        }
+        Ok(self)
+    }
+
     /// Remote and local address, as text.
     pub(super) fn addresses(&self) -> (String, String) {
-        let text = |address: io::Result<SocketAddr>| {
-            address.map(|address| address.to_string()).unwrap_or_default()
-        };
-        match &self.stream {
-            Stream::Socket(socket) => (text(socket.peer_addr()), text(socket.local_addr())),
-            Stream::Local { addresses, .. } => addresses.clone().unwrap_or_default(),
+        match &self.transport {
+            Transport::Direct(stream) => stream.addresses(),
+            Transport::Relayed(relay) => relay.addresses(),
         }
     }
 
-    /// The socket, unless a task of this process translates for the client.
-    pub(super) fn socket(&self) -> Option<&net::TcpStream> {
-        if let Stream::Socket(stream) = &self.stream { Some(stream.socket()) } else { None }
+    /// Looks at the socket, if there is one that no other thread is using.
+    pub(super) fn with_socket<T>(&self, look: impl FnOnce(&net::TcpStream) -> T) -> Option<T> {
+        match &self.transport {
+            Transport::Direct(stream) => stream.socket().map(look),
+            Transport::Relayed(relay) => relay.with_socket(look),
+        }
     }
 
     /// Takes the size of the system's send buffer. Returns whether [`Self::buffered`] has changed.
@@ -158,12 +153,12 @@ impl Connection {
 
     /// Whether a task of this process translates for the client.
     pub(super) fn is_local(&self) -> bool {
-        matches!(self.stream, Stream::Local { .. })
+        matches!(self.transport, Transport::Direct(Stream::Local { .. }))
     }
 
     /// Whether the node itself is the client.
     pub(super) fn is_of_node(&self) -> bool {
-        matches!(self.stream, Stream::Local { addresses: None, .. })
+        matches!(self.transport, Transport::Direct(Stream::Local { addresses: None, .. }))
     }
 
     /// The readiness of this connection.
@@ -171,9 +166,27 @@ impl Connection {
         &self.ready
     }
 
-    /// Bytes that wait to be sent. The transport's own buffer counts as one byte.
+    /// Bytes that wait to be sent. The buffer of TLS counts as one byte.
     pub(super) fn unsent_len(&self) -> usize {
-        self.unsent.len() - self.sent + usize::from(self.stream.wants_flush() && !self.is_broken())
+        let wants_flush = matches!(&self.transport, Transport::Direct(it) if it.wants_flush());
+        self.outgoing.unsent().bytes + usize::from(wants_flush && !self.is_broken())
+    }
+
+    /// Whether no byte is left that can still be sent, not even in an I/O thread. Otherwise the
+    /// connection becomes ready again.
+    pub(super) fn has_sent_all(&mut self) -> bool {
+        self.flush().is_err() || self.unsent_len() == 0
+    }
+
+    /// The shared parts that are sent or dropped, and that the engine has not learned of yet.
+    pub(super) fn shared_sent(&self) -> usize {
+        self.outgoing.sent.shared_parts
+    }
+
+    /// The same, as the engine learns of them.
+    pub(super) fn take_shared_sent(&mut self) -> usize {
+        self.shared_parts -= self.shared_sent();
+        std::mem::take(&mut self.outgoing.sent.shared_parts)
     }
 
     /// Whether the other side gets no more bytes.
@@ -184,9 +197,12 @@ impl Connection {
     /// Goes on after a failed write or read, for the sake of the bytes that have arrived.
     pub(super) fn degrade(&mut self, state: State) {
         self.state = self.state.max(state);
-        (self.sent, self.received_behind) = (0, 0);
-        self.shared_sent += self.unsent.iter().filter(|piece| piece.is_shared()).count();
-        free(self.unsent.len(), std::mem::take(&mut self.unsent));
+        self.received_behind = 0;
+        self.outgoing.discard();
+        self.outgoing.sent.shared_parts = self.shared_parts;
+        if let Transport::Relayed(relay) = &self.transport {
+            relay.discard();
+        }
     }
 
     /// Bytes that [`Self::read_ahead`] has kept.
@@ -211,36 +227,32 @@ impl Connection {
 
     /// The bytes that have ever passed through its buffers, in both directions.
     pub(super) fn moved(&self) -> u64 {
-        self.stored + self.drained
+        self.stored + self.outgoing.sent.bytes
     }
 
     /// The sizes of all buffers. The capacity lacks shared parts, which the engine counts itself.
     pub(super) fn buffered(&self) -> Buffered {
+        let unsent = self.outgoing.unsent();
         Buffered {
             input: self.unused.len() + self.ahead.len(),
             input_free: self.unused.capacity() - self.unused.len(),
-            output: self.unsent.len() - self.sent,
-            output_capacity: self.unsent.own_len() + self.in_socket,
-            drained: self.drained,
+            output: unsent.bytes,
+            output_capacity: unsent.own_bytes + self.in_socket,
+            drained: self.outgoing.sent.bytes,
         }
     }
 
     /// Closes the connection in an orderly way.
-    pub(super) fn close(self) {
-        match (self.stream, self.rdb_source) {
-            (Stream::Socket(socket), Some(engine)) if self.unsent.is_empty() => {
-                net::spawn(super::rdb_transfer::serve(socket, engine));
-            }
-            (Stream::Socket(mut socket), _) => socket.close_notify(),
-            (Stream::Local { .. }, _) => (),
-        }
-        free(self.unsent.len(), self.unsent);
+    pub(super) fn close(mut self) {
+        let source = self.rdb_source.take().filter(|_| self.outgoing.is_empty());
+        self.end(source.map_or(Ending::Close, Ending::RdbFile));
     }
 
-    /// Closes the connection once the other side has sent the rest of a refused command.
-    pub(super) fn linger(self) {
-        if let Stream::Socket(socket) = self.stream {
-            net::spawn(net::linger(socket));
+    pub(super) fn end(mut self, ending: Ending) {
+        self.outgoing.discard();
+        match self.transport {
+            Transport::Direct(stream) => stream.end(ending),
+            Transport::Relayed(relay) => relay.end(ending),
         }
     }
 
@@ -258,9 +270,12 @@ impl Connection {
         if self.state == State::Unreadable {
             return (ReadOutcome::Ended, false);
         }
+        if let Transport::Relayed(relay) = &mut self.transport {
+            relay.expect(if most == usize::MAX { 0 } else { most });
+        }
         let before = arena.len() + self.unused.len();
         let read = self.read_stream(arena, most);
-        if !self.unsent.is_empty() {
+        if !self.outgoing.is_empty() {
             self.received_behind += arena.len() + self.unused.len() - before;
         }
         read
@@ -272,7 +287,7 @@ impl Connection {
             return (ReadOutcome::Ended, false);
         }
         let room = arena.room(READ_BYTES);
-        match self.stream.poll_read(&mut Context::from_waker(&self.waker), room) {
+        match self.transport.poll_read(&mut Context::from_waker(&self.waker), room) {
             Poll::Pending => (ReadOutcome::Nothing, false),
             Poll::Ready(Ok(0)) => (ReadOutcome::Ended, false),
             Poll::Ready(Err(_)) => (ReadOutcome::Lost, false),
@@ -280,7 +295,7 @@ impl Connection {
                 self.ahead.push(&room[..count]);
                 self.stored += count as u64;
                 arena.read_elsewhere(count);
-                self.received_behind += if self.unsent.is_empty() { 0 } else { count };
+                self.received_behind += if self.outgoing.is_empty() { 0 } else { count };
                 (ReadOutcome::Ahead(count), true)
             }
         }
@@ -292,7 +307,7 @@ impl Connection {
         let is_large = self.has_large_commands && most == usize::MAX;
         if carried > if is_large { READ_BYTES / 2 } else { 0 } {
             let before = self.unused.len();
-            let read = read_behind(&mut self.stream, &mut context, &mut self.unused, most);
+            let read = read_behind(&mut self.transport, &mut context, &mut self.unused, most);
             self.stored += (self.unused.len() - before) as u64;
             arena.read_elsewhere(self.unused.len() - before);
             return read;
@@ -302,7 +317,7 @@ impl Connection {
         let (before, room) =
             arena.room(wanted.min(arena.free() - READ_BYTES)).split_at_mut(carried);
         let asked = room.len();
-        match self.stream.poll_read(&mut context, room) {
+        match self.transport.poll_read(&mut context, room) {
             Poll::Pending => (ReadOutcome::Nothing, false),
             Poll::Ready(Ok(0)) => (ReadOutcome::Ended, false),
             Poll::Ready(Err(_)) => (ReadOutcome::Lost, false),
@@ -316,7 +331,7 @@ impl Connection {
                 }
                 // The socket is empty. Another read registers the waker, usually without a system
                 // call.
-                let more = match self.stream.poll_read(&mut context, arena.room(READ_BYTES)) {
+                let more = match self.transport.poll_read(&mut context, arena.room(READ_BYTES)) {
                     Poll::Pending => false,
                     Poll::Ready(Ok(count)) => {
                         arena.advance(count);
@@ -331,23 +346,10 @@ impl Connection {
 
     /// Sends `bytes` after all waiting ones, and keeps the part that does not fit yet.
     pub(super) fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if !self.unsent.is_empty() {
-            self.unsent.push(bytes);
-            return Ok(());
+        match &mut self.transport {
+            Transport::Direct(stream) => self.outgoing.send(bytes, stream, &self.waker),
+            Transport::Relayed(relay) => relay.send(bytes, &mut self.outgoing),
         }
-        let mut rest = bytes;
-        let mut context = Context::from_waker(&self.waker);
-        while !rest.is_empty() {
-            match self.stream.poll_write(&mut context, rest)? {
-                Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Poll::Ready(count) => rest = &rest[count..],
-                Poll::Pending => {
-                    self.unsent.push(rest);
-                    break;
-                }
-            }
-        }
-        Ok(())
     }
 
     /// The same for a whole buffer. Many bytes are kept without a copy.
@@ -358,53 +360,38 @@ impl Connection {
         if bytes.len() < MOVED_AT_ONCE {
             return self.send(bytes);
         }
-        self.unsent.push_whole(Piece::Own(std::mem::take(bytes)));
+        self.outgoing.push_whole(Piece::Own(std::mem::take(bytes)));
         self.flush()
     }
 
     /// The same for bytes with shared parts between them, which it never copies to keep them.
     pub(super) fn send_shared(&mut self, own: &[u8], parts: Vec<SharedPart>) -> io::Result<()> {
+        self.shared_parts += parts.len();
         if self.is_broken() {
-            self.shared_sent += parts.len();
+            self.outgoing.sent.shared_parts = self.shared_parts;
             return Ok(());
         }
-        let (was_idle, mut from) = (self.unsent.is_empty(), 0);
+        let (was_blocked, mut from) = (self.outgoing.is_blocked(), 0);
         for part in parts {
-            self.unsent.push(&own[from..part.at]);
-            self.unsent.push_whole(Piece::Shared(part.bytes));
+            self.outgoing.push(&own[from..part.at]);
+            self.outgoing.push_whole(Piece::Shared(part.bytes));
             from = part.at;
         }
-        self.unsent.push(&own[from..]);
-        if was_idle { self.flush() } else { Ok(()) }
+        self.outgoing.push(&own[from..]);
+        if was_blocked { Ok(()) } else { self.flush() }
     }
 
     /// Sends as many waiting bytes as the socket takes, up to a limit. The connection becomes ready
     /// again for the rest.
     pub(super) fn flush(&mut self) -> io::Result<()> {
-        let mut context = Context::from_waker(&self.waker);
-        let (mut left, mut joined) = (SENT_AT_ONCE, Vec::new());
-        while let Some(bytes) = self.unsent.next(self.sent, &mut joined) {
-            if left == 0 {
-                self.ready.notify();
-                return Ok(());
-            }
-            let bytes = &bytes[..bytes.len().min(left)];
-            let count = match self.stream.poll_write(&mut context, bytes)? {
-                Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Poll::Ready(count) => count,
-                Poll::Pending => return Ok(()),
-            };
-            left -= count;
-            self.sent += count;
-            self.drained += count as u64;
-            while let Some(piece) = self.unsent.pop_within(self.sent) {
-                self.sent -= piece.len();
-                self.shared_sent += usize::from(piece.is_shared());
-                free(piece.len(), piece);
-            }
+        match &mut self.transport {
+            Transport::Direct(stream) => self.outgoing.flush(stream, &self.waker)?,
+            Transport::Relayed(relay) => relay.flush(&mut self.outgoing)?,
         }
-        self.received_behind = 0;
-        self.stream.flush(&mut context)
+        if self.outgoing.is_empty() {
+            self.received_behind = 0;
+        }
+        Ok(())
     }
 
     /// Removes the first `count` unused bytes.
@@ -420,52 +407,22 @@ impl Connection {
     }
 }
 
-impl Stream {
+impl Transport {
+    #[inline]
     fn poll_read(
         &mut self,
         context: &mut Context<'_>,
         bytes: &mut [u8],
     ) -> Poll<io::Result<usize>> {
         match self {
-            Self::Socket(socket) => net::poll_read(socket, context, bytes),
-            Self::Local { pipe, .. } => net::poll_read(pipe, context, bytes),
+            Self::Direct(stream) => stream.poll_read(context, bytes),
+            Self::Relayed(relay) => relay.poll_read(bytes),
         }
-    }
-
-    fn poll_write(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        match self {
-            Self::Socket(socket) => net::poll_write(socket, context, bytes),
-            Self::Local { pipe, .. } => net::poll_write(pipe, context, bytes),
-        }
-    }
-
-    fn wants_flush(&self) -> bool {
-        matches!(self, Self::Socket(socket) if socket.wants_flush())
-    }
-
-    /// Sends as much of the transport's own buffer as the socket takes.
-    fn flush(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        match self {
-            Self::Socket(socket) if socket.wants_flush() => {
-                match Pin::new(socket).poll_flush(context) {
-                    Poll::Ready(flushed) => flushed,
-                    Poll::Pending => Ok(()),
-                }
-            }
-            _ => Ok(()),
-        }
-    }
-}
-
-/// Frees a buffer. Another thread does so if it takes long.
-fn free(bytes: usize, buffer: impl Send + 'static) {
-    if bytes > FREED_AT_ONCE {
-        tokio::task::spawn_blocking(|| drop(buffer));
     }
 }
 
 fn read_behind(
-    stream: &mut Stream,
+    transport: &mut Transport,
     context: &mut Context<'_>,
     unused: &mut Vec<u8>,
     most: usize,
@@ -476,7 +433,7 @@ fn read_behind(
         unused.reserve_exact(asked);
     }
     unused.resize(start + asked, 0);
-    let (arrived, filled) = match stream.poll_read(context, &mut unused[start..]) {
+    let (arrived, filled) = match transport.poll_read(context, &mut unused[start..]) {
         Poll::Pending => (ReadOutcome::Nothing, 0),
         Poll::Ready(Ok(0)) => (ReadOutcome::Ended, 0),
         Poll::Ready(Err(_)) => (ReadOutcome::Lost, 0),

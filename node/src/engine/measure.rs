@@ -1,6 +1,7 @@
 //! What the driver measures for its engine: the process, and the capacity of the node.
 
 use std::io::{self, ErrorKind};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use driftless_core::budget::{Holder, Report};
@@ -57,6 +58,11 @@ impl Driver {
         if self.process_due <= now {
             self.process = usage();
             self.process_due = now.plus(MEASURE_EVERY);
+            if self.clients.threads.is_empty()
+                && let Some(cores) = self.process.and_then(|it| self.saturation.measure(now, it))
+            {
+                self.status.spare_cores[usize::from(self.id.0)].store(cores, Ordering::Relaxed);
+            }
         }
         Measured {
             busy: self.busy,

@@ -10,13 +10,17 @@ mod compression;
 mod connection;
 mod input_claim;
 mod inputs;
+mod io_threads;
 mod measure;
+mod outgoing;
 mod peers;
 mod pieces;
 mod rdb_transfer;
 mod recover;
 mod reporting;
 mod requests;
+mod saturation;
+mod stream;
 
 use std::collections::BTreeSet;
 use std::future::{Future as _, poll_fn};
@@ -34,6 +38,7 @@ use driftless_recording::{Input, Recorder};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Sleep;
 
+pub(crate) use io_threads::IoThreads;
 pub(crate) use recover::{explain, recover_recorded};
 pub use recover::{plant, recover};
 
@@ -41,7 +46,7 @@ use crate::clock::Clock;
 pub use crate::compat::engine::*;
 use crate::disk::{AcceptedLoss, DiskQueue, FileReader};
 use crate::error::NodeError;
-use crate::events::{self, PartitionChanges};
+use crate::events::PartitionChanges;
 use crate::inbox::Token;
 // Release 0.1 had these types here.
 #[doc(hidden)]
@@ -57,9 +62,10 @@ use acceptor::Acceptor;
 use arena::Arena;
 use batching::Batching;
 use clients::{Clients, NewClient};
-use connection::{READ_BYTES, Stream};
+use connection::READ_BYTES;
 use inputs::Inputs;
 use peers::Peers;
+use stream::Stream;
 
 /// Longest time for the transfer of leaderships before the node stops.
 const RETIRE: Span = Span::millis(3_000);
@@ -107,16 +113,18 @@ pub struct EngineParts {
 
 /// Drives an engine until it has to stop or its disk fails.
 pub async fn drive(parts: EngineParts) -> Result<(), NodeError> {
-    Box::pin(drive_recorded(parts, Recorder::default(), AcceptedLoss::default())).await
+    let (recorder, loss, threads) = Default::default();
+    Box::pin(drive_recorded(parts, recorder, loss, threads)).await
 }
 
-/// Like [`drive`], with the recorder that has seen the recovery.
+/// Like [`drive`], with the recorder that has seen the recovery, and with I/O threads.
 pub(crate) async fn drive_recorded(
     parts: EngineParts,
     recorder: Recorder,
     mut loss: AcceptedLoss,
+    threads: IoThreads,
 ) -> Result<(), NodeError> {
-    let mut driver = Driver::new(parts, recorder);
+    let mut driver = Driver::new(parts, recorder, threads);
     driver.carry_out();
     driver.log_events(Moment(0));
     driver.soon = true;
@@ -216,10 +224,11 @@ struct Driver {
     memory: Report,
     heap: HeapWatch,
     demand: measure::Demand,
+    saturation: saturation::Saturation,
 }
 
 impl Driver {
-    fn new(parts: EngineParts, recorder: Recorder) -> Self {
+    fn new(parts: EngineParts, recorder: Recorder, threads: IoThreads) -> Self {
         let settings = &parts.runtime_settings;
         let links = parts.engine.books().budget().share(Holder::Links);
         let peers = Peers::new(links, settings.bounds().result);
@@ -237,7 +246,7 @@ impl Driver {
             disk_error: None,
             disk_stopped: false,
             batching: Batching::default(),
-            clients: Clients::new(settings.client_limits(), settings.memory.input.clone()),
+            clients: Clients::new(settings.client_limits(), settings.memory.input.clone(), threads),
             runtime_settings: parts.runtime_settings,
             peers,
             links: parts.links,
@@ -271,6 +280,7 @@ impl Driver {
             memory: Report::default(),
             heap: HeapWatch::default(),
             demand: measure::Demand::default(),
+            saturation: saturation::Saturation::default(),
         }
     }
 
@@ -282,8 +292,8 @@ impl Driver {
             let _ = self.inbox.ready_queue().poll(Waker::noop(), &mut self.tokens);
             return;
         }
-        self.turns_in_a_row = 0;
-        if self.soon || !self.tokens.is_empty() || !self.inputs.synced.is_empty() {
+        if self.soon || !self.tokens.is_empty() || self.turns_in_a_row == TURNS_IN_A_ROW {
+            self.turns_in_a_row = 0;
             // Lets the reactor poll the other sockets meanwhile.
             tokio::task::yield_now().await;
             let _ = self.inbox.ready_queue().poll(Waker::noop(), &mut self.tokens);
@@ -292,6 +302,8 @@ impl Driver {
         if let Some(most) = self.batching.take_pause() {
             self.disk.await_sync(most);
         }
+        // Other threads may always have work for the engine, so that it never sleeps.
+        self.turns_in_a_row += 1;
         poll_fn(|context| self.poll_wait(context)).await;
     }
 
@@ -303,6 +315,7 @@ impl Driver {
             self.armed = None;
             return Poll::Ready(());
         }
+        self.turns_in_a_row = 0;
         Poll::Pending
     }
 
@@ -348,6 +361,7 @@ impl Driver {
         self.again.rotate_left(unread.unwrap_or(0));
         self.is_crowded = unread.is_some() && has_read_client;
         self.tokens = tokens;
+        self.clients.threads.wake();
     }
 
     fn gather_notes(&mut self) -> bool {
@@ -519,6 +533,7 @@ impl Driver {
         for client in self.out.closes.drain(..) {
             self.clients.close(client.0, self.engine.standing(client));
         }
+        self.clients.threads.wake();
         if let Some(now) = self.out.shutdown.take() {
             // One is enough: if the channel is full, it holds one already.
             let _ = self.shutdown.try_send(now);
@@ -528,45 +543,6 @@ impl Driver {
         }
         self.due = self.out.wake_at.map(|(at, _)| at);
         self.soon = self.clients.has_input() || self.peers.has_input();
-    }
-
-    fn log_events(&mut self, now: Moment) {
-        for event in self.out.events.drain(..) {
-            if matches!(event, Event::Leading { .. } | Event::Following { .. }) {
-                // Doors name the leader in their answers, so the status must change at once.
-                self.status_due = Moment(0);
-            }
-            if let Event::RingChanged { .. } = event {
-                self.status.update_ring(self.engine.ring());
-                (self.status_stale, self.status_due) = (true, Moment(0));
-            }
-            // Another node may be the first one of an eventual partition now.
-            self.status_stale |= matches!(event, Event::PeerSilent { .. });
-            if let Event::SnapshotInstalled { .. } = event {
-                self.runtime_settings.retention().ledger.note_gap(crate::clock::wall());
-            }
-            if let Event::PeerMalformed { from } = event {
-                self.peers.lose(from);
-            }
-            if let Event::LoginFailed { client } = event {
-                let peer = self.clients.peer(client.0);
-                tracing::warn!(%peer, "a login failed");
-                self.status.record_event(format!("a login from {peer} failed"));
-            }
-            if let Event::PeerSilent { node, silent: true } = event
-                && (self.retire_by.is_some() || self.left.contains(&node))
-            {
-                // Silence is expected after the peer has left, and while this node stops.
-                continue;
-            }
-            self.changes.gather(self.id, now, &event, &self.status);
-            events::report(Some(self.id), &event, &self.status);
-        }
-        for event in &self.engine.extra_outputs().events {
-            self.runtime_settings.retention().ledger.note_event(self.status.node, event);
-            events::report_extra(event, &self.status);
-        }
-        self.changes.report_in_time(self.id, now, &self.status);
     }
 
     /// Without leaderships, the engine takes no more commands and answers those that it has. A

@@ -11,7 +11,8 @@ use tokio::sync::oneshot;
 
 use super::arena::Arena;
 use super::compression::{Deflater, Inflater};
-use super::connection::{Connection, READ_BYTES, ReadOutcome, Stream};
+use super::connection::{Connection, READ_BYTES, ReadOutcome};
+use super::stream::Stream;
 use crate::inbox::{ReadyQueue, Token};
 use crate::net;
 

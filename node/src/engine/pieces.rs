@@ -53,8 +53,18 @@ impl<const MOST: usize> Pieces<MOST> {
         self.queue.push_back(piece);
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Piece> {
-        self.queue.iter()
+    /// Adds the pieces of `other`. Only short ones are copied, to join those before them.
+    pub(super) fn append(&mut self, other: Self) {
+        if self.is_empty() {
+            *self = other;
+            return;
+        }
+        for piece in other.queue {
+            match piece {
+                Piece::Own(bytes) if bytes.len() < MOST / 16 => self.push(&bytes),
+                piece => self.push_whole(piece),
+            }
+        }
     }
 
     /// The next bytes to send, behind the first `sent` ones. Short pieces are copied into `joined`,

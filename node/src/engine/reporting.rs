@@ -1,9 +1,9 @@
-//! Copies the facts about an engine to the status of its node.
+//! Copies the facts about an engine to the status of its node, and its events to the log.
 
-use driftless_core::Now;
+use driftless_core::{Event, Instant, Now};
 
 use super::Driver;
-use crate::status;
+use crate::{events, status};
 
 impl Driver {
     /// After a turn: updates the status if it is out of date, but not too often.
@@ -27,5 +27,44 @@ impl Driver {
             // The receiver may be gone.
             let _ = shown.send(());
         }
+    }
+
+    pub(super) fn log_events(&mut self, now: Instant) {
+        for event in self.out.events.drain(..) {
+            if matches!(event, Event::Leading { .. } | Event::Following { .. }) {
+                // Doors name the leader in their answers, so the status must change at once.
+                self.status_due = Instant(0);
+            }
+            if let Event::RingChanged { .. } = event {
+                self.status.update_ring(self.engine.ring());
+                (self.status_stale, self.status_due) = (true, Instant(0));
+            }
+            // Another node may be the first one of an eventual partition now.
+            self.status_stale |= matches!(event, Event::PeerSilent { .. });
+            if let Event::SnapshotInstalled { .. } = event {
+                self.runtime_settings.retention().ledger.note_gap(crate::clock::wall());
+            }
+            if let Event::PeerMalformed { from } = event {
+                self.peers.lose(from);
+            }
+            if let Event::LoginFailed { client } = event {
+                let peer = self.clients.peer(client.0);
+                tracing::warn!(%peer, "a login failed");
+                self.status.record_event(format!("a login from {peer} failed"));
+            }
+            if let Event::PeerSilent { node, silent: true } = event
+                && (self.retire_by.is_some() || self.left.contains(&node))
+            {
+                // Silence is expected after the peer has left, and while this node stops.
+                continue;
+            }
+            self.changes.gather(self.id, now, &event, &self.status);
+            events::report(Some(self.id), &event, &self.status);
+        }
+        for event in &self.engine.extra_outputs().events {
+            self.runtime_settings.retention().ledger.note_event(self.status.node, event);
+            events::report_extra(event, &self.status);
+        }
+        self.changes.report_in_time(self.id, now, &self.status);
     }
 }

@@ -59,6 +59,11 @@ impl ReadyQueue {
         Poll::Pending
     }
 
+    /// Wakes the task if any source is ready.
+    pub(crate) fn wake(&self) {
+        wake(self.lock());
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -67,22 +72,40 @@ impl ReadyQueue {
 impl ReadyWaker {
     /// Marks the source as ready.
     pub fn notify(&self) {
+        if let Some(state) = self.enqueue() {
+            wake(state);
+        }
+    }
+
+    /// The same, but the task sleeps until [`ReadyQueue::wake`]. Waking another thread takes a
+    /// system call, so a batch does it once.
+    pub(crate) fn mark(&self) {
+        self.enqueue();
+    }
+
+    #[inline]
+    fn enqueue(&self) -> Option<MutexGuard<'_, State>> {
         if self.queued.swap(true, Ordering::AcqRel) {
-            return;
+            return None;
         }
         let mut state = self.queue.lock();
         state.ready.push(self.token);
-        let waker = if state.ready.len() == 1 { state.waker.take() } else { None };
-        drop(state);
-        if let Some(waker) = waker {
-            waker.wake();
-        }
+        Some(state)
     }
 
     /// Allows the next notification. Call this before reading the source, or an event between both
     /// is lost.
     pub fn reset(&self) {
         self.queued.store(false, Ordering::Release);
+    }
+}
+
+#[inline]
+fn wake(mut state: MutexGuard<'_, State>) {
+    let waker = if state.ready.is_empty() { None } else { state.waker.take() };
+    drop(state);
+    if let Some(waker) = waker {
+        waker.wake();
     }
 }
 

@@ -131,6 +131,12 @@ impl Stream {
         self.socket().local_addr().map(canonical)
     }
 
+    /// Both as text, which is empty if the connection is broken.
+    pub(crate) fn addresses(&self) -> (String, String) {
+        let text = |it: io::Result<SocketAddr>| it.map(|it| it.to_string()).unwrap_or_default();
+        (text(self.peer_addr()), text(self.local_addr()))
+    }
+
     /// Whether accepted bytes still wait in the TLS buffer. Then the stream needs a flush once the
     /// socket takes more.
     pub fn wants_flush(&self) -> bool {

@@ -64,7 +64,9 @@ pub(super) fn server(settings: &Settings, extras: &Extras, seed: Seed) -> Server
     let run_id = seed.0[..20].iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
     let directory = std::path::absolute(&settings.own.data_dir).unwrap_or_default();
     let mut shown = settings.in_redis_words();
-    shown.extend(extras.listed());
+    // Without I/O threads, the engines count as such.
+    let is_shown = |name: &str| name != "io-threads" || extras.io_threads > 0;
+    shown.extend(extras.listed().into_iter().filter(|(name, _)| is_shown(name)));
     shown.push(("dir", directory.display().to_string()));
     Server {
         port: settings.clients_at.port(),

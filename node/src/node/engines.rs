@@ -1,4 +1,5 @@
-//! The engines of a node. Each runs on a thread of its own, and its disk on two more.
+//! The engines of a node. Each runs on a thread of its own, and its disk on two more. All
+//! engines share the I/O threads.
 
 use std::io;
 use std::sync::Arc;
@@ -10,13 +11,13 @@ use driftless_core::placement::Placement;
 use driftless_core::rng::Seed;
 use driftless_core::{EngineId, Span};
 use driftless_recording::Recorder;
-use futures_util::future::try_join_all;
+use futures_util::future::{FutureExt as _, try_join_all};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Node, config};
 use crate::clock::Clock;
 use crate::disk::{AcceptedLoss, Disk, DiskQueue, Disks};
-use crate::engine::{EngineParts, drive_recorded, recover_recorded};
+use crate::engine::{EngineParts, IoThreads, drive_recorded, recover_recorded};
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Note};
 use crate::long_commands::LongCommands;
@@ -38,12 +39,12 @@ pub struct Recovered {
     pub ring: RingSummary,
 }
 
-/// Becomes ready with the outcome of an engine.
+/// Becomes ready with the outcome of a thread.
 type Running = oneshot::Receiver<Result<(), NodeError>>;
 
 impl Node {
     /// Starts the engines and waits until all have recovered. Each returned receiver becomes ready
-    /// when its engine ends.
+    /// when an engine or an I/O thread ends.
     pub(super) async fn start_engines(
         &self,
         ports: Vec<Option<BoundPort>>,
@@ -60,6 +61,13 @@ impl Node {
         let server = config::server(&self.settings, &self.extras, seed);
         self.status.run_id.get_or_init(|| server.run_id.clone());
         self.links.allow_rejoin(self.extras.rejoin);
+        let (mut io_threads, mut threads) = (IoThreads::default(), Vec::new());
+        for id in 0..self.extras.io_threads {
+            let running =
+                net::run_on_thread(format!("io-{id}"), io_threads.add(&self.inboxes).map(Ok))
+                    .map_err(NodeError::system("starting a thread"))?;
+            threads.push(self.watch("I/O thread", running));
+        }
         let (mut starting, all_keys) = (Vec::new(), Arc::default());
         for (id, port) in (0..).map(EngineId).zip(ports) {
             let engine = StartingEngine {
@@ -73,6 +81,7 @@ impl Node {
                 recorder: recording.of_engine(id),
                 passwords: passwords.clone(),
                 long_commands: long_commands.clone(),
+                io_threads: io_threads.clone(),
                 shutdown: shutdown.clone(),
             };
             let (tell, recovered) = oneshot::channel();
@@ -80,27 +89,27 @@ impl Node {
                 .map_err(NodeError::system("starting a thread"))?;
             starting.push((running, recovered));
         }
-        let (mut engines, mut keys, mut entries) = (Vec::new(), 0, 0);
+        let (mut keys, mut entries) = (0, 0);
         for (running, recovered) in starting {
             let Ok(read) = recovered.await else { return Err(why_it_ended(running).await) };
             keys += read.0;
             entries += read.1;
-            engines.push(self.watch_engine(running));
+            threads.push(self.watch("engine", running));
         }
         let ring = RingSummary::of(&self.status.ring());
-        Ok((engines, Recovered { keys, entries, took: begun.elapsed(), ring }))
+        Ok((threads, Recovered { keys, entries, took: begun.elapsed(), ring }))
     }
 
-    /// Ends the node if an engine fails. The returned receiver becomes ready when the engine ends.
-    fn watch_engine(&self, engine: Running) -> oneshot::Receiver<()> {
+    /// Ends the node if a thread fails. The returned receiver becomes ready when the thread ends.
+    fn watch(&self, name: &'static str, thread: Running) -> oneshot::Receiver<()> {
         let (done, ended) = oneshot::channel();
         let fatal = self.fatal.clone();
         net::spawn(async move {
             let panicked = |_| {
                 let problem = io::Error::other("it broke an invariant and stopped");
-                Err(NodeError::system("engine")(problem))
+                Err(NodeError::system(name)(problem))
             };
-            if let Err(problem) = engine.await.unwrap_or_else(panicked) {
+            if let Err(problem) = thread.await.unwrap_or_else(panicked) {
                 let _ = fatal.send(problem).await;
             }
             let _ = done.send(());
@@ -130,6 +139,7 @@ struct StartingEngine {
     recorder: Recorder,
     passwords: Passwords,
     long_commands: LongCommands,
+    io_threads: IoThreads,
     shutdown: mpsc::Sender<bool>,
 }
 
@@ -186,7 +196,7 @@ impl StartingEngine {
             links,
             peer_silence: Span(2 * settings.timing.election_timeout.0),
         };
-        Box::pin(drive_recorded(parts, self.recorder, loss)).await
+        Box::pin(drive_recorded(parts, self.recorder, loss, self.io_threads)).await
     }
 }
 

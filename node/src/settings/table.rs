@@ -390,6 +390,9 @@ Extras {
     rejoin: bool = false,
         env "DRIFTLESS_REJOIN", value "BOOL";
     [CLIENTS]
+    /// Threads that read, decrypt and write for Redis clients; 0: the engines do that themselves
+    io_threads: u8 = 0,
+        env "DRIFTLESS_IO_THREADS", value "COUNT", in 0..=128;
     /// Keep the order of a connection's commands across partitions; this slows down pipelines
     ordered_pipelines: bool = false,
         env "DRIFTLESS_ORDERED_PIPELINES", value "BOOL";

@@ -86,6 +86,15 @@ pub(crate) fn usage() -> Option<Process> {
     })
 }
 
+/// The time for which all cores of the machine together have been idle.
+pub(crate) fn idle_time() -> Option<Duration> {
+    let stat = fs::read_to_string("/proc/stat").ok()?;
+    // The first line counts ticks. A core that waits for a disk is idle too.
+    let fields = stat.split_ascii_whitespace().skip(4).take(2);
+    let ticks: u64 = fields.map(|it| it.parse::<u64>().ok()).sum::<Option<_>>()?;
+    Some(Duration::from_millis(ticks * 1_000 / clock_ticks_per_second().max(1)))
+}
+
 /// Keeps memory in small pages. The kernel clears a huge page at its first use, which may take
 /// milliseconds of a turn.
 pub fn avoid_huge_pages() -> io::Result<()> {

@@ -76,6 +76,11 @@ pub(crate) fn usage() -> Option<Process> {
     })
 }
 
+/// Not measured, so all cores that this process does not use count as idle.
+pub(crate) fn idle_time() -> Option<Duration> {
+    None
+}
+
 /// Does nothing, because a process gets huge pages only if it asks for them.
 pub fn avoid_huge_pages() -> io::Result<()> {
     Ok(())

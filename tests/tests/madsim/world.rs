@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use driftless::net;
 use driftless::node;
-use driftless::settings::{Flags, Settings};
+use driftless::settings::{ExtraFlags, Extras, Flags, Settings};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::JoinHandle;
@@ -128,13 +128,19 @@ fn start(node: u32, count: u32) -> Simulated {
         ..Flags::default()
     };
     let settings = Settings::check(&flags).expect("the settings are right");
+    let mut more = ExtraFlags::default();
+    // The first node has no I/O threads.
+    more.io_threads = Some(node as u8 - 1);
+    let extras = Extras::check(&more).expect("the settings are right");
     let disks = NodeDisks::default();
     let ending = Arc::new(Mutex::new(None));
     let (kept, outcome) = (disks.clone(), ending.clone());
     let run = move || {
         let (settings, disks, ending) = (settings.clone(), disks.clone(), ending.clone());
+        let running =
+            node::run_with(settings, extras.clone(), disks, net::stop_signal(), |_, _, _| ());
         async move {
-            let ended = match node::run(settings, disks, net::stop_signal(), |_, _| ()).await {
+            let ended = match running.await {
                 Ok(()) => "stopped".to_owned(),
                 Err(error) => panic!("node {node}: {error}"),
             };

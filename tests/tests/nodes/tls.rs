@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use driftless::answer::{Answer, put_command};
 use driftless::proto::kv_client::KvClient;
 use driftless::proto::{GetRequest, SetRequest};
-use driftless_tests::cluster::{Cluster, PATIENCE, binary, until};
+use driftless_tests::cluster::{Cluster, IO_THREADS, PATIENCE, binary, until};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     date_time_ymd,
@@ -257,23 +257,25 @@ fn every_door_serves_clients_with_a_certificate() {
 
 #[test]
 fn subscribers_get_a_shared_message_through_tls() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
-    let cluster = start(1, &arguments(&place, &authority, &authority.node()), &[]);
-    let plain = config(&authority, None, "");
-    let [mut publisher, mut subscribers @ ..] =
-        [(); 3].map(|()| connect(cluster.address(0), &plain).expect("the door is open"));
-    for subscriber in &mut subscribers {
-        assert!(matches!(redis(subscriber, &["SUBSCRIBE", "news"]), Answer::Array(_)));
-    }
-    let mut wanted = Vec::new();
-    for text in ["a".repeat(6 << 20), "b".into(), "c".repeat(2_000)] {
-        assert_eq!(redis(&mut publisher, &["PUBLISH", "news", &text]), Answer::Integer(2));
-        put_command(&mut wanted, &["message", "news", &text]);
-    }
-    for subscriber in &mut subscribers {
-        let mut read = vec![0; wanted.len()];
-        subscriber.read_exact(&mut read).expect("all messages arrive");
-        assert_eq!(read.iter().zip(&wanted).position(|(read, wanted)| read != wanted), None);
+    for threads in IO_THREADS {
+        let (place, authority) = (Place::new(), Authority::new("ours"));
+        let cluster = start(1, &arguments(&place, &authority, &authority.node()), &[threads]);
+        let plain = config(&authority, None, "");
+        let [mut publisher, mut subscribers @ ..] =
+            [(); 3].map(|()| connect(cluster.address(0), &plain).expect("the door is open"));
+        for subscriber in &mut subscribers {
+            assert!(matches!(redis(subscriber, &["SUBSCRIBE", "news"]), Answer::Array(_)));
+        }
+        let mut wanted = Vec::new();
+        for text in ["a".repeat(6 << 20), "b".into(), "c".repeat(2_000)] {
+            assert_eq!(redis(&mut publisher, &["PUBLISH", "news", &text]), Answer::Integer(2));
+            put_command(&mut wanted, &["message", "news", &text]);
+        }
+        for subscriber in &mut subscribers {
+            let mut read = vec![0; wanted.len()];
+            subscriber.read_exact(&mut read).expect("all messages arrive");
+            assert_eq!(read.iter().zip(&wanted).position(|(read, wanted)| read != wanted), None);
+        }
     }
 }
 

@@ -45,7 +45,7 @@ const LEFT_OUT: [(&[&str], &str); 12] = [
     (&["databases"], "there are always 16 keyspaces"),
     (&["daemonize", "pidfile", "supervised", "logfile", "syslog-"], "left to the service manager"),
     (&["client-output-buffer-limit"], "see client-output-bytes"),
-    (&["io-threads"], "see engines"),
+    (&["io-threads-do-reads"], "I/O threads always read"),
 ];
 
 /// Reads a file and those that it includes.
@@ -56,6 +56,11 @@ pub(super) fn translate(path: &Path) -> Result<Translation, String> {
     file.tls_between_nodes();
     if let Some(dir) = file.take("dir") {
         file.set("dir", "data-dir", &Path::new(&dir).join("driftless").to_string_lossy());
+    }
+    if let Some(count) = file.take("io-threads") {
+        // Redis counts its main thread too.
+        let count = count.parse().map_or(count, |all: u64| all.saturating_sub(1).to_string());
+        file.set("io-threads", "io-threads", &count);
     }
     for (directive, setting) in SAME {
         if let Some(value) = file.take(directive).filter(|value| !value.is_empty()) {
@@ -110,7 +115,10 @@ impl Translation {
             let name = words.remove(0).to_lowercase();
             let is_name = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
             let is_single = SAME.iter().any(|row| row.0 == name)
-                || matches!(&*name, "dir" | "include" | "tls-port" | "tls-auth-clients");
+                || matches!(
+                    &*name,
+                    "dir" | "include" | "io-threads" | "tls-port" | "tls-auth-clients"
+                );
             if !is_name || words.len() > 1 && words[0] == "=" {
                 return Err(wrong("this is no directive of Redis, such as `port 6379`"));
             } else if is_single && words.len() != 1 {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use axum::Json;
 use axum::extract::State;
@@ -276,9 +277,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "lag_entries": replicas().map(|replica| replica.lag()).sum::<u64>(),
         "latency": latency(&engines),
     });
-    if let Some(process) = crate::usage::usage() {
-        stats["cpu_ms"] = (process.user.as_millis() + process.system.as_millis()).into();
-    }
+    add_cpu(context, &mut stats);
     if let Some(name) = &context.settings.own.node_id {
         stats["name"] = name.as_str().into();
     }
@@ -286,6 +285,16 @@ pub(super) fn own_stats(context: &Context) -> Value {
         stats["eventual"] = eventual::own_stats(&engines);
     }
     stats
+}
+
+fn add_cpu(context: &Context, stats: &mut Value) {
+    if let Some(process) = crate::usage::usage() {
+        stats["cpu_ms"] = (process.user.as_millis() + process.system.as_millis()).into();
+    }
+    let spare_cores = context.status.spare_cores.iter().map(|it| it.load(Ordering::Relaxed));
+    if let Some(cores @ 1..) = spare_cores.max() {
+        stats["spare_cores"] = cores.into();
+    }
 }
 
 /// The entries that each follower lacks in the partitions that this node leads.

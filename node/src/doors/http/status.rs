@@ -75,6 +75,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     }));
     notes.extend(status.ring().advice_on_prefixes(stats.values().flatten().flat_map(crossings)));
     notes.extend(members.iter().filter_map(|(node, member)| unchecked(*node, member)));
+    notes.extend(stats.iter().filter_map(|(node, stats)| saturated(*node, stats.as_ref()?)));
     state["problems"] = json!(overview.problems);
     state["notes"] = json!(notes);
     let details = members.iter().map(|(node, member)| {
@@ -94,6 +95,12 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
 fn unchecked(node: NodeId, member: &MemberFacts) -> Option<String> {
     (member.liveness == Liveness::Alive && member.ports.http == 0)
         .then(|| format!("node {} has no HTTP port, so its state is not checked", node.0))
+}
+
+/// A note on a node that could use I/O threads. More than four outrun an engine.
+fn saturated(NodeId(node): NodeId, stats: &Value) -> Option<String> {
+    let threads = stats["spare_cores"].as_u64()?.min(4);
+    Some(format!("node {node} has a saturated engine and idle cores: try --io-threads {threads}"))
 }
 
 /// The prefixes that cause transactions across partitions at a node, with their counts.

@@ -25,15 +25,17 @@ pub(super) struct Sweep {
     traffic: u64,
     /// Bytes in the buffers so far.
     found: net::Buffered,
+    /// Whether an I/O thread was using a socket.
+    has_skipped: bool,
 }
 
 impl Clients {
     /// Measures the next sockets. An idle engine with empty ones measures none.
     pub(in crate::engine) fn measure_sockets(&mut self, input_share: usize, now: Instant) {
-        let Sweep { next, due, found, .. } = self.sweep;
+        let Sweep { next, due, found, has_skipped, .. } = self.sweep;
         let (places, traffic) = (self.open.capacity(), self.received + self.sent);
         if next >= places {
-            if traffic != self.sweep.traffic || found != net::Buffered::default() {
+            if traffic != self.sweep.traffic || found != net::Buffered::default() || has_skipped {
                 self.sweep = Sweep { due: due.plus(SWEEP_EVERY), traffic, ..Sweep::default() };
             }
         } else if now > due {
@@ -46,14 +48,18 @@ impl Clients {
     fn measure_socket(&mut self, id: usize, input_share: usize) {
         let connection = self.open.get_mut(id).and_then(|client| client.connection.as_mut());
         let Some(connection) = connection else { return };
-        let Some(socket) = connection.socket() else { return };
-        let (own, found) = (net::buffered(socket), &mut self.sweep.found);
-        found.received += own.received;
-        found.unsent += own.unsent;
-        if found.received > input_share && own.received > 2 * NARROW_BYTES {
-            net::limit_received(socket, NARROW_BYTES);
-        }
-        if connection.note_in_socket(own.unsent) {
+        let found = &mut self.sweep.found;
+        let unsent = connection.with_socket(|socket| {
+            let own = net::buffered(socket);
+            found.received += own.received;
+            found.unsent += own.unsent;
+            if found.received > input_share && own.received > 2 * NARROW_BYTES {
+                net::limit_received(socket, NARROW_BYTES);
+            }
+            own.unsent
+        });
+        self.sweep.has_skipped |= unsent.is_none() && !connection.is_local();
+        if unsent.is_some_and(|bytes| connection.note_in_socket(bytes)) {
             self.note_buffers(id as u32);
         }
     }

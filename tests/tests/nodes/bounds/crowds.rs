@@ -7,7 +7,7 @@ use std::thread;
 use driftless::answer::Answer;
 use driftless::proto::kv_client::KvClient;
 use driftless::proto::{GetRequest, SetRequest};
-use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::cluster::{Cluster, IO_THREADS, until};
 use driftless_tests::http::get;
 use tonic::transport::Channel;
 
@@ -123,10 +123,13 @@ fn clients_that_read_no_responses_are_closed() {
 
 #[test]
 fn the_error_for_an_oversized_request_can_be_read() {
-    let cluster = small_node(&[]);
-    let [resp, _, http, lines] = writes(&cluster, 30 * BOUND);
-    for (write, wanted) in [(resp, "INVALID BULK LENGTH"), (http, " 413 "), (lines, "AT MOST")] {
-        let reply = exchange(write.0, &write.1);
-        assert!(reply.contains(wanted), "{reply}");
+    for threads in IO_THREADS {
+        let cluster = small_node(&[threads]);
+        let [resp, _, http, lines] = writes(&cluster, 30 * BOUND);
+        for (write, wanted) in [(resp, "INVALID BULK LENGTH"), (http, " 413 "), (lines, "AT MOST")]
+        {
+            let reply = exchange(write.0, &write.1);
+            assert!(reply.contains(wanted), "{reply}");
+        }
     }
 }

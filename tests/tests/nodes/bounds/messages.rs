@@ -3,7 +3,7 @@
 use std::io::Read as _;
 
 use driftless::answer::Answer;
-use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::cluster::{Cluster, IO_THREADS, until};
 
 use crate::bounds::crowds::figure;
 use crate::bounds::{CAP, Client, LARGE, SEND_BUFFER, encoded, small_node};
@@ -54,32 +54,34 @@ impl Subscriber {
 
 #[test]
 fn a_message_is_held_once_for_all_its_subscribers() {
-    let cluster = small_node(&["--engines", "2", "--partitions", "2"]);
-    let mut subscribers: Vec<_> =
-        (0..SUBSCRIBERS).map(|at| Subscriber::new(&cluster, at & 2 > 0, at & 4 > 0)).collect();
-    // Small messages are copied, and keep their places between the shared ones.
-    let sizes = [LARGE, 10, 2_000].into_iter().cycle().take(3 * MESSAGES);
-    let messages: Vec<_> = sizes
-        .enumerate()
-        .map(|(at, size)| (at % 4 == 0, format!("{at:02}").repeat(size / 2)))
-        .collect();
-    let mut publisher = Client::to(cluster.address(0));
-    for (is_shard, text) in &messages {
-        let reached =
-            publisher.call(&[if *is_shard { "SPUBLISH" } else { "PUBLISH" }, "news", text]);
-        assert_eq!(reached, Answer::Integer(i64::try_from(SUBSCRIBERS).unwrap()));
-    }
-    let held = || figure(&cluster, "driftless_held_output");
-    let counted = until("the messages are counted", || Some(held()).filter(|it| *it >= LARGE));
-    let most = 2 * (MESSAGES + 1) * LARGE + SUBSCRIBERS * SEND_BUFFER;
-    assert!(counted < most, "each engine counts them once: {counted}");
-    for subscriber in &mut subscribers {
+    for threads in IO_THREADS {
+        let cluster = small_node(&["--engines", "2", "--partitions", "2", threads]);
+        let mut subscribers: Vec<_> =
+            (0..SUBSCRIBERS).map(|at| Subscriber::new(&cluster, at & 2 > 0, at & 4 > 0)).collect();
+        // Small messages are copied, and keep their places between the shared ones.
+        let sizes = [LARGE, 10, 2_000].into_iter().cycle().take(3 * MESSAGES);
+        let messages: Vec<_> = sizes
+            .enumerate()
+            .map(|(at, size)| (at % 4 == 0, format!("{at:02}").repeat(size / 2)))
+            .collect();
+        let mut publisher = Client::to(cluster.address(0));
         for (is_shard, text) in &messages {
-            subscriber.hears(*is_shard, text);
+            let reached =
+                publisher.call(&[if *is_shard { "SPUBLISH" } else { "PUBLISH" }, "news", text]);
+            assert_eq!(reached, Answer::Integer(i64::try_from(SUBSCRIBERS).unwrap()));
         }
+        let held = || figure(&cluster, "driftless_held_output");
+        let counted = until("the messages are counted", || Some(held()).filter(|it| *it >= LARGE));
+        let most = 2 * (MESSAGES + 1) * LARGE + SUBSCRIBERS * SEND_BUFFER;
+        assert!(counted < most, "each engine counts them once: {counted}");
+        for subscriber in &mut subscribers {
+            for (is_shard, text) in &messages {
+                subscriber.hears(*is_shard, text);
+            }
+        }
+        until("they count no longer", || (held() == 0).then_some(()));
+        assert_eq!(figure(&cluster, "evicted_clients"), 0);
     }
-    until("they count no longer", || (held() == 0).then_some(()));
-    assert_eq!(figure(&cluster, "evicted_clients"), 0);
 }
 
 #[test]

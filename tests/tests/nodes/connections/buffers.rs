@@ -1,6 +1,6 @@
 //! Clients that send more than they read, and clients that vanish.
 
-use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::cluster::{Cluster, IO_THREADS, until};
 
 use crate::connections::client::{Client, encode};
 
@@ -12,60 +12,66 @@ fn bytes_of(operator: &mut Client, id: &str, name: &str) -> usize {
 
 #[test]
 fn a_whole_pipeline_may_be_sent_before_any_answer_is_read() {
-    let cluster = Cluster::start(1, &[]);
-    let (mut operator, mut client) =
-        (Client::connect(cluster.address(0)), Client::connect(cluster.address(0)));
-    let id = client.ask("CLIENT ID");
-    let (page, film) = ("p".repeat(10_000), "f".repeat(MB));
-    assert_eq!(client.ask(&format!("SET film {film}")), "OK");
+    for threads in IO_THREADS {
+        let cluster = Cluster::start(1, &[threads]);
+        let (mut operator, mut client) =
+            (Client::connect(cluster.address(0)), Client::connect(cluster.address(0)));
+        let id = client.ask("CLIENT ID");
+        let (page, film) = ("p".repeat(10_000), "f".repeat(MB));
+        assert_eq!(client.ask(&format!("SET film {film}")), "OK");
 
-    // These answers are no larger than their commands, so all commands run.
-    client.send_bytes(&encode(&format!("ECHO {page}")).repeat(3_000));
-    client.send("SET done 1");
-    until("the last command has run", || (operator.ask("GET done") == "1").then_some(()));
-    assert!((0..3_000).all(|_| client.read() == page));
-    assert_eq!(client.read(), "OK");
+        // These answers are no larger than their commands, so all commands run.
+        client.send_bytes(&encode(&format!("ECHO {page}")).repeat(3_000));
+        client.send("SET done 1");
+        until("the last command has run", || (operator.ask("GET done") == "1").then_some(()));
+        assert!((0..3_000).all(|_| client.read() == page));
+        assert_eq!(client.read(), "OK");
 
-    // These answers are far larger, so their commands wait.
-    let pair = [encode("GET film"), encode(&format!("EXISTS {}", page.repeat(20)))].concat();
-    client.send_bytes(&pair.repeat(100));
-    client.socket().shutdown(std::net::Shutdown::Write).expect("it is open");
-    until("commands wait", || (bytes_of(&mut operator, &id, "qbuf") > 8 * MB).then_some(()));
-    let unread = bytes_of(&mut operator, &id, "omem");
-    assert!((MB..30 * MB).contains(&unread), "{unread} bytes of answers for 20 MB of commands");
-    assert!((0..100).all(|_| client.read() == film && client.read() == "0"));
-    assert_eq!(client.read(), crate::connections::client::CLOSED);
+        // These answers are far larger, so their commands wait.
+        let pair = [encode("GET film"), encode(&format!("EXISTS {}", page.repeat(20)))].concat();
+        client.send_bytes(&pair.repeat(100));
+        client.socket().shutdown(std::net::Shutdown::Write).expect("it is open");
+        until("commands wait", || (bytes_of(&mut operator, &id, "qbuf") > 8 * MB).then_some(()));
+        let unread = bytes_of(&mut operator, &id, "omem");
+        assert!((MB..30 * MB).contains(&unread), "{unread} bytes of answers for 20 MB of commands");
+        assert!((0..100).all(|_| client.read() == film && client.read() == "0"));
+        assert_eq!(client.read(), crate::connections::client::CLOSED);
+    }
 }
 
 #[test]
 fn a_client_that_reads_nothing_can_be_found_and_closed() {
-    let cluster = Cluster::start(1, &[]);
-    let mut operator = Client::connect(cluster.address(0));
-    assert_eq!(operator.ask(&format!("SET film {}", "f".repeat(20 * MB))), "OK");
-    for way in ["CLIENT KILL USER ann", "ACL DELUSER ann", "CONFIG SET timeout 2"] {
-        assert_eq!(operator.ask("ACL SETUSER ann on nopass ~* +@all"), "OK");
-        let mut stuck = Client::connect(cluster.address(0));
-        assert_eq!(stuck.ask("AUTH ann x"), "OK");
-        let id = stuck.ask("CLIENT ID");
-        stuck.send("GET film");
-        until("it is listed", || (bytes_of(&mut operator, &id, "omem") > MB).then_some(()));
-        assert!(bytes_of(&mut operator, &id, "tot-mem") > MB);
-        operator.ask(way);
-        until(way, || operator.field_of(&id, "id").is_none().then_some(()));
+    for threads in IO_THREADS {
+        let cluster = Cluster::start(1, &[threads]);
+        let mut operator = Client::connect(cluster.address(0));
+        assert_eq!(operator.ask(&format!("SET film {}", "f".repeat(20 * MB))), "OK");
+        for way in ["CLIENT KILL USER ann", "ACL DELUSER ann", "CONFIG SET timeout 2"] {
+            assert_eq!(operator.ask("ACL SETUSER ann on nopass ~* +@all"), "OK");
+            let mut stuck = Client::connect(cluster.address(0));
+            assert_eq!(stuck.ask("AUTH ann x"), "OK");
+            let id = stuck.ask("CLIENT ID");
+            stuck.send("GET film");
+            until("it is listed", || (bytes_of(&mut operator, &id, "omem") > MB).then_some(()));
+            assert!(bytes_of(&mut operator, &id, "tot-mem") > MB);
+            operator.ask(way);
+            until(way, || operator.field_of(&id, "id").is_none().then_some(()));
+        }
     }
 }
 
 #[test]
 fn a_waiting_client_that_hangs_up_behind_many_commands_takes_no_element() {
-    let cluster = Cluster::start(1, &[]);
-    let (mut operator, mut worker) =
-        (Client::connect(cluster.address(0)), Client::connect(cluster.address(0)));
-    let id = worker.ask("CLIENT ID");
-    worker.send("BLPOP jobs 0");
-    worker.send_bytes(&encode(&format!("EXISTS {}", "k".repeat(10_000))).repeat(1_000));
-    drop(worker);
-    until("it is gone", || operator.field_of(&id, "id").is_none().then_some(()));
-    assert_eq!([operator.ask("RPUSH jobs one"), operator.ask("LLEN jobs")], ["1", "1"]);
+    for threads in IO_THREADS {
+        let cluster = Cluster::start(1, &[threads]);
+        let (mut operator, mut worker) =
+            (Client::connect(cluster.address(0)), Client::connect(cluster.address(0)));
+        let id = worker.ask("CLIENT ID");
+        worker.send("BLPOP jobs 0");
+        worker.send_bytes(&encode(&format!("EXISTS {}", "k".repeat(10_000))).repeat(1_000));
+        drop(worker);
+        until("it is gone", || operator.field_of(&id, "id").is_none().then_some(()));
+        assert_eq!([operator.ask("RPUSH jobs one"), operator.ask("LLEN jobs")], ["1", "1"]);
+    }
 }
 
 /// Whether the system has a keepalive timer for the node's end of a connection.

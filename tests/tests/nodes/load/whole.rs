@@ -150,7 +150,7 @@ fn sync_sends_an_rdb_file_to_those_who_may_read_everything() {
 #[test]
 fn a_redis_conf_becomes_settings_and_a_list_of_the_rest() {
     let node = Node::start();
-    node.write("more.conf", b"port 6400\nmaxmemory-clients 5%\n");
+    node.write("more.conf", b"port 6400\nmaxmemory-clients 5%\nio-threads 4\n");
     let conf = "\u{feff}# x\r\nbind 127.0.0.1 -::1\r\nport 1\r\nMaxMemory 2GB\r\nsave 60 1\r\n\
                 requirepass \"a \\\"b\"\r\ninclude more.conf\r\n";
     let run =
@@ -158,7 +158,8 @@ fn a_redis_conf_becomes_settings_and_a_list_of_the_rest() {
     let toml = run(["config", "translate"], node.write("redis.conf", conf.as_bytes())).stdout;
     assert!(run(["config", "check"], node.write("driftless.toml", &toml)).status.success());
     let toml = String::from_utf8(toml).unwrap();
-    let settings = "bind = \"127.0.0.1\"\nmaxmemory = \"2GB\"\nport = 6400\npassword = 'a \"b'\n\n";
+    let settings = "bind = \"127.0.0.1\"\nio-threads = 3\nmaxmemory = \"2GB\"\nport = 6400\n\
+                    password = 'a \"b'\n\n";
     assert!(toml.starts_with(settings), "{toml}");
     assert!(["# bind ::1:", "# save:", "# maxmemory-clients:"].iter().all(|it| toml.contains(it)));
     let hint = run(["serve", "--check"], "redis.conf".into()).stderr;
