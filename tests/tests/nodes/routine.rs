@@ -22,7 +22,7 @@ fn no_workload_notices_a_cut_or_a_kill() {
 
 #[test]
 fn a_full_cache_keeps_its_pages_through_restarts() {
-    let cache = "--partitions 16 --maxmemory-mb 16 --policy allkeys-lru";
+    let cache = "--partitions 16 --io-threads 2 --maxmemory-mb 16 --policy allkeys-lru";
     let (passed, said) = routine(&format!("{cache} --events restart"));
     assert!(passed && said.contains("all 1 cells pass"), "{said}");
 }

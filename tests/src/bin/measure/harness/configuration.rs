@@ -8,16 +8,20 @@ use super::{Launch, Program};
 /// Under this policy a full cache spares the keys of other workloads, which live longer.
 const SHARED_POLICY: &str = "volatile-ttl";
 
-/// Nodes, partitions, engines, an eventual keyspace, the memory limit in MB, and `--fsync`. Any two
-/// values meet in a row, except that two engines need several partitions.
-const ROWS: [(u16, u16, u8, bool, usize, &str); 6] = [
-    (3, 1, 1, false, 0, "always"),
-    (5, 16, 2, true, 16, "always"),
-    (3, 16, 2, false, 16, "interval"),
-    (5, 1, 1, true, 0, "interval"),
-    (3, 1, 1, true, 16, "never"),
-    (5, 16, 2, false, 0, "never"),
+/// Nodes, partitions, engines, I/O threads, an eventual keyspace, the memory limit in MB, and
+/// `--fsync`.
+type Row = (u16, u16, u8, u8, bool, usize, &'static str);
+
+/// Any two values meet here or in [`CACHE`], except that two engines need several partitions.
+const ROWS: [Row; 6] = [
+    (3, 1, 1, 0, false, 0, "always"),
+    (5, 16, 2, 0, true, 16, "always"),
+    (3, 16, 2, 0, false, 16, "interval"),
+    (5, 1, 1, 2, true, 0, "interval"),
+    (3, 1, 1, 0, true, 16, "never"),
+    (5, 16, 2, 2, false, 0, "never"),
 ];
+const CACHE: Row = (3, 16, 1, 2, false, 32, "always");
 
 #[derive(clap::Args, Clone, Debug)]
 #[command(next_help_heading = "One configuration instead of all")]
@@ -31,6 +35,9 @@ pub(super) struct Configuration {
     /// Number of engines
     #[arg(long, default_value_t = 1)]
     engines: u8,
+    /// Number of I/O threads
+    #[arg(long, default_value_t = 0)]
+    io_threads: u8,
     /// Put the cache, the sessions and the counters into an eventual keyspace
     #[arg(long)]
     pub(super) eventual: bool,
@@ -48,11 +55,12 @@ pub(super) struct Configuration {
 impl Configuration {
     /// The rows, and a cluster that is only a cache.
     pub(super) fn all() -> Vec<Self> {
-        let new = |(nodes, partitions, engines, eventual, maxmemory_mb, fsync), policy: &str| {
-            let (policy, fsync) = (policy.to_owned(), str::to_owned(fsync));
-            Self { nodes, partitions, engines, eventual, maxmemory_mb, policy, fsync }
+        let new = |row: Row, policy: &str| {
+            let (nodes, partitions, engines, io_threads, eventual, maxmemory_mb, fsync) = row;
+            let (policy, fsync) = (policy.to_owned(), fsync.to_owned());
+            Self { nodes, partitions, engines, io_threads, eventual, maxmemory_mb, policy, fsync }
         };
-        let cache = new((3, 16, 1, false, 32, "always"), "allkeys-lru");
+        let cache = new(CACHE, "allkeys-lru");
         ROWS.into_iter().map(|row| new(row, SHARED_POLICY)).chain([cache]).collect()
     }
 
@@ -67,7 +75,8 @@ impl Configuration {
             "--maxmemory {maxmemory_mb}mb --maxmemory-policy {policy} --fsync {fsync} \
              --patience-ms 20s --disk-stall-ms 20s --rebalance-ms 1s --retention-s 1d"
         );
-        Launch { common_flags, ..Launch::new(program, self.nodes.into(), &flags) }
+        let launch = Launch::new(program, self.nodes.into(), &flags);
+        Launch { common_flags, io_threads: self.io_threads, ..launch }
     }
 
     /// More bytes of values than the founders can hold, if they have a limit.
@@ -96,6 +105,9 @@ impl fmt::Display for Configuration {
             out,
             "--nodes {nodes} --partitions {partitions} --engines {engines} --fsync {fsync}"
         )?;
+        if self.io_threads > 0 {
+            write!(out, " --io-threads {}", self.io_threads)?;
+        }
         if *maxmemory_mb > 0 {
             write!(out, " --maxmemory-mb {maxmemory_mb} --policy {policy}")?;
         }
@@ -111,7 +123,8 @@ mod tests {
     fn any_two_values_meet() {
         let values = |it: &Configuration| {
             let numbers = [it.nodes, it.partitions, it.engines.into(), it.eventual.into()];
-            let others = [it.capacity().is_some().to_string(), it.fsync.clone()];
+            let others =
+                [it.capacity().is_some().to_string(), it.fsync.clone(), it.io_threads.to_string()];
             [&numbers.map(|number| number.to_string())[..], &others].concat()
         };
         let rows: Vec<_> = Configuration::all().iter().map(values).collect();

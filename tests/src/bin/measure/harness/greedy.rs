@@ -54,6 +54,9 @@ pub(crate) struct Greedy {
     /// The allocator of the nodes [default: each for four seeds in turn]
     #[arg(long)]
     allocator: Option<Allocator>,
+    /// Number of I/O threads [default: 2 in every third seed]
+    #[arg(long)]
+    io_threads: Option<u8>,
 }
 
 /// The kind of limit decides which allocator a node uses.
@@ -108,6 +111,7 @@ impl Greedy {
         words.extend(self.only.iter().map(|name| format!("--only '{name}'")));
         words.extend(self.clients.map(|clients| format!("--clients {clients}")));
         words.extend(self.allocator.map(|it| format!("--allocator {}", names(&[it]))));
+        words.extend(self.io_threads.map(|count| format!("--io-threads {count}")));
         words.join(" ")
     }
 
@@ -138,7 +142,8 @@ impl Greedy {
             ["3", "0,3"][seed as usize / 2 % 2],
             pick(&["noeviction", "volatile-lru"], chance),
         );
-        println!("  {flags}");
+        let io_threads = self.io_threads.unwrap_or([0, 0, 2][seed as usize % 3]);
+        println!("  {flags} --io-threads {io_threads}");
         // The last node may miss half of the last wave, and then has to catch up under load.
         let steady = NODES - usize::from(self.only.is_empty() && chance.chance(1, 3));
         let mut waves = Vec::new();
@@ -157,7 +162,7 @@ impl Greedy {
             Box::new(Modest::new(1, false)),
             Box::new(Modest::new(3, true)),
         ];
-        let nodes = Launch::new(program, NODES, &flags).start()?;
+        let nodes = Launch { io_threads, ..Launch::new(program, NODES, &flags) }.start()?;
         let mut run = Run::new(nodes, workloads, Pace::default());
         let played = self.pass(&mut run, &waves, &switch, steady < NODES);
         played.or_else(|error| run.keep_logs().and(Err(error)))

@@ -50,6 +50,8 @@ pub(crate) struct Launch {
     pub(crate) flags: String,
     /// Further flags of the founders, which later nodes get too.
     pub(crate) common_flags: String,
+    /// The I/O threads of each node that does not run the older program.
+    pub(crate) io_threads: u8,
     /// The events to be ready for. Relays, clocks and zones exist only if one needs them.
     pub(crate) events: Vec<Event>,
     pub(crate) conditions: Conditions,
@@ -136,6 +138,10 @@ impl Nodes {
 
     /// Starts a node that is down, and waits only until it listens.
     pub(super) fn spawn(&mut self, at: usize) {
+        let io_threads = self.launch.io_threads;
+        if io_threads > 0 && !self.servers[at].is_older.load(Ordering::SeqCst) {
+            self.cluster.set_variable(at, "DRIFTLESS_IO_THREADS", &io_threads.to_string());
+        }
         self.cluster.restart(at);
     }
 
