@@ -1,11 +1,14 @@
 //! Processor time of commands, measured by `redis-benchmark`.
 
+use std::collections::BTreeMap;
+use std::fs;
 use std::io::read_to_string;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use driftless_tests::cluster::Cluster;
-use driftless_tests::process::{processor_time, time_of_children};
+use driftless_tests::process::{processor_time, thread_times, time_of_children};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::Failure;
@@ -43,6 +46,61 @@ impl Service {
     /// Redis rewrites its log in a child.
     pub(crate) fn processor_time(&self) -> Duration {
         self.processes.iter().map(|it| processor_time(*it) + time_of_children(*it)).sum()
+    }
+}
+
+impl From<Server> for Service {
+    fn from(server: Server) -> Self {
+        Self { port: server.port, processes: vec![server.process] }
+    }
+}
+
+/// Measures the CPU time of each thread of a process.
+pub(crate) struct ThreadMeter {
+    process: u32,
+    before: BTreeMap<PathBuf, Duration>,
+}
+
+/// Microseconds of CPU time for a command.
+#[derive(Default)]
+pub(crate) struct ThreadCosts {
+    pub(crate) busiest: f64,
+    /// In the first engine, or else in the main thread.
+    pub(crate) engine: f64,
+    pub(crate) all: f64,
+}
+
+impl ThreadMeter {
+    pub(crate) fn start(process: u32) -> Self {
+        Self { process, before: thread_times(process) }
+    }
+
+    /// Starts again, and leaves out as much time as each thread has used since the last start.
+    pub(crate) fn tare(&mut self) {
+        for (thread, now) in thread_times(self.process) {
+            let before = self.before.entry(thread).or_default();
+            *before = now + now.saturating_sub(*before);
+        }
+    }
+
+    /// Divides the time since the start among this many commands.
+    pub(crate) fn costs(&self, requests: u64) -> ThreadCosts {
+        let now = thread_times(self.process);
+        let main = now.keys().find(|thread| thread.ends_with(self.process.to_string()));
+        let engine = now.keys().find(|thread| {
+            fs::read_to_string(thread.join("comm")).is_ok_and(|name| name.trim() == "engine-0")
+        });
+        let mut costs = ThreadCosts::default();
+        for (thread, time) in &now {
+            let used = time.saturating_sub(self.before.get(thread).copied().unwrap_or_default());
+            let cost = used.as_secs_f64() * 1e6 / requests as f64;
+            costs.busiest = costs.busiest.max(cost);
+            costs.all += cost;
+            if engine.or(main) == Some(thread) {
+                costs.engine = cost;
+            }
+        }
+        costs
     }
 }
 
@@ -98,7 +156,7 @@ impl Costs {
         requests: u64,
         arguments: &[&str],
     ) -> Result<[f64; 2], Failure> {
-        let services = servers.map(|it| Service { port: it.port, processes: vec![it.process] });
+        let services = servers.map(Service::from);
         let costs = costs_of(&services, self.0.len(), requests, arguments)?;
         self.0.push([costs[0], costs[1]]);
         Ok([costs[0], costs[1]])
@@ -113,7 +171,7 @@ impl Costs {
     }
 }
 
-/// `redis-benchmark` with 50 clients. It is stopped between its slices; its connections stay open.
+/// `redis-benchmark` at work. It is stopped between its slices; its connections stay open.
 struct Load<'a> {
     service: &'a Service,
     benchmark: Child,

@@ -2,10 +2,9 @@
 
 use driftless_tests::cluster::Cluster;
 use driftless_tests::info::leader;
-use driftless_tests::process::thread_times;
 
 use crate::Failure;
-use crate::costs::speed_of;
+use crate::costs::{ThreadMeter, speed_of};
 use crate::redis_server::version_of;
 use crate::table::Table;
 
@@ -35,18 +34,14 @@ pub(crate) fn run(arguments: &Engines) -> Result<(), Failure> {
             let requests = arguments.requests / if pipeline == 1 { 5 } else { 1 };
             let options = format!("-d 64 -r 100000 -t {command} -P {pipeline}");
             let options: Vec<&str> = options.split(' ').collect();
-            let before = thread_times(node.process(0));
+            let meter = ThreadMeter::start(node.process(0));
             let speed = speed_of(node.address(0).port(), requests, &options)?;
-            let costs = thread_times(node.process(0)).into_iter().map(|(thread, time)| {
-                let used = time.saturating_sub(before.get(&thread).copied().unwrap_or_default());
-                used.as_secs_f64() * 1e6 / requests as f64
-            });
-            let (all, most) = costs.fold((0.0, 0.0), |(all, most), it| (all + it, it.max(most)));
+            let costs = meter.costs(requests);
             table.row(&[
                 engines.to_owned(),
                 format!("{command} -P {pipeline}"),
-                format!("{all:.2}"),
-                format!("{most:.2}"),
+                format!("{:.2}", costs.all),
+                format!("{:.2}", costs.busiest),
                 format!("{:.0}", speed.per_second / 1000.0),
             ]);
             table.step();

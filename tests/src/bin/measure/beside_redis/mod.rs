@@ -4,6 +4,7 @@
 #[cfg(not(madsim))]
 mod promises;
 mod setting;
+mod threads;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -40,6 +41,9 @@ pub(crate) struct BesideRedis {
     /// Compares with this other build of Driftless, instead of any server
     #[arg(long, value_name = "FILE", conflicts_with = "servers")]
     baseline: Option<PathBuf>,
+    /// Compares only the CPU time by thread, with and without I/O threads and TLS
+    #[arg(long, conflicts_with_all = ["settings", "loads", "rounds", "baseline"])]
+    threads: bool,
     #[cfg(not(madsim))]
     #[command(flatten)]
     promises: promises::Promises,
@@ -142,6 +146,9 @@ pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
     #[cfg(not(madsim))]
     if arguments.promises.is_wanted {
         return promises::run(arguments);
+    }
+    if arguments.threads {
+        return threads::run(arguments);
     }
     let is_chosen = |it: &Setting| arguments.settings.is_empty() || arguments.settings.contains(it);
     let settings: Vec<Setting> = Setting::ALL.into_iter().filter(is_chosen).collect();

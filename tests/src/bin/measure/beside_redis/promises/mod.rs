@@ -27,7 +27,8 @@ const CLIENTS: [usize; 2] = [1, 50];
 #[derive(clap::Args, Debug)]
 pub(super) struct Promises {
     /// Compares only writes that two of three nodes have synced: with WAITAOF, and with etcd
-    #[arg(long = "equal-promises", conflicts_with_all = ["settings", "loads", "requests", "baseline"])]
+    #[arg(long = "equal-promises")]
+    #[arg(conflicts_with_all = ["settings", "loads", "requests", "baseline", "threads"])]
     pub(super) is_wanted: bool,
     /// With --equal-promises: the program of etcd
     #[arg(long, value_name = "PROGRAM", default_value = "etcd", requires = "is_wanted")]
