@@ -1,5 +1,7 @@
 //! The clients of one engine: reads their commands and sends their answers.
 
+mod disconnects;
+mod ends;
 mod replies;
 mod sockets;
 
@@ -19,12 +21,13 @@ use super::connection::{Connection, READ_BYTES, ReadOutcome, State};
 use super::input_claim::InputClaim;
 use super::io_threads::IoThreads;
 use super::requests::{Halt, request_all, resume};
-use super::stream::{Ending, Stream};
-use crate::inbox::{Inbox, ReadyQueue, Token};
+use super::stream::Stream;
+use crate::inbox::{ReadyQueue, Token};
 use crate::log::Eviction;
-use crate::memory::Pool;
+use crate::memory::{Claim, Pool};
 use crate::net::{self, Claimant};
 use crate::runtime_settings::ClientLimits;
+use disconnects::Disconnects;
 
 /// For a larger command the parser's progress is kept, so that no byte is parsed twice.
 const PARTIAL_BYTES: usize = 64 << 10;
@@ -43,6 +46,7 @@ pub(super) struct Clients {
     /// The node's memory for requests.
     pool: Arc<Pool>,
     pub(super) threads: IoThreads,
+    disconnects: Option<Disconnects>,
     open: Slab<Client>,
     args: ArgsBuffer,
     /// New clients, each with whether it is in cluster mode. The engine learns of them in the next
@@ -123,9 +127,9 @@ enum Source {
 }
 
 impl Client {
-    fn new(connection: Connection, place: Option<OwnedSemaphorePermit>, pool: &Arc<Pool>) -> Self {
+    fn new(connection: Connection, place: Option<OwnedSemaphorePermit>, claim: Claim) -> Self {
         Self {
-            input: InputClaim::new(pool, &connection),
+            input: InputClaim::new(claim, &connection),
             is_refused: false,
             connection: Some(connection),
             halted: false,
@@ -174,6 +178,7 @@ impl Clients {
     pub(super) fn new(limits: ClientLimits, pool: Arc<Pool>, threads: IoThreads) -> Self {
         Self {
             pool,
+            disconnects: if threads.is_empty() { None } else { Disconnects::new() },
             threads,
             limits,
             open: Slab::new(),
@@ -217,6 +222,9 @@ impl Clients {
         let entry = self.open.vacant_entry();
         let id = entry.key() as u32;
         let waker = ready_queue.waker(Token::Client(id));
+        if let Some(disconnects) = &mut self.disconnects {
+            disconnects.open(id, stream.socket());
+        }
         let mut connection = Connection::new(stream, waker.clone());
         if full {
             self.refused += 1;
@@ -224,8 +232,10 @@ impl Clients {
             connection.close();
             return;
         }
-        let Ok(connection) = connection.relayed(&mut self.threads, &self.pool) else { return };
-        entry.insert(Client::new(connection, place, &self.pool));
+        let owner = Arc::default();
+        let [own, of_thread] = [(); 2].map(|()| self.pool.claim(Arc::clone(&owner)));
+        let Ok(connection) = connection.relayed(&mut self.threads, of_thread) else { return };
+        entry.insert(Client::new(connection, place, own));
         self.opened.push((id, in_cluster_mode));
         // Its first command may be waiting already.
         waker.notify();
@@ -250,9 +260,13 @@ impl Clients {
             self.evict(id, Eviction::Stalled);
             return false;
         }
-        if connection.unsent_len() > 0 && connection.flush().is_err() {
-            self.hang_up(id, State::Unwritable);
-            return false;
+        if connection.unsent_len() > 0 {
+            if connection.flush().is_err() {
+                self.hang_up(id, State::Unwritable);
+                return false;
+            }
+            // Other clients may wait for the room of these replies.
+            self.resume |= connection.unsent_len() == 0;
         }
         if client.closing {
             if connection.unsent_len() == 0 {
@@ -316,6 +330,7 @@ impl Clients {
             let is_own_wait = client.standing == Standing::Waiting || connection.unsent_len() > 0;
             client.input.count(connection, client.needs, client.halted && !is_own_wait);
         }
+        connection.note_blocked(client.halted && client.standing == Standing::Waiting);
         let buffered = connection.buffered();
         let has_changed = |known: &mut Buffered| *known != buffered || connection.shared_sent() > 0;
         if client.reported.take_if(has_changed).is_some() {
@@ -406,34 +421,6 @@ impl Clients {
         self.submit_ends(turn);
     }
 
-    /// Tells the engine of the clients that send no more, and of those that are gone.
-    fn submit_ends(&mut self, turn: &mut RecordedTurn<'_>) {
-        for id in std::mem::take(&mut self.ended) {
-            if self.open.get(id as usize).is_some_and(Client::is_broken) {
-                turn.give_extra(&ExtraInput::ClientUnreachable(ClientId(id)));
-            }
-            match self.open.get(id as usize) {
-                // The engine puts back an element that it is taking for a client that is gone.
-                Some(client)
-                    if client.is_broken()
-                        && turn.ask().standing(ClientId(id)) == Standing::Waiting =>
-                {
-                    self.lose(id);
-                }
-                Some(client) if !client.is_through() => {
-                    turn.give(&Input::ClientWaitsNoLonger(ClientId(id)));
-                    self.ended.push(id);
-                }
-                Some(_) => turn.give(&Input::ClientEnded(ClientId(id), None)),
-                None => (),
-            }
-        }
-        for id in self.gone.drain(..) {
-            turn.give(&Input::ClientGone(ClientId(id)));
-            self.open.remove(id as usize);
-        }
-    }
-
     /// Passes the commands of one client to the engine.
     fn feed(&mut self, turn: &mut RecordedTurn<'_>, id: u32, arena: &Arena, source: Source) {
         let Some(client) = self.open.get_mut(id as usize) else { return };
@@ -521,63 +508,6 @@ impl Clients {
                 (client.ended, client.is_refused) = (true, true);
                 turn.give(&Input::ClientEnded(client_id, Some(error.to_string())));
             }
-        }
-    }
-
-    pub(super) fn send_rdb_file_at_close(&mut self, id: u32, engine: &Arc<Inbox>) {
-        if let Some(Client { connection: Some(it), .. }) = self.open.get_mut(id as usize) {
-            it.rdb_source = Some(Arc::clone(engine));
-        }
-    }
-
-    /// Disconnects a client: at once if it was killed, else once its answers are sent.
-    pub(super) fn close(&mut self, id: u32, standing: Standing) {
-        let Some(client) = self.open.get_mut(id as usize) else { return };
-        client.closing = true;
-        let Some(connection) = &mut client.connection else { return };
-        if standing == Standing::Killed || connection.has_sent_all() {
-            self.lose(id);
-        } else {
-            self.stalls_due.get_or_insert_default();
-        }
-    }
-
-    /// The connection of a client has failed. The commands that have arrived still run, up to one
-    /// that blocks, and their replies are dropped.
-    fn hang_up(&mut self, id: u32, state: State) {
-        let client = &mut self.open[id as usize];
-        let Some(connection) = client.connection.as_mut().filter(|_| !client.closing) else {
-            return self.lose(id);
-        };
-        connection.degrade(state);
-        connection.ready().notify();
-        self.resume = true;
-        if !self.ended.contains(&id) {
-            self.ended.push(id);
-        }
-    }
-
-    fn evict(&mut self, id: u32, why: Eviction) {
-        if let Some(connection) = &self.open[id as usize].connection {
-            why.log(&self.peer(id), connection.input_capacity() + connection.unsent_len());
-        }
-        self.lose(id);
-    }
-
-    fn lose(&mut self, id: u32) {
-        let client = &mut self.open[id as usize];
-        if let Some(connection) = client.connection.take() {
-            if client.is_refused && connection.unsent_len() == 0 {
-                connection.end(Ending::Linger);
-            } else {
-                connection.close();
-            }
-            self.gone.push(id);
-        }
-        self.ended.retain(|&ended| ended != id);
-        if client.halted {
-            client.halted = false;
-            self.halted.retain(|&halted| halted != id);
         }
     }
 }

@@ -14,7 +14,7 @@ use super::outgoing::Outgoing;
 use super::pieces::{Piece, Pieces};
 use super::stream::{Ending, Stream};
 use crate::inbox::{Inbox, ReadyWaker};
-use crate::memory::Pool;
+use crate::memory::Claim;
 use crate::net;
 
 /// Bytes to read from one connection in one turn, while commands are small.
@@ -114,11 +114,7 @@ impl Connection {
     }
 
     /// Gives the socket of a new connection to an I/O thread, if there are any.
-    pub(super) fn relayed(
-        mut self,
-        threads: &mut IoThreads,
-        input: &Arc<Pool>,
-    ) -> io::Result<Self> {
+    pub(super) fn relayed(mut self, threads: &mut IoThreads, input: Claim) -> io::Result<Self> {
         if !threads.is_empty()
             && let Transport::Direct(Stream::Socket(socket)) = self.transport
         {
@@ -126,6 +122,14 @@ impl Connection {
                 Transport::Relayed(threads.adopt(socket, self.ready.clone(), input)?);
         }
         Ok(self)
+    }
+
+    /// Notes whether the received bytes wait behind a blocking command.
+    #[inline]
+    pub(super) fn note_blocked(&mut self, is_blocked: bool) {
+        if let Transport::Relayed(relay) = &mut self.transport {
+            relay.note_blocked(is_blocked);
+        }
     }
 
     /// Remote and local address, as text.

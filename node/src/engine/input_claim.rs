@@ -1,9 +1,7 @@
 //! Decides how much may be read from a client, so that all requests stay within their share.
 
-use std::sync::Arc;
-
 use super::connection::{Connection, READ_BYTES};
-use crate::memory::{Claim, MODEST_BYTES, Need, Owner, Pool};
+use crate::memory::{Claim, MODEST_BYTES, Need, Owner};
 
 /// While there is much room, a buffer of this size is counted only after it has grown.
 const UNASKED_BYTES: usize = 64 << 10;
@@ -19,8 +17,7 @@ pub(super) struct InputClaim {
 }
 
 impl InputClaim {
-    pub(super) fn new(pool: &Arc<Pool>, connection: &Connection) -> Self {
-        let claim = pool.claim(Arc::default());
+    pub(super) fn new(claim: Claim, connection: &Connection) -> Self {
         claim.owner().register(connection.waker());
         Self { claim, moved: 0 }
     }

@@ -32,7 +32,7 @@ pub use real::{
 #[cfg(not(madsim))]
 use real::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(not(madsim))]
-pub(crate) use real::{buffered, limit_received};
+pub(crate) use real::{buffered, limit_received, watch_disconnect};
 #[cfg(madsim)]
 pub use sim::{
     BoundPort, Datagrams, Hangups, Listener, bind_ports, first_bytes, run_on_thread, set_up_client,
@@ -43,7 +43,7 @@ use sim::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(madsim)]
 pub use sim::{bind_door, dial, may_connect, may_keep, refused_connections, reserve_files};
 #[cfg(madsim)]
-pub(crate) use sim::{buffered, limit_received};
+pub(crate) use sim::{buffered, limit_received, watch_disconnect};
 
 pub use crate::compat::net::*;
 pub(crate) use crate::system::Buffered;

@@ -17,7 +17,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 
 use super::late::bind_when_free;
-use crate::system::{self, BALANCES_SHARED_PORTS, Buffered};
+use crate::system::{self, BALANCES_SHARED_PORTS, Buffered, DisconnectQueue};
 
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 1_024;
@@ -149,6 +149,11 @@ pub(crate) fn buffered(stream: &TcpStream) -> Buffered {
 /// Lets the system buffer only about this many received bytes.
 pub(crate) fn limit_received(stream: &TcpStream, bytes: usize) {
     _ = SockRef::from(stream).set_recv_buffer_size(bytes);
+}
+
+/// See [`DisconnectQueue::watch`].
+pub(crate) fn watch_disconnect(queue: &DisconnectQueue, stream: &TcpStream, key: u64) {
+    queue.watch(stream.as_fd(), key);
 }
 
 /// Reads the first four bytes of a connection without consuming them. Returns early, padded with

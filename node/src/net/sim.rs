@@ -13,6 +13,7 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::oneshot;
 
 use super::Claimant;
+use crate::system::DisconnectQueue;
 
 type Accepting = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
@@ -93,6 +94,8 @@ pub(crate) fn buffered(_stream: &TcpStream) -> super::Buffered {
 }
 
 pub(crate) fn limit_received(_stream: &TcpStream, _bytes: usize) {}
+
+pub(crate) fn watch_disconnect(_queue: &DisconnectQueue, _stream: &TcpStream, _key: u64) {}
 
 /// A simulated connection cannot show bytes without consuming them.
 pub fn first_bytes(_stream: &TcpStream, _known: &[[u8; 4]]) -> Ready<io::Result<[u8; 4]>> {

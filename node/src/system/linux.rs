@@ -2,14 +2,16 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::mem::MaybeUninit;
 use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
-use std::os::fd::{AsRawFd as _, BorrowedFd};
+use std::os::fd::{AsRawFd as _, BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::time::Duration;
 
 use driftless_core::Span;
 use driftless_core::command::connection::Process;
+use rustix::event::{Timespec, epoll};
 use rustix::fs::{Advice, fadvise, statvfs};
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
@@ -84,6 +86,29 @@ pub(crate) fn usage() -> Option<Process> {
         system: span(number(15)?),
         system_memory: of_machine(read).unwrap_or(0),
     })
+}
+
+/// Reports each watched socket once, when its other end has stopped sending.
+#[derive(Debug)]
+pub(crate) struct DisconnectQueue(OwnedFd);
+
+impl DisconnectQueue {
+    pub(crate) fn new() -> Option<Self> {
+        epoll::create(epoll::CreateFlags::CLOEXEC).ok().map(Self)
+    }
+
+    /// Watches a socket until it is closed, if the system has the memory for that.
+    pub(crate) fn watch(&self, socket: BorrowedFd<'_>, key: u64) {
+        let flags = epoll::EventFlags::RDHUP | epoll::EventFlags::ONESHOT;
+        _ = epoll::add(&self.0, socket, epoll::EventData::new_u64(key), flags);
+    }
+
+    /// The key of such a socket. It never waits.
+    pub(crate) fn pop(&self) -> Option<u64> {
+        let mut room = [MaybeUninit::uninit()];
+        let (events, _) = epoll::wait(&self.0, &mut room, Some(&Timespec::default())).ok()?;
+        events.first().map(|event: &epoll::Event| event.data.u64())
+    }
 }
 
 /// The time for which all cores of the machine together have been idle.

@@ -76,6 +76,24 @@ pub(crate) fn usage() -> Option<Process> {
     })
 }
 
+/// There is none, so an engine learns of disconnects only from its I/O threads.
+#[derive(Debug)]
+pub(crate) enum DisconnectQueue {}
+
+impl DisconnectQueue {
+    pub(crate) fn new() -> Option<Self> {
+        None
+    }
+
+    pub(crate) fn watch(&self, _socket: BorrowedFd<'_>, _key: u64) {
+        match *self {}
+    }
+
+    pub(crate) fn pop(&self) -> Option<u64> {
+        match *self {}
+    }
+}
+
 /// Not measured, so all cores that this process does not use count as idle.
 pub(crate) fn idle_time() -> Option<Duration> {
     None

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use crate::engine::outgoing::{Outgoing, Sent, Unsent};
 use crate::engine::stream::{Ending, Stream};
 use crate::inbox::ReadyWaker;
-use crate::memory::{Claim, MODEST_BYTES, Pool};
+use crate::memory::{Claim, MODEST_BYTES};
 
 /// Bytes that a thread reads ahead of the engine, while there is much room.
 const AHEAD_BYTES: usize = 64 << 10;
@@ -47,7 +47,7 @@ pub(super) struct Mailbox {
 #[derive(Debug)]
 pub(super) struct Received {
     bytes: VecDeque<u8>,
-    claim: Claim,
+    pub(super) claim: Claim,
     /// Bytes for which the engine has claimed room itself.
     pub(super) expected: usize,
     /// Whether the thread has stopped reading for lack of room.
@@ -57,8 +57,7 @@ pub(super) struct Received {
 }
 
 impl Shared {
-    pub(super) fn new(engine: Arc<ReadyWaker>, input: &Arc<Pool>) -> Self {
-        let mut claim = input.claim(Arc::default());
+    pub(super) fn new(engine: Arc<ReadyWaker>, mut claim: Claim) -> Self {
         // These bytes wait for the engine, not for the client.
         claim.excuse(true);
         let bytes = VecDeque::new();

@@ -31,7 +31,7 @@ use tokio::sync::mpsc;
 pub(super) use relay::Relay;
 
 use crate::inbox::{Inbox, ReadyQueue, ReadyWaker};
-use crate::memory::Pool;
+use crate::memory::Claim;
 use crate::net;
 use mailbox::Shared;
 use thread::{Arrival, Thread};
@@ -68,7 +68,7 @@ impl IoThreads {
         &mut self,
         stream: net::Stream,
         engine: Arc<ReadyWaker>,
-        input: &Arc<Pool>,
+        input: Claim,
     ) -> io::Result<Relay> {
         let shared = Arc::new(Shared::new(engine, input));
         let relay = Relay::new(shared.clone(), stream.addresses());

@@ -17,11 +17,12 @@ pub(in crate::engine) struct Relay {
     addresses: (String, String),
     /// See [`super::mailbox::Received::expected`].
     expected: usize,
+    is_blocked: bool,
 }
 
 impl Relay {
     pub(super) fn new(shared: Arc<Shared>, addresses: (String, String)) -> Self {
-        Self { shared, addresses, expected: 0 }
+        Self { shared, addresses, expected: 0, is_blocked: false }
     }
 
     /// Remote and local address.
@@ -40,6 +41,13 @@ impl Relay {
     /// The engine has claimed the room for this many further bytes.
     pub(in crate::engine) fn expect(&mut self, bytes: usize) {
         self.expected = bytes;
+    }
+
+    /// Bytes behind a blocking command may wait for ever, so their client may be closed for them.
+    pub(in crate::engine) fn note_blocked(&mut self, is_blocked: bool) {
+        if std::mem::replace(&mut self.is_blocked, is_blocked) != is_blocked {
+            self.shared.mailbox().received.claim.excuse(!is_blocked);
+        }
     }
 
     /// Takes received bytes. The connection becomes ready whenever more arrive.
@@ -94,7 +102,7 @@ impl Relay {
         Ok(())
     }
 
-    /// Lets the thread drop all bytes to send.
+    /// Lets the thread write once more, and then drop all bytes to send.
     pub(in crate::engine) fn discard(&self) {
         self.shared.mailbox().is_broken = true;
         self.shared.mark_for_thread();

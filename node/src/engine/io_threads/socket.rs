@@ -51,7 +51,7 @@ impl Socket {
         let ending = mailbox.ending.take();
         drop(mailbox);
 
-        let is_broken = was_broken || outgoing.flush(stream, waker).is_err();
+        let is_broken = outgoing.flush(stream, waker).is_err() || was_broken;
         if is_broken || ending.is_some() {
             outgoing.discard();
         }

@@ -38,7 +38,8 @@ impl Engine {
         client.write_all(bytes).await.unwrap();
         let stream = Stream::Socket(net::Stream::Plain(listener.accept().await.unwrap().0));
         let connection = Connection::new(stream, self.inbox.ready_queue().waker(Token::Client(0)));
-        (connection.relayed(&mut self.threads, &self.memory.input).unwrap(), client)
+        let claim = self.memory.input.claim(Arc::default());
+        (connection.relayed(&mut self.threads, claim).unwrap(), client)
     }
 
     /// Ends a batch, and waits for news of the connection.

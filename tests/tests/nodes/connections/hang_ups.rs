@@ -86,6 +86,25 @@ fn a_client_that_is_gone_takes_no_element_and_leaves_no_session() {
     }
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn a_push_does_not_overtake_a_disconnect_on_another_thread() {
+    let cluster = Cluster::start(1, &["--io-threads=4", "--fsync=never"]);
+    let mut producer = Client::connect(cluster.address(0));
+    until("the node serves", || (producer.ask("DEL jobs") == "0").then_some(()));
+    for round in 0..100 {
+        let mut worker = Client::connect(cluster.address(0));
+        worker.send_bytes(&[encode("CLIENT ID"), encode(&format!("BLPOP jobs{round} 0"))].concat());
+        let id = worker.read();
+        until("it waits", || producer.field_of(&id, "flags").filter(|it| it.contains('b')));
+        // Unlike a drop, this also works while another test's child process shares the socket.
+        worker.socket().shutdown(std::net::Shutdown::Both).expect("it is open");
+        assert_eq!(producer.ask(&format!("RPUSH jobs{round} a")), "1");
+    }
+    await_alone(&mut producer);
+    until("no element is lost", || (producer.ask("DBSIZE") == "100").then_some(()));
+}
+
 #[test]
 fn the_reads_of_a_client_that_is_gone_are_dropped() {
     const READS: u64 = 2_000;
