@@ -160,6 +160,19 @@ impl Judge<'_> {
         let floor =
             if log.replaced_at >= Some(steps.start) { 0 } else { self.floors.of(work, home) };
         let first = steps.start.max(floor);
+        let mut answers = self.answers_from(log, first, work);
+        let is_recent = |fork: &&Log| fork.steps.last().is_some_and(|(at, _)| *at >= self.since);
+        for fork in log.forks.values().filter(is_recent) {
+            let lost = self.answers_from(fork, fork.steps_since(self.since).start, work);
+            answers.extend(lost.into_iter().map(|(_, answer)| (first, answer)));
+        }
+        answers.sort_by_key(|(step, _)| *step);
+        answers
+    }
+
+    /// The answers that one log explains from a step on.
+    fn answers_from(&self, log: &Log, first: usize, work: &Work) -> Vec<(usize, Answer)> {
+        let (home, steps) = (log.id, log.steps_since(self.since));
         let logged = log.answers.get(&work.fingerprint()).into_iter().flatten();
         let mut answers: Vec<_> = logged.filter(|(step, _)| *step > first).cloned().collect();
         let spec = work.requests[0].spec;
@@ -194,7 +207,6 @@ impl Judge<'_> {
             };
             answers.extend(is_read.then_some((first, answer)));
         }
-        answers.sort_by_key(|(step, _)| *step);
         answers
     }
 

@@ -79,6 +79,8 @@ pub(super) struct Log {
     pub(super) replaced_at: Option<usize>,
     /// By term: the state of a leader that was elected without some committed entries.
     shortened: BTreeMap<Term, State>,
+    /// By term: the log of a deposed leader that has committed entries which its successor lacks.
+    pub(super) forks: BTreeMap<Term, Self>,
     pub(super) pace: Pace,
     versions: Versions,
     dumps: Rc<Dumps>,
@@ -115,6 +117,7 @@ impl Log {
             undone: Vec::new(),
             replaced_at: None,
             shortened: BTreeMap::new(),
+            forks: BTreeMap::new(),
             pace: Pace::default(),
             versions: Versions::default(),
             dumps: Rc::default(),
@@ -243,6 +246,9 @@ impl Log {
             let common = &self.links[self.links.len() - 1 - self.missing_in(view)];
             self.shortened.entry(view.term).or_insert_with(|| common.state.clone());
         }
+        if view.role == Role::Leader && view.term < latest {
+            self.follow_fork(at, view);
+        }
         match view.entry(Index(commit)) {
             Some((term, _)) if term < latest => return applied,
             Some((term, _)) if term > latest => self.go_back_to(at, view),
@@ -258,6 +264,26 @@ impl Log {
             applied.extend(self.append(at, term, bytes, has_just_applied.then(|| view.store())));
         }
         applied
+    }
+
+    /// A deposed leader may still count the ack of an entry that a power cut has taken since.
+    fn follow_fork(&mut self, at: Moment, view: &ReplicaView<'_>) {
+        let mut common = self.links.len() - 1 - self.missing_in(view);
+        let has_forked = view.commit.0 > common as u64 && self.links[common].term <= view.term;
+        if has_forked && !self.forks.contains_key(&view.term) {
+            let part = |index: usize| part_of_batch(view.entry(Index(index as u64))?.1);
+            while let Some((_, false)) = part(common) {
+                common -= 1;
+            }
+            let mut fork = Self::new(self.id, self.partitioning);
+            (fork.links, fork.steps) = (self.links[..=common].to_vec(), Vec::new());
+            (fork.dumps, fork.proposed) = (Rc::clone(&self.dumps), self.proposed.clone());
+            fork.replace_state(at, self.links[common].state.clone());
+            self.forks.insert(view.term, fork);
+        }
+        if let Some(fork) = self.forks.get_mut(&view.term) {
+            fork.follow(at, view);
+        }
     }
 
     /// How many of the last committed entries a replica does not have.
