@@ -88,7 +88,7 @@ impl Clients<'_> {
             Seen::ReplicaLost => eventual.any(|id| self.has_lost_replica(node, *id, sent.0)),
             Seen::ReplicaBehind => eventual
                 .any(|id| self.has_lost_replica(node, *id, sent.0.saturating_sub(CATCHES_UP))),
-            Seen::LaterWrite => later.any(|it| self.may_be_committed(it)),
+            Seen::LaterWrite => later.any(|it| self.may_overtake(it, (node, sent), route)),
             Seen::LaterCommandLost => {
                 let engine = machines.nodes[state.node].threads[state.thread].engine.as_ref();
                 let is_older = engine.is_some_and(|it| it.ring().level() < Level::RELEASE_0_4);
@@ -175,14 +175,22 @@ impl Clients<'_> {
         })
     }
 
-    /// Whether a command writes, and the logs do not show that it has yet to commit.
-    fn may_be_committed(&self, pending: &Pending) -> bool {
+    /// Whether a command writes, and the logs do not show that it has yet to commit, or its node
+    /// has been elected and deposed since an earlier read was `sent`.
+    fn may_overtake(
+        &self,
+        pending: &Pending,
+        (node, sent): (usize, Moment),
+        route: &Route,
+    ) -> bool {
+        let incidents = &self.connections.incidents;
         let (OperationId(first), count) = pending.operations;
         let writes = pending.sent.spec.is_some_and(|spec| {
             spec.has(flag::WRITE) || matches!(spec.scope, Scope::Write | Scope::Exec)
         });
         writes
             && (count == 0
+                || route.consensus.iter().any(|id| incidents.has_led_since(node, *id, sent))
                 || (first..first + count).any(|id| self.checkers.may_be_committed(OperationId(id))))
     }
 }

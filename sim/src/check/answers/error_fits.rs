@@ -59,7 +59,8 @@ pub(crate) enum Seen {
     ReplicaLost,
     /// The same, so recently before it was sent that the replica may still catch up.
     ReplicaBehind,
-    /// A later write of its connection may be committed.
+    /// A later write of its connection may be committed, or its node has been elected and deposed
+    /// meanwhile, and cannot tell.
     LaterWrite,
     /// Its connection has a later command, and an earlier release or a second fault is involved.
     LaterCommandLost,
