@@ -83,7 +83,7 @@ crate::tally::counted! {
         ScriptAmidEviction,
         /// A new leader has gone on from another time than its log had reached.
         LogTimeSlipped,
-        /// A Unix time was converted by the offset in a log, after clocks or logs have differed.
+        /// A Unix time was converted by a logged offset of an older level, or one that locks froze.
         LoggedOffset,
         /// Heartbeats have come late, so the clocks of other nodes seem slow.
         ClockHeardLate,

@@ -14,6 +14,7 @@
 //! | `36` to `39` | a [`Step`] of transactions across partitions, from the level of 0.3 on |
 //! | `40`, then as after `34` | the same with a quota for all growth, from the level of 0.4 on |
 //! | `41`, then an [`Update`] | the subscribers that scripts count, from the level of 0.5 on |
+//! | `42`, then an [`Offset`] | as `32`, and to the median clock too, from the level of 0.5 on |
 //! | `64 + n`, then as after `1` | a command with a [`Budget`] of 2^n bytes; needs its level |
 //!
 //! The log holds the arguments as the client sent them, without the name: the code stands for it
@@ -59,6 +60,7 @@ const QUOTA: u8 = 34;
 const RETENTION: u8 = 35;
 const QUOTA_FOR_ALL: u8 = 40;
 const AUDIENCE: u8 = 41;
+const MEDIAN_OFFSET: u8 = 42;
 const BOUNDED: u8 = 64;
 const BOUNDED_LAST: u8 = BOUNDED + 31;
 
@@ -166,7 +168,7 @@ pub fn encode_close(epoch: Epoch, keyspaces: KeyspaceSet, op: &mut Vec<u8>) {
 
 /// Appends the operation that notes the offset of the log's clock to `op`.
 pub(crate) fn encode_offset(offset: Offset, op: &mut Vec<u8>) {
-    put_u8(op, OFFSET);
+    put_u8(op, if offset.median.is_some() { MEDIAN_OFFSET } else { OFFSET });
     offset.put(op);
 }
 
@@ -482,10 +484,10 @@ impl<'a> Operation<'a> {
                 reader.end()?;
                 Ok(Self::Expire { most })
             }
-            OFFSET => {
-                let offset = Offset::take(&mut reader)?;
-                reader.end()?;
-                Ok(Self::Offset(offset))
+            kind @ (OFFSET | MEDIAN_OFFSET) => {
+                let offset = Offset::take(reader)?;
+                let fits = offset.median.is_some() == (kind == MEDIAN_OFFSET);
+                fits.then_some(Self::Offset(offset)).ok_or(Malformed)
             }
             TRACE_REMOVALS => reader.end().map(|()| Self::TraceRemovals),
             RETENTION => {

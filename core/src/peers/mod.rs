@@ -314,6 +314,17 @@ impl Peers {
         WallTime(Span(nanoseconds).as_millis().saturating_add(error_ms))
     }
 
+    /// Milliseconds by which a clock that shows `time` is ahead of the median, in tenths of a
+    /// second. So it is 0 while clocks agree, and a Unix time reads back unchanged. The `last`
+    /// result stays while it is nearly the closest, so that jitter does not toggle it.
+    pub(crate) fn skew(&self, time: WallTime, now: Now, last: Option<i64>) -> i64 {
+        const STEP_MS: i64 = 100;
+        const KEPT_WITHIN_MS: u64 = 60;
+        let ahead = time.ahead_of(self.latest_wall(now, 0));
+        let closest = (ahead + STEP_MS / 2).div_euclid(STEP_MS) * STEP_MS;
+        last.filter(|last| last.abs_diff(ahead) <= KEPT_WITHIN_MS).unwrap_or(closest)
+    }
+
     /// Heard, and reports that it hears this node.
     pub(crate) fn connected(&self, node: NodeId) -> bool {
         self.peer(node).is_some_and(|peer| peer.alive && peer.hears)

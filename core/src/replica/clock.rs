@@ -4,6 +4,7 @@
 //! setting a wall clock moves no deadline. Instead the two times drift apart, with three effects:
 //!
 //! * The leader translates the Unix times in commands and answers, by the median of all clocks.
+//!   Scripts and transactions do so on every replica, so the leader logs that skew before them.
 //! * It notes the offset to its own wall clock in the log. After a restart, only a wall clock can
 //!   tell how much time has passed, and the offset keeps that from undoing the protection.
 //! * Once nothing has a deadline, the log jumps forward to the wall clock, or waits for it. One
@@ -17,23 +18,22 @@ use crate::command;
 use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::entry;
-use crate::ids::{Index, PartitionId};
+use crate::ids::{Index, PartitionId, Term};
 use crate::replica::Replica;
 use crate::replica::propose::encode_write;
 use crate::resp::ArgsBuffer;
 use crate::ring::Level;
-use crate::store::Offset;
+use crate::store::{Median, Offset};
 use crate::time::{Now, Stamp, WallTime};
 
 /// The level that the ring needs for offsets in the log.
 const OFFSETS: Level = Level::of("clock offsets");
 
-/// The skew is a multiple of this. So it is 0 while clocks agree, and a Unix time that a client has
-/// written reads back unchanged.
-const SKEW_STEP_MS: i64 = 100;
-
 /// The log gets a new offset if the last one is wrong by this much.
 const OFFSET_STEP_MS: u64 = 1_000;
+
+/// For this long after a new skew is proposed, scripts that came before it may still read TIME.
+const SLEW_DELAY_MS: i64 = 20;
 
 /// What a leader has done to note its offset.
 #[derive(Debug, Default)]
@@ -42,6 +42,9 @@ pub(super) struct Noting {
     proposed: Index,
     /// Whether an offset waits for the level of the cluster.
     lacks_level: bool,
+    /// The last offset in the log, applied or not, as of the term in which this replica has led.
+    last: Option<Offset>,
+    term: Option<Term>,
 }
 
 impl Replica {
@@ -79,7 +82,7 @@ impl Replica {
         let millis =
             self.last_offset().map_or(
                 0,
-                |Offset { node, millis }| {
+                |Offset { node, millis, .. }| {
                     if node == config.node { millis } else { millis.min(0) }
                 },
             );
@@ -111,8 +114,8 @@ impl Replica {
 
     /// Milliseconds by which the time of the log is ahead of Unix time.
     pub(super) fn skew(&self, context: &Context<'_>) -> i64 {
-        let ahead = self.clock(context).ahead_of(context.peers.latest_wall(context.now, 0));
-        let skew = (ahead + SKEW_STEP_MS / 2).div_euclid(SKEW_STEP_MS) * SKEW_STEP_MS;
+        let last = self.noting.last.and_then(|offset| offset.median).map(|median| median.skew);
+        let skew = context.peers.skew(self.clock(context), context.now, last);
         planted!(skew, context.config.bug, SkewIgnored => 0)
     }
 
@@ -134,7 +137,18 @@ impl Replica {
         Some(operation)
     }
 
-    /// Proposes the offset to the wall clock here, if the log has another one.
+    /// Precedes an operation that converts Unix times by the skew in the log, and corrects that.
+    #[inline(never)]
+    pub(super) fn note_skew(&mut self, context: &mut Context<'_>) {
+        let logged = self.leaders_offset().map_or(0, Offset::skew);
+        if self.skew_to_log(context).is_some_and(|skew| skew != logged) && self.may_log_offset() {
+            self.log_offset(context);
+        } else {
+            self.note_offset(context);
+        }
+    }
+
+    /// Proposes the offsets to the wall clocks, if those in the log are far off.
     #[inline]
     pub(super) fn note_offset(&mut self, context: &mut Context<'_>) {
         self.noting.lacks_level = false;
@@ -157,27 +171,67 @@ impl Replica {
     #[inline]
     fn propose_offset(&mut self, matters: bool, context: &mut Context<'_>) {
         let noted = self.store.offset();
-        let (node, millis) = (context.config.node, self.clock(context).ahead_of(context.now.wall));
-        let own = noted.map_or(Some(0), |noted| (noted.node == node).then_some(noted.millis));
-        if own.is_some_and(|own| own.abs_diff(millis) < OFFSET_STEP_MS) {
+        let is_near = |skew: i64| skew.abs_diff(noted.map_or(0, Offset::skew)) < OFFSET_STEP_MS;
+        if self.new_millis(noted, context).is_none()
+            && self.skew_to_log(context).is_none_or(is_near)
+        {
             return;
         }
         cold_path();
         let matters = matters || self.store.next_deadline().is_some();
-        // A piece must translate Unix times as its draft did.
-        let is_free = self.participant.locks().is_none() && !self.is_proposing();
-        if !matters || !self.serves() || !is_free || self.noting.proposed > self.applied {
+        if !matters || !self.may_log_offset() || self.noting.proposed > self.applied {
             return;
         }
         if context.ring.level() < OFFSETS {
             self.noting.lacks_level = true;
             return;
         }
+        self.log_offset(context);
+    }
+
+    /// The offset to the wall clock here, unless the `noted` one is good enough.
+    #[inline]
+    fn new_millis(&self, noted: Option<Offset>, context: &Context<'_>) -> Option<i64> {
+        let millis = self.clock(context).ahead_of(context.now.wall);
+        let is_foreign = noted.is_some_and(|it| it.millis != 0 && it.node != context.config.node);
+        let is_wrong = millis.abs_diff(noted.map_or(0, |it| it.millis)) >= OFFSET_STEP_MS;
         let millis = if millis.unsigned_abs() < OFFSET_STEP_MS { 0 } else { millis };
+        (is_foreign || is_wrong).then_some(millis)
+    }
+
+    /// The skew, if this log takes it.
+    fn skew_to_log(&self, context: &Context<'_>) -> Option<i64> {
+        let takes = context.ring.level() >= Level::RELEASE_0_5 && self.id != PartitionId::RING;
+        takes.then(|| self.skew(context))
+    }
+
+    /// Locks freeze the offset, because a piece must translate Unix times as its draft did.
+    fn may_log_offset(&self) -> bool {
+        self.serves() && self.participant.locks().is_none() && !self.is_proposing()
+    }
+
+    /// [`Self::last_offset`] for a leader, which searches its log once a term.
+    fn leaders_offset(&mut self) -> Option<Offset> {
+        let term = self.raft.term();
+        if self.noting.term.replace(term) != Some(term) {
+            self.noting.last = self.last_offset();
+        }
+        self.noting.last
+    }
+
+    #[cold]
+    fn log_offset(&mut self, context: &mut Context<'_>) {
+        assert!(self.may_log_offset(), "no offset changes under locks or a seal");
+        let (last, now) = (self.leaders_offset(), self.clock(context));
+        let offset = Offset {
+            node: context.config.node,
+            millis: self.new_millis(last, context).or(last.map(|it| it.millis)).unwrap_or(0),
+            median: self.skew_to_log(context).map(|skew| median_after(last, skew, now)),
+        };
         self.propose_whole(context);
-        self.push_operation(|entry| command::encode_offset(Offset { node, millis }, entry));
+        self.push_operation(|entry| command::encode_offset(offset, entry));
         self.propose_whole(context);
-        self.noting.proposed = self.raft.log.last();
+        (self.noting.proposed, self.noting.last) = (self.raft.log.last(), Some(offset));
     }
 
     /// The level that the cluster needs before this leader can note its offset.
@@ -185,4 +239,14 @@ impl Replica {
     pub(crate) fn wanted_level(&self) -> Option<Level> {
         (self.noting.lacks_level && self.raft.leads()).then_some(OFFSETS)
     }
+}
+
+/// What to log for a `skew` that follows the `last` offset at `now`. Late heartbeats and failovers
+/// raise the skew a little, which must not set the clock of scripts back. A second or more does.
+fn median_after(last: Option<Offset>, skew: i64, now: WallTime) -> Median {
+    let rise = skew - last.map_or(0, Offset::skew);
+    let earliest = now.shifted(if rise > 0 { SLEW_DELAY_MS } else { 0 });
+    let until = last.map_or(earliest, |last| last.slews_until().max(earliest)).shifted(2 * rise);
+    let slews = (1..2 * OFFSET_STEP_MS.cast_signed()).contains(&until.ahead_of(now));
+    Median { skew, slews_until: if slews { until } else { WallTime(0) } }
 }

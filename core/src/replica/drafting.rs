@@ -132,7 +132,7 @@ impl Drafting {
                 Report::Results {
                     batch,
                     number,
-                    locked_at: locks.at.shifted(-store.skew()),
+                    locked_at: locks.at.shifted(-store.leader_skew()),
                     results,
                 }
             }

@@ -264,7 +264,7 @@ pub(super) fn lock(replica: &mut Replica, outbox: &mut Outbox, context: &mut Con
     replica.release_held(outbox, context);
     replica.follow_reshard(context);
     replica.follow_closing(context);
-    replica.note_offset(context);
+    replica.note_skew(context);
     replica.expire_if_due(context);
     replica.update_retention(context);
 

@@ -153,7 +153,7 @@ impl Replica {
         }
         if Retention::concerns(spec) {
             // Ids of entries and the Unix times of scripts go by the offset in the log.
-            self.note_offset(context);
+            self.note_skew(context);
             self.update_retention(context);
             self.update_audience(request, context);
         }

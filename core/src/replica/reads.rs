@@ -301,6 +301,9 @@ impl Replica {
             return;
         }
         self.prepare_watch(request.spec, context);
+        if request.spec.runs_script() {
+            self.note_skew(context);
+        }
         let needed = self.needed_by(request.spec, &request.args, context);
         let now = needed <= Position::after(self.applied);
         let is_next = self.reads.is_empty()

@@ -62,7 +62,7 @@ pub(crate) use eviction::Candidate;
 pub(crate) use journal::Rollback;
 pub(crate) use keyspace_snapshot::Owner;
 pub(crate) use locks::{LockSet, Locks};
-pub(crate) use offset::Offset;
+pub(crate) use offset::{Median, Offset};
 pub(crate) use order::Due;
 pub(crate) use patch::{Baseline, Patch};
 pub(crate) use prefetch::{Prefetch, TOGETHER};

@@ -3,6 +3,8 @@
 //! Many scripts share the stamp of one entry. So a hidden key holds the last time that a script of
 //! the log has seen, and the next one sees at least a microsecond more. Scripts that only read
 //! cannot change that key, so their leader remembers their time.
+//!
+//! It follows the median clock. If that falls back by less than a second, TIME slows down instead.
 
 use crate::command::scripts::calls::Access;
 use crate::ring::Level;
@@ -63,13 +65,27 @@ impl Clock {
         if level >= Level::RELEASE_0_3 {
             time = *self.seen.get_or_insert_with(|| advance(time.max(self.earliest), access));
         }
-        time.0.saturating_add_signed(-access.store().skew() * 1_000)
+        let store = access.store();
+        (time.0 + slew_left(time, store) / 2).saturating_add_signed(-store.skew() * 1_000)
     }
+
+    /// Milliseconds to add to the script's Unix times. It may have computed them from TIME.
+    pub(super) fn skew(self, store: &Store) -> i64 {
+        let lead = self.seen.map_or(0, |time| slew_left(time, store) / 2);
+        store.skew() - (lead / 1_000).cast_signed()
+    }
+}
+
+/// For how many microseconds after `time` the clock runs at half speed.
+fn slew_left(time: Micros, store: &Store) -> u64 {
+    store.offset().map_or(0, |offset| (offset.slews_until().0 * 1_000).saturating_sub(time.0))
 }
 
 /// The first time from `earliest` on that follows all which scripts of the log have seen.
 fn advance(earliest: Micros, access: &mut Access<'_>) -> Micros {
     let time = last_seen(access.store()).map_or(earliest, |last| earliest.max(last.next()));
+    // At half speed, only every second microsecond shows a new time.
+    let time = Micros(time.0 + slew_left(time, access.store()) % 2);
     if let Access::Write { store, applying, .. } = access {
         store.set_unlisted(SCRIPT_TIME, &time.0.to_le_bytes(), applying.version);
     }

@@ -130,7 +130,7 @@ fn deadlines_of_fields_travel_as_unix_times() {
     for target in [Leader::new(), Leader::with_long_commands()] {
         // The time of this log is 500 ms ahead, so its clients see 3,200 ms.
         let mut target = target.at(3700);
-        target.store.set_offset(Offset { node: NodeId(1), millis: 500 }, Version(0));
+        target.store.set_offset(Offset { node: NodeId(1), millis: 500, median: None }, Version(0));
         assert_eq!(restore(&mut target, &payload), "+OK");
         assert_eq!(target.line("HPTTL k FIELDS 3 a b c"), "*3 :-2 :-2 :800");
         assert_eq!(dump(&mut target, "k")[1..9], 4000_u64.to_le_bytes());

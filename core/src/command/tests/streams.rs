@@ -93,7 +93,10 @@ fn ids_and_idle_times_follow_the_log() {
     let mut leader = leader.at(5000);
     // The wall clock was put back by three seconds.
     leader.version += 1;
-    leader.store.set_offset(Offset { node: NodeId(1), millis: 3000 }, Version(leader.version));
+    leader.store.set_offset(
+        Offset { node: NodeId(1), millis: 3000, median: None },
+        Version(leader.version),
+    );
     leader.steps = 0;
     check_in(
         &mut leader,

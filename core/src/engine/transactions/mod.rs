@@ -271,7 +271,7 @@ impl Coordinator {
         if let Some(due) = attempt.await_round(&self.answered_late, partitions, context) {
             return Some(due);
         }
-        self.script_time = self.script_time.follow(Micros::of(Stamp::at(now.wall)));
+        self.script_time = self.script_time.follow(Micros::of(Stamp::at(unix_time(context))));
         let limits = &context.config.limits;
         let (mut steps, mut rounds) =
             (steps_of_turn(limits.write_steps), LOCAL_ROUNDS.within(limits));
@@ -365,4 +365,10 @@ fn send(
     let (engine, life) = (context.config.engine, context.life);
     let question = Question::Transaction(order);
     partitions.ask(&Query { partition, engine, life, question }, context);
+}
+
+/// The time on the clock by which participants convert the Unix times of a script.
+fn unix_time(Context { now, peers, ring, .. }: &Context<'_>) -> WallTime {
+    let is_median = ring.level() >= Level::RELEASE_0_5;
+    now.wall.shifted(if is_median { -peers.skew(now.wall, *now, None) } else { 0 })
 }

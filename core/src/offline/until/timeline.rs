@@ -60,7 +60,7 @@ pub(super) struct Timeline {
 
 impl Timeline {
     pub(super) fn new(index: Index, store: &Store, stamp: Stamp, goal: Goal) -> Self {
-        let ends = stamp.wall().shifted(-store.skew());
+        let ends = stamp.wall().shifted(-store.leader_skew());
         let kept = Piece::all_kept(store).into_iter();
         let flushes =
             kept.filter(|&(id, batch)| goal.avoids(Piece(&Piece::kept(store, id, batch))));
@@ -74,7 +74,7 @@ impl Timeline {
             decided_flushes: flushes.map(|(_, batch)| batch).collect(),
             batches: Batches::after(store),
             is_past: false,
-            skew: store.skew(),
+            skew: store.leader_skew(),
             operations: Operations::default(),
         }
     }

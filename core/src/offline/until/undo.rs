@@ -132,7 +132,7 @@ impl FlushHistory {
         for (stretch, search) in stretches.into_iter().zip(searches) {
             let flushes = search.finish(|| {
                 let base = stretch.bases().find_map(|it| stretch::load(source, &config, it, fetch));
-                base.map_or(0, |(_, replay)| replay.finish().0.skew())
+                base.map_or(0, |(_, replay)| replay.finish().0.leader_skew())
             });
             self.logs.entry(stretch.partition).or_default().push(Log { source, stretch, flushes });
         }

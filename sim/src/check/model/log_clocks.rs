@@ -29,6 +29,8 @@ pub(crate) struct LogClock {
     pub(crate) ahead: i64,
     /// The sum of the milliseconds that it has gained or lost by new leaders.
     pub(crate) slipped: u64,
+    /// The last moment at which a replica had locks, which freeze the offset in the log.
+    pub(crate) locked_at: Moment,
 }
 
 impl LogClocks {
@@ -42,6 +44,9 @@ impl LogClocks {
         let (last, is_warm) =
             self.replicas.entry((node, view.partition)).or_insert((view.last, false));
         let has_grown = std::mem::replace(last, view.last) < view.last;
+        if view.store().has_locks() {
+            self.logs.entry(view.partition).or_default().locked_at = at;
+        }
         if view.role != Role::Leader {
             *is_warm |= has_grown && view.before < view.last;
             return;

@@ -322,6 +322,7 @@ impl Operation {
             3 => Self::Seal(reader.u64().and_then(|_epoch| reader.u8())? != 0),
             5 => Self::Evict(crate::check::batch::evicted(bytes).ok_or(Malformed)?),
             32 => Self::Skew(reader.u32().and_then(|_node| reader.u64())?.cast_signed()),
+            42 => Self::Skew(reader.take(12).and_then(|_as_32| reader.u64())?.cast_signed()),
             35 => Self::Retention(reader.u32()?),
             41 => Self::Audience { is_whole: reader.u8()? == 1, counts: Audience::decode(reader)? },
             kind @ (36 | 37) => {

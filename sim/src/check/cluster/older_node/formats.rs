@@ -204,6 +204,7 @@ const OPERATION: Field = OneOf(
         ([36, 39], 12, &[Rest]),                       // Lock, Reply
         ([40, 40], 13, &[Fixed(9), KEYSPACE, Logged]), // The same as 34, for all growth
         ([41, 41], 14, &[Rest]),                       // Audience
+        ([42, 42], 14, &[Fixed(28)]),                  // Offset with a median
         ([64, 95], 2, &[KEYSPACE, Logged]),            // A command with a budget
     ],
 );
