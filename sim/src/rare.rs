@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::tally::OF_RUN;
+
 crate::tally::counted! {
     /// A rare state.
     Rare in rare {
@@ -69,6 +71,8 @@ crate::tally::counted! {
         UpgradedAmidFaults,
         /// The reply and the writes of a transaction across partitions are compared with the model.
         CrossingModelled,
+        /// The coordinator runs a call on an excerpt. It counts once in a run.
+        DraftedOnExcerpt,
         /// The notifications between two markers are compared with the model.
         NotificationsCompared,
         /// Those markers are of different leaders.
@@ -111,6 +115,13 @@ crate::tally::counted! {
         CommittedInRecovery,
         /// All disks of a settled cluster take seconds for each sync.
         AllDisksSlow,
+    }
+}
+
+impl Rare {
+    /// Counts it if the condition holds, unless this run has done so.
+    pub(crate) fn count_once_if(self, holds: bool) {
+        self.count_if(holds && OF_RUN.with_borrow(|tally| tally.rare[self as usize] == 0));
     }
 }
 

@@ -58,6 +58,8 @@ pub struct AcrossCounts {
     pub restarts: u64,
     /// Commands that a leader here has held back while keys were locked.
     pub lock_waits: u64,
+    /// Rounds that the coordinator has answered from the excerpt of a participant.
+    pub excerpt_rounds: u64,
 }
 
 /// Calls of one command that were answered in a row, after the same time. A pipeline is one run, so

@@ -1,18 +1,20 @@
 //! Some keys of a store in a store of their own, so that another thread can work on them.
 
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 
 use crate::ids::{Key, Keyspace};
 use crate::store::changes::Changes;
 use crate::store::content::{Body, Content};
 use crate::store::deadline::Deadline;
 use crate::store::events::EVENTS_SETTING;
+use crate::store::locks::LOCKS;
 use crate::store::offset::OFFSET;
 use crate::store::record::INLINE_MOST;
 use crate::store::removals::{TRACING, hidden, witnesses};
 use crate::store::retention::RETENTION;
 use crate::store::segment::Entry;
-use crate::store::{BUILT, Store, Text, Version};
+use crate::store::{BUILT, CLOSED, Store, Text, Version};
 use crate::time::WallTime;
 
 impl Store {
@@ -30,6 +32,18 @@ impl Store {
             }
         }
         part
+    }
+
+    /// A snapshot in one chunk of all that a draft of these keys reads, if it fits in `most` bytes.
+    pub(crate) fn excerpt(&self, keys: &[Key<'_>], most: usize) -> Option<Vec<u8>> {
+        let values = keys.iter().filter_map(|key| self.get(*key));
+        if values.map(|value| value.content.bytes()).sum::<usize>() > most {
+            return None;
+        }
+        let mut part = self.part(keys.iter().copied().chain([LOCKS, CLOSED]));
+        let mut chunk = Vec::new();
+        part.begin_snapshot(Version(u64::MAX));
+        part.snapshot_chunk(&mut chunk, most).then_some(chunk)
     }
 
     /// Adds a key of another store to a part that lacks it.

@@ -23,6 +23,7 @@ use crate::machines::wake_ups::{CHECK_EVERY, tag};
 use crate::nemesis::heap::new_heap;
 use crate::network::Network;
 use crate::queue::{MS, Time};
+use crate::rare::Rare;
 use crate::workload::mixed::collections::count_pages;
 use crate::world::World;
 use crate::world::player::Player;
@@ -201,6 +202,7 @@ impl World {
         if self.options.pressure.is_some() && engine.counts().evicted > 0 {
             self.counts.coverage.reach_once(Situation::KeysEvicted);
         }
+        Rare::DraftedOnExcerpt.count_once_if(engine.across_counts().excerpt_rounds > 0);
         if turns.is_multiple_of(CHECK_EVERY) {
             engine.check();
             self.checkers.after_turn(at, place, engine, engine.partitions(), out);

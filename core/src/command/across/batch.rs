@@ -9,14 +9,15 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::across::TOO_LARGE;
 use crate::command::across::copies::SAME_TIME_MS;
+use crate::command::across::excerpt::{Excerpt, Excerpts};
 use crate::command::across::execution::{Execution, Host, Setback};
 use crate::command::across::rounds::{Rounds, Site, Terms};
 use crate::command::scripts::Publication;
-use crate::config::Flaw;
+use crate::config::{EngineConfig, Flaw};
 use crate::ids::PartitionId;
 use crate::ring::{Level, Ring};
 use crate::rope::Bytes;
-use crate::store::LockSet;
+use crate::store::{KeySet, LockSet};
 use crate::time::Span;
 
 /// What a batch needs next.
@@ -37,6 +38,7 @@ pub(crate) enum Next {
 pub(crate) struct Batch {
     transactions: Vec<Execution>,
     rounds: Rounds,
+    excerpts: Excerpts,
     limits: BatchLimits,
     /// Whether some transactions have had to leave it, or have failed alone.
     was_bisected: bool,
@@ -66,9 +68,9 @@ impl Batch {
         let (partitioning, level) = (*ring.partitioning(), ring.level());
         let seed = transactions.first().map_or(0, |it| it.seed);
         let terms = Terms { partitioning, level, is_whole, most: 0, tells_most: false, seed, flaw };
-        let rounds = Rounds::new(terms);
+        let (rounds, excerpts) = (Rounds::new(terms), Excerpts::default());
         let mut batch =
-            Self { transactions, rounds, limits, was_bisected: false, is_serial: false };
+            Self { transactions, rounds, excerpts, limits, was_bisected: false, is_serial: false };
         batch.restart();
         batch
     }
@@ -82,6 +84,7 @@ impl Batch {
         let tells_most = most < alone && terms.level >= Level::RELEASE_0_4;
         let is_whole = terms.is_whole || self.roams();
         self.rounds = Rounds::new(Terms { is_whole, most, tells_most, ..terms });
+        self.excerpts = Excerpts::default();
         let mut hashes: BTreeMap<PartitionId, BTreeSet<u32>> = BTreeMap::new();
         for transaction in &self.transactions {
             for (id, hash) in &transaction.locks {
@@ -135,6 +138,35 @@ impl Batch {
         self.transactions.iter().filter(|it| it.runs()).count()
     }
 
+    /// Lets the first round bring excerpts from the remote participants, if a script may use them.
+    pub(crate) fn ask_for_excerpts(&mut self, is_remote: impl Fn(PartitionId) -> bool) {
+        let Terms { partitioning, level, .. } = self.rounds.terms;
+        let are_useful = self.transactions.iter().any(|it| it.has_script && it.is_open())
+            && self.sites().keys().any(|id| is_remote(*id));
+        if !are_useful || self.was_bisected || level < Level::RELEASE_0_5 {
+            return;
+        }
+        let mut wanted: BTreeMap<PartitionId, KeySet> = BTreeMap::new();
+        for transaction in &self.transactions {
+            transaction.each_key(|key| {
+                let home = partitioning.home_of(key);
+                if is_remote(home) {
+                    wanted.entry(home).or_default().insert((key.keyspace, key.name.to_vec()));
+                }
+            });
+        }
+        self.excerpts = Excerpts::ask(wanted, &mut self.rounds);
+    }
+
+    /// See [`Excerpts::take`].
+    pub(crate) fn take_excerpt(
+        &mut self,
+        id: PartitionId,
+        config: &EngineConfig,
+    ) -> Option<Excerpt> {
+        self.excerpts.take(id, &mut self.rounds, config)
+    }
+
     /// See [`Rounds::address_leaders`].
     pub(crate) fn address_leaders(&mut self) {
         self.rounds.address_leaders();
@@ -176,6 +208,8 @@ impl Batch {
         let may_grow = error == TOO_LARGE && self.limits.at_once < self.limits.alone;
         match &mut self.transactions[..] {
             [_] if may_grow && !self.is_serial => self.is_serial = true,
+            // It may fit without them.
+            [_] if error == TOO_LARGE && !self.excerpts.is_empty() => {}
             [alone] => *alone = Execution::refused(error),
             _ => self.transactions.truncate(self.transactions.len() / 2),
         }

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::bytes::{Malformed, Reader, put_bytes};
 use crate::command::accessed::accessed_by;
-use crate::command::across::{copies, derived, may_cross};
+use crate::command::across::{copies, derived, excerpt, may_cross};
 use crate::command::budget::Budget;
 use crate::command::flush::FLUSHALL;
 use crate::command::long::keys_of;
@@ -57,10 +57,12 @@ pub(super) enum Action {
     Derive,
     /// From that level on: stores the only copy as the result of its command.
     Replace,
+    /// From that level on: returns an [`excerpt`] of the frozen keys.
+    Excerpt,
 }
 
 impl Action {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Run,
         Self::Try,
         Self::Watch,
@@ -75,7 +77,13 @@ impl Action {
         Self::Formed,
         Self::Derive,
         Self::Replace,
+        Self::Excerpt,
     ];
+
+    /// Whether its words are a command.
+    pub(super) fn has_command(self) -> bool {
+        matches!(self, Self::Run | Self::Try | Self::Formed | Self::Derive | Self::Replace)
+    }
 }
 
 /// A call, borrowed from a message or a log.
@@ -123,6 +131,20 @@ impl<'a> Call<'a> {
         Ok(Queued { spec, keyspace: self.keyspace, args })
     }
 
+    /// Its first word as a key.
+    pub(super) fn key(&self, buffer: &'a mut ArgsBuffer) -> Result<Key<'a>, Malformed> {
+        let name = buffer.decode(self.words)?.get(0).ok_or(Malformed)?;
+        Ok(Key { keyspace: self.keyspace, name })
+    }
+
+    /// Whether it needs more of the store than the keys of a draft.
+    pub(super) fn needs_store(&self) -> bool {
+        let is_on_all_keys = |it: Queued<'_>| it.spec.keys.is_empty();
+        matches!(self.action, Action::Texts | Action::Excerpt)
+            || self.action == Action::Run
+                && self.command(&mut ArgsBuffer::default()).is_ok_and(is_on_all_keys)
+    }
+
     /// A scratch store with all keys of its command, and those of them that are no copies.
     pub(super) fn gather<'k>(
         &self,
@@ -160,18 +182,22 @@ pub(crate) fn each_command(calls: &[u8], mut visit: impl FnMut(&Queued<'_>)) {
     }
 }
 
-/// Visits the keys that some calls make warmer. A copy stands for a read in another partition.
+/// Visits the keys that some calls make warmer. A copy or an excerpt stands for a read elsewhere.
 pub(crate) fn accessed_by_calls(calls: &[u8], store: &Store, visit: &mut dyn FnMut(Key<'_>)) {
     each_command(calls, |command| accessed_by(command, store, visit));
     let mut buffer = ArgsBuffer::default();
-    for call @ Call { action, keyspace, words, .. } in Call::each(calls) {
+    for call @ Call { action, words, .. } in Call::each(calls) {
         if matches!(action, Action::Derive) {
             call.command(&mut buffer).iter().for_each(|command| accessed_by(command, store, visit));
         } else if matches!(action, Action::CopyValue | Action::CopySmall)
-            && let Some(name) = buffer.decode(words).ok().and_then(|words| words.get(0))
-            && store.get(Key { keyspace, name }).is_some()
+            && let Ok(key) = call.key(&mut buffer)
+            && store.get(key).is_some()
         {
-            visit(Key { keyspace, name });
+            visit(key);
+        } else if action == Action::Excerpt
+            && let Ok((_, keys)) = excerpt::parse(words)
+        {
+            keys.into_iter().filter(|key| store.get(*key).is_some()).for_each(&mut *visit);
         }
     }
 }

@@ -9,7 +9,7 @@ use core::cell::Cell;
 use crate::bytes::{Malformed, Reader, patch_u32, put_short, put_u32};
 use crate::command::across::all_keys::{self, AllKeys};
 use crate::command::across::call::{Action, Call, Runner, Unrun};
-use crate::command::across::{TOO_LARGE, copies, derived};
+use crate::command::across::{TOO_LARGE, copies, derived, excerpt};
 use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::flush::{FLUSHALL, is_flush};
@@ -165,7 +165,7 @@ impl Draft {
     /// Fetches all keys that [`Draft::run_apart`] will need.
     pub(crate) fn prepare(&mut self, store: &Store) {
         let (calls, mut buffer) = (core::mem::take(&mut self.calls), ArgsBuffer::default());
-        for call in Call::each(&calls[self.next..]).take_while(|call| !needs_store(call)) {
+        for call in Call::each(&calls[self.next..]).take_while(|call| !call.needs_store()) {
             if let Err(Unrun::Failed(error)) = self.fetch_for(&call, store, &mut buffer) {
                 self.error = Some(error);
             }
@@ -178,7 +178,7 @@ impl Draft {
     pub(crate) fn borrow_table(&mut self, store: &Store) -> bool {
         let (next, mut buffer) =
             (Call::each(&self.calls[self.next..]).next(), ArgsBuffer::default());
-        if let Some(call) = next.filter(needs_store)
+        if let Some(call) = next.filter(Call::needs_store)
             && let Ok(command) = call.command(&mut buffer)
         {
             command.borrow_tables(store, self.now, &mut self.keys);
@@ -252,7 +252,7 @@ impl Draft {
     ) -> Result<(), Unrun> {
         match store {
             Some(store) => self.fetch_for(call, store, buffer)?,
-            None if needs_store(call) && !self.keys.has_loan() => return Err(Unrun::Long),
+            None if call.needs_store() && !self.keys.has_loan() => return Err(Unrun::Long),
             None => {}
         }
         // The coordinator would refuse the results of the other drafts and these together.
@@ -269,6 +269,9 @@ impl Draft {
             Action::Derive => {
                 let command = (call, &call.command(buffer)?);
                 derived::derive(command, (&self.keys, applying), room, results)?;
+            }
+            Action::Excerpt => {
+                excerpt::make(call.words, store.ok_or(Malformed)?, self.limits.own, results)?;
             }
             Action::Limit => {
                 self.limits.most = self.limits.most.min(Reader::new(call.words).u32()? as usize);
@@ -366,8 +369,8 @@ impl Draft {
         buffer: &mut ArgsBuffer,
     ) -> Result<(), Unrun> {
         match call.action {
-            Action::Limit | Action::Texts => Ok(()),
-            Action::Run | Action::Try | Action::Formed | Action::Derive | Action::Replace => {
+            Action::Limit | Action::Texts | Action::Excerpt => Ok(()),
+            action if action.has_command() => {
                 let Queued { spec, keyspace, args } = call.command(buffer)?;
                 if spec.keys.is_empty() && !store.locks().is_some_and(|it| it.keys.covers_all()) {
                     return Err(Malformed.into());
@@ -378,10 +381,7 @@ impl Draft {
                 }
                 keys_of(spec, &args, keyspace).try_for_each(|key| self.fetch(key, store))
             }
-            _ => {
-                let name = buffer.decode(call.words)?.get(0).ok_or(Malformed)?;
-                self.fetch(Key { keyspace: call.keyspace, name }, store)
-            }
+            _ => self.fetch(call.key(buffer)?, store),
         }
     }
 
@@ -407,12 +407,4 @@ impl Draft {
         }
         Ok(())
     }
-}
-
-/// Whether a call needs more of the store than the keys that it names.
-fn needs_store(call: &Call<'_>) -> bool {
-    let is_on_all_keys = |it: Queued<'_>| it.spec.keys.is_empty();
-    call.action == Action::Texts
-        || call.action == Action::Run
-            && call.command(&mut ArgsBuffer::default()).is_ok_and(is_on_all_keys)
 }

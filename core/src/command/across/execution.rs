@@ -156,6 +156,18 @@ impl Execution {
         self.locks.iter().map(|(partition, _)| *partition).chain(self.reached.iter().copied())
     }
 
+    /// Visits the keys that it names.
+    pub(super) fn each_key(&self, mut visit: impl FnMut(Key<'_>)) {
+        for (keyspace, name, _) in &self.watched {
+            visit(Key { keyspace: *keyspace, name });
+        }
+        let mut buffer = ArgsBuffer::default();
+        for command in &self.commands {
+            keys_of(command.spec, &command.args(&mut buffer), command.keyspace)
+                .for_each(&mut visit);
+        }
+    }
+
     pub(super) fn runs(&self) -> bool {
         self.refusal.is_none()
     }

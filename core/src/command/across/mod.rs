@@ -4,7 +4,7 @@
 //! * At the coordinator: a `batch` schedules the `execution` of each transaction, which `spread`s
 //!   its commands into `call`s, and collects these in `rounds`.
 //! * At a participant: a `draft` runs the calls, some with `copies` of foreign keys, some on
-//!   `all_keys`, some for a `derived` value.
+//!   `all_keys`, some for a `derived` value or an `excerpt`.
 //! * At all replicas: the `operations` of the logs, which apply a `piece`.
 //! * At the client's engine: a `read` makes the same calls without locks.
 
@@ -14,6 +14,7 @@ mod call;
 mod copies;
 mod derived;
 mod draft;
+mod excerpt;
 mod execution;
 mod operations;
 mod pending;
@@ -26,6 +27,7 @@ pub(crate) use batch::{Batch, BatchLimits, Next};
 pub(super) use call::Command;
 pub(crate) use call::{accessed_by_calls, each_command};
 pub(crate) use draft::{Draft, DraftLimits, Ran};
+pub(crate) use excerpt::Excerpt;
 pub(crate) use execution::{Execution, Host};
 pub(crate) use operations::{LOCKED, Step, meets_locks, refuses_locked};
 pub(crate) use piece::{LongPiece, Piece};

@@ -98,7 +98,9 @@ impl Attempt {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Option<Instant> {
-        if context.ring.level() >= Level::RELEASE_0_4 {
+        if self.locking_since.is_none() {
+            self.batch.ask_for_excerpts(|id| partitions.replica(id).is_none());
+        } else if context.ring.level() >= Level::RELEASE_0_4 {
             self.local.serve((self.id, &mut self.batch), partitions, context);
         }
         self.batch.address_leaders();

@@ -126,7 +126,7 @@ const ORDERS: &[Variant] = &[
 ];
 const PIECE: Field = IfAny(&[Fixed(8), CALLS]);
 const CALLS: Field = Each(&[OneOf("action of a call", ACTIONS), Fixed(2), Bytes, Bytes]);
-const ACTIONS: &[Variant] = &[([0, 8], 12, &[]), ([9, 11], 13, &[]), ([12, 13], 14, &[])];
+const ACTIONS: &[Variant] = &[([0, 8], 12, &[]), ([9, 11], 13, &[]), ([12, 14], 14, &[])];
 
 const FINDINGS: &[Variant] = &[
     ([0, 0], 0, &[QUESTION, Fixed(12)]), // NotLeader
