@@ -83,8 +83,8 @@ pub(crate) use accessed::{access_hash, accessed_by, counts_as_access};
 pub(crate) use across::accessed_by_calls;
 pub(crate) use across::{
     Batch, BatchLimits, Draft, DraftLimits, Excerpt, Execution, Host, LOCKED, LongPiece, Next,
-    Pass, Piece, Ran, ReadAcross, Site, Step, TOO_LARGE, UNAVAILABLE, each_command, may_cross,
-    meets_locks, most_across, refuses_locked,
+    Pass, Piece, Ran, ReadAcross, Site, Step, TOO_LARGE, UNAVAILABLE, each_command, join_scripts,
+    may_cross, meets_locks, most_across, refuses_locked,
 };
 pub(crate) use audience::stored::has_audience;
 pub(crate) use audience::{Audience, Party, Update};

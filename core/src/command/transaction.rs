@@ -6,7 +6,7 @@
 //!
 //! | arguments | content |
 //! |---|---|
-//! | 1 | the number of watched keys, u32; then a [`Guard`], or the first partition, u32, if any |
+//! | 1 | the count of watched keys u32; then any [`Guard`], first partition u32, or pipeline mark |
 //! | 2 for each of them | its state: keyspace u8, then [`Watched`]; its name |
 //! | 1 for each command | keyspace u8, the number of its arguments u32; its [`mark`], if any |
 //! | ... | these arguments, the name first |

@@ -1,5 +1,5 @@
 //! Parked commands: those that have their place among the replies, and hold back all later commands
-//! of their client.
+//! of their client. Only a script across partitions lets further such scripts join it.
 //!
 //! **Invariant: a client has at most one parked command, and only the reason that has parked it
 //! resumes it.** [`Parked`] is only a tag. The state of the command stays with its owner, because

@@ -80,7 +80,8 @@ impl Batch {
         self.transactions.iter_mut().for_each(Execution::restart);
         let (BatchLimits { alone, shared, at_once }, terms) = (self.limits, self.rounds.terms);
         let single = if self.is_serial { alone } else { at_once };
-        let most = if self.transactions.len() > 1 { alone.min(shared) } else { single };
+        let is_shared = self.transactions.len() > 1 || self.running() > 1;
+        let most = if is_shared { alone.min(shared) } else { single };
         let tells_most = most < alone && terms.level >= Level::RELEASE_0_4;
         let is_whole = terms.is_whole || self.roams();
         self.rounds = Rounds::new(Terms { is_whole, most, tells_most, ..terms });
@@ -135,7 +136,7 @@ impl Batch {
 
     /// The transactions that run.
     pub(crate) fn running(&self) -> usize {
-        self.transactions.iter().filter(|it| it.runs()).count()
+        self.transactions.iter().map(Execution::requests).sum()
     }
 
     /// Lets the first round bring excerpts from the remote participants, if a script may use them.
@@ -196,7 +197,7 @@ impl Batch {
     pub(crate) fn do_without(&mut self, partition: PartitionId, error: &str) {
         for transaction in &mut self.transactions {
             if transaction.partitions().any(|other| other == partition) {
-                *transaction = Execution::refused(error);
+                transaction.fail(error);
             }
         }
     }
@@ -210,15 +211,16 @@ impl Batch {
             [_] if may_grow && !self.is_serial => self.is_serial = true,
             // It may fit without them.
             [_] if error == TOO_LARGE && !self.excerpts.is_empty() => {}
-            [alone] => *alone = Execution::refused(error),
+            [alone] => _ = alone.fail(error),
             _ => self.transactions.truncate(self.transactions.len() / 2),
         }
     }
 
-    /// Leaves the last transactions to the next batch, as far as they have not begun.
+    /// Leaves the last transactions and pipelined scripts to later batches, unless they have begun.
     pub(crate) fn cut_short(&mut self) {
         let begun = self.transactions.iter().rposition(Execution::has_begun);
         self.transactions.truncate(begun.unwrap_or(0) + 1);
+        self.transactions.iter_mut().for_each(Execution::cut_short);
     }
 
     /// Lets the transactions go on. No round may be on its way.

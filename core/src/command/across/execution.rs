@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::across::call::{Action, Call, Command};
 use crate::command::across::pending::Pending;
+use crate::command::across::pipeline::{ONE_BY_ONE, is_pipeline};
 use crate::command::across::rounds::{Rounds, Terms, encode};
 use crate::command::across::spread::{Probe, spread};
 use crate::command::across::{UNAVAILABLE, may_cross};
@@ -26,7 +27,7 @@ use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::ring::Ring;
-use crate::store::LockSet;
+use crate::store::{LockSet, Store, Version};
 use crate::time::Instant;
 
 /// The most commands that wait for results, or for earlier commands, at once.
@@ -68,6 +69,7 @@ pub(crate) struct Execution {
     /// The keyspace, name and state of each watched key.
     watched: Vec<(Keyspace, Vec<u8>, Vec<u8>)>,
     commands: Vec<Command>,
+    form: Form,
     pub(super) locks: BTreeSet<Lock>,
     /// The partitions in which it is known to use other keys than it names.
     pub(super) reached: BTreeSet<PartitionId>,
@@ -84,6 +86,16 @@ pub(crate) struct Execution {
     attempt: Attempt,
 }
 
+/// What holds the commands of a transaction together.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Form {
+    /// All of them run, or none.
+    #[default]
+    Atomic,
+    /// Only their order: see [`super::pipeline`].
+    Pipeline,
+}
+
 /// The progress of a transaction in the present drafts.
 #[derive(Debug, Default)]
 struct Attempt {
@@ -96,6 +108,8 @@ struct Attempt {
     /// The commands that may make further calls, in their order.
     open: Vec<(usize, Probe)>,
     script: Option<ScriptAcross>,
+    /// The place of the last script that has ended, and the store with its text.
+    texts: Option<(usize, Store)>,
     /// The command for which the script waits.
     call: Option<(Command, Option<Pending>)>,
     published: Vec<Publication>,
@@ -113,6 +127,7 @@ impl Execution {
             return Self::refused(SEALED);
         }
         let mut new = Self { proto, seed, is_dependent: !watched.is_empty(), ..Self::default() };
+        new.form = if is_pipeline(args) { Form::Pipeline } else { Form::Atomic };
         let mut keys = Vec::new();
         for (key, seen) in watched {
             let mut state = Vec::new();
@@ -165,6 +180,21 @@ impl Execution {
         for command in &self.commands {
             keys_of(command.spec, &command.args(&mut buffer), command.keyspace)
                 .for_each(&mut visit);
+        }
+    }
+
+    /// The number of requests of its client that it runs.
+    pub(super) fn requests(&self) -> usize {
+        match self.form {
+            Form::Atomic => self.runs().into(),
+            Form::Pipeline => self.commands.len(),
+        }
+    }
+
+    /// Drops the scripts of a pipeline that have not begun. Their engine submits them again.
+    pub(super) fn cut_short(&mut self) {
+        if self.form == Form::Pipeline {
+            self.commands.truncate(self.attempt.replies.len().max(1));
         }
     }
 
@@ -273,7 +303,7 @@ impl Execution {
             }
         }
         loop {
-            let Attempt { script, call, published, returned, .. } = &mut self.attempt;
+            let Attempt { script, texts, call, published, returned, .. } = &mut self.attempt;
             let running = script.as_mut().expect("it has begun");
             if let Some((command, pending)) = call {
                 *pending = pending.take().or_else(|| spread(command, probe, rounds));
@@ -292,17 +322,18 @@ impl Execution {
                 Yield::Calls(command) => self.admit(command, rounds, host.suspects)?,
                 Yield::Ended(reply) => {
                     running.report_calls(host.interpreter);
-                    *script = None;
+                    *texts = script.take().map(|script| (place, script.into_texts()));
                     let mut buffer = ArgsBuffer::default();
                     returned.collect(&self.commands[place].args(&mut buffer), place, published);
                     return Ok(Some(Pending::Ready(reply)));
                 }
                 Yield::Aborted(error) => {
                     running.report_calls(host.interpreter);
-                    if self.aborted.len() == MOST_ABORTED {
+                    if self.aborted.len() == MOST_ABORTED && self.form == Form::Atomic {
                         *self = Self { refusal: Some(error), ..Self::default() };
                     } else {
                         self.aborted.insert(place, error);
+                        self.cut_short();
                     }
                     return Err(Setback);
                 }
@@ -310,7 +341,7 @@ impl Execution {
         }
     }
 
-    /// Fetches the text of a script from a participant, and compiles it. `Err` is its reply.
+    /// Finds the text of a script, and compiles it. `Err` is its reply.
     fn begin_script(
         &mut self,
         place: usize,
@@ -324,16 +355,15 @@ impl Execution {
         let command @ Command { spec, keyspace, .. } = &self.commands[place];
         let mut buffer = ArgsBuffer::default();
         let (args, source) = (command.args(&mut buffer), self.partitions().next()?);
-        let texts = probe.ask(rounds, |rounds| {
-            if !matches!(spec.name, "eval" | "eval_ro") {
-                let words = &encode(&[spec.name.as_bytes(), args.at(1)]);
-                rounds.add(source, &Call { action: Action::Texts, words, ..command.call() }, false);
-            }
-        })?;
+        let is_same = |last: &Command| {
+            last.spec.id == spec.id && last.args(&mut ArgsBuffer::default()).at(1) == args.at(1)
+        };
+        let known = self.attempt.texts.take().filter(|(last, _)| is_same(&self.commands[*last]));
+        let texts = known.map(|(_, texts)| texts);
+        let texts = texts.or_else(|| fetch_texts((command, args.at(1)), source, probe, rounds))?;
         let command = Queued { spec, keyspace: *keyspace, args };
         *host.time = host.time.next();
         let inputs = (self.seed ^ place as u64, *host.time, host.now);
-        let texts = texts.first().map_or(&[][..], AsRef::as_ref);
         Some(ScriptAcross::begin(&command, texts, inputs, host.result_bytes, host.interpreter))
     }
 
@@ -355,9 +385,12 @@ impl Execution {
         if !self.reached.is_disjoint(suspects) {
             return Err(self.fail(UNAVAILABLE));
         }
+        // A long pipeline is likely to reach all partitions, each of which would take a round.
+        let is_wide = self.requests() >= partitioning.partitions() as usize;
+        let lacks_locks = || !self.reached.iter().all(|id| rounds.sites.contains_key(id));
         // Keys expire by the time of their locks, and time has to stand still for a script.
-        if rounds.has_old_locks && !self.reached.iter().all(|id| rounds.sites.contains_key(id)) {
-            if core::mem::replace(&mut self.was_late, true) {
+        if (rounds.has_old_locks || is_wide) && lacks_locks() {
+            if core::mem::replace(&mut self.was_late, true) || is_wide {
                 self.reached
                     .extend(partitioning.each_partition().filter(|id| !suspects.contains(id)));
             }
@@ -367,8 +400,9 @@ impl Execution {
         if *is_whole || self.reached.is_empty() { Ok(()) } else { Err(Setback) }
     }
 
-    fn fail(&mut self, error: &str) -> Setback {
-        *self = Self::refused(error);
+    /// Refuses it after all.
+    pub(super) fn fail(&mut self, error: &str) -> Setback {
+        *self = Self::refused(if self.form == Form::Pipeline { ONE_BY_ONE } else { error });
         Setback
     }
 
@@ -398,6 +432,25 @@ impl Execution {
         published.append(&mut self.attempt.published);
         Ok(bytes)
     }
+}
+
+/// A store with the text of the script of this name, once a participant has sent that.
+fn fetch_texts(
+    (command, name): (&Command, &[u8]),
+    source: PartitionId,
+    probe: &mut Probe,
+    rounds: &mut Rounds,
+) -> Option<Store> {
+    let results = probe.ask(rounds, |rounds| {
+        if !matches!(command.spec.name, "eval" | "eval_ro") {
+            let words = &encode(&[command.spec.name.as_bytes(), name]);
+            rounds.add(source, &Call { action: Action::Texts, words, ..command.call() }, false);
+        }
+    })?;
+    let mut texts = Store::new(0);
+    // After malformed records, the text is missing.
+    _ = texts.import(results.first().map_or(&[][..], AsRef::as_ref), Version(1));
+    Some(texts)
 }
 
 fn lock_of(key: Key<'_>, partitioning: &Partitioning) -> Lock {

@@ -6,7 +6,8 @@
 //! * At a participant: a `draft` runs the calls, some with `copies` of foreign keys, some on
 //!   `all_keys`, some for a `derived` value or an `excerpt`.
 //! * At all replicas: the `operations` of the logs, which apply a `piece`.
-//! * At the client's engine: a `read` makes the same calls without locks.
+//! * At the client's engine: a `read` makes the same calls without locks. Scripts in a row form a
+//!   `pipeline`.
 
 mod all_keys;
 mod batch;
@@ -19,6 +20,7 @@ mod execution;
 mod operations;
 mod pending;
 mod piece;
+mod pipeline;
 mod read;
 mod rounds;
 mod spread;
@@ -31,6 +33,7 @@ pub(crate) use excerpt::Excerpt;
 pub(crate) use execution::{Execution, Host};
 pub(crate) use operations::{LOCKED, Step, meets_locks, refuses_locked};
 pub(crate) use piece::{LongPiece, Piece};
+pub(crate) use pipeline::join_scripts;
 pub(super) use read::CALLS_RO;
 pub(crate) use read::{Pass, ReadAcross};
 pub(crate) use rounds::Site;

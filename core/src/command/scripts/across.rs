@@ -17,7 +17,7 @@ use crate::command::scripts::texts::{Sha, Shelf};
 use crate::command::transaction::Queued;
 use crate::config::Bug;
 use crate::resp::{Proto, Reply};
-use crate::store::{Store, Version};
+use crate::store::Store;
 use crate::time::Instant;
 
 /// The steps that a millisecond counts while a script waits for its calls. All other transactions
@@ -71,17 +71,14 @@ pub(in crate::command) struct ScriptAcross {
 }
 
 impl ScriptAcross {
-    /// `records` are from [`export_texts`]. `Err` is the reply to the command.
+    /// `texts` has the keys of [`export_texts`]. `Err` is the reply to the command.
     pub(in crate::command) fn begin(
         command: &Queued<'_>,
-        records: &[u8],
+        texts: Store,
         (seed, time, now): (u64, Micros, Instant),
         result_bytes: usize,
         interpreter: &mut Interpreter,
     ) -> Result<Self, Vec<u8>> {
-        let mut texts = Store::new(0);
-        // After malformed records, the text is missing.
-        _ = texts.import(records, Version(1));
         let inputs = (seed, Clock::new(time), Bug::None);
         let begun = Script::begin(command, inputs, result_bytes, &texts, interpreter);
         let script = begun.map_err(|complaint| {
@@ -96,6 +93,11 @@ impl ScriptAcross {
             exchange: Exchange::default(),
             charged_at: now,
         })
+    }
+
+    /// Gives its text back, for the next call of the same script.
+    pub(in crate::command) fn into_texts(self) -> Store {
+        self.texts
     }
 
     /// Bytes of its Lua heap and its messages.

@@ -214,7 +214,8 @@ impl Clients {
         }
         let state = context.sessions.client(client).filter(|it| !it.closing && !args.is_empty());
         let Some(state) = state else { return Admission::Taken };
-        if state.is_held() || !state.has_room(&context.out.replies, &context.config.limits) {
+        let is_held = state.is_held() && !self.joins_submission((client, state), args, context);
+        if is_held || !state.has_room(&context.out.replies, &context.config.limits) {
             return Admission::Busy;
         }
         let command = match Offered::resolve(client, args, counting, state, context) {

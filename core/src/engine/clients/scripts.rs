@@ -25,7 +25,7 @@ use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
 use crate::room::Lack;
-use crate::session::{Route, Sender};
+use crate::session::{Client, Route, Sender};
 use crate::time::{Instant, Span};
 
 const LOAD: CommandId = CommandId::named("script|load");
@@ -125,6 +125,23 @@ impl Clients {
         let as_read = may_move || !writes(spec) || !learned.writes(args);
         let route = Route { as_read, may_move, ..Route::to(home.unwrap_or(first)) };
         self.send_script(asked, route, partitions, context);
+    }
+
+    /// Whether a command is a script for the coordinator that can join the one before it.
+    #[cold]
+    pub(super) fn joins_submission(
+        &self,
+        (id, client): (ClientId, &Client),
+        args: &Args<'_>,
+        context: &Context<'_>,
+    ) -> bool {
+        let keyspace = client.connection.keyspace;
+        command::resolve(args).is_ok_and(|spec| {
+            self.parked.submitter.takes_behind((id, client), (spec, args), context)
+                && may_leave(id, context)
+                && (partition_of(spec, args, keyspace, context.partitioning).is_err()
+                    || self.scripts.learned.roams((spec, keyspace, args), context))
+        })
     }
 
     /// Sends a script again that was handed back.

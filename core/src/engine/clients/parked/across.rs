@@ -4,6 +4,7 @@
 //!
 //! **Invariant: such a transaction leaves after the replies to all earlier commands of its client,
 //! and later commands wait for its own.** So the commands of a connection keep their order.
+//! Only [pipelined](super::pipelined) scripts leave together.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -17,12 +18,13 @@ use crate::context::Context;
 use crate::engine::clients::eventual::FLUSHALL;
 use crate::engine::clients::parked::blocking::{is_temporary, put_nothing};
 use crate::engine::clients::parked::exec::take_applied;
+use crate::engine::clients::parked::pipelined::{Pipelined, Script};
 use crate::engine::clients::router::{Router, homes_of, partition_of};
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
-use crate::resp::{ArgsBuffer, Proto};
+use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::ring::{Level, Ring};
 use crate::session::{Client, Parked};
 use crate::time::{Instant, Span};
@@ -62,6 +64,7 @@ struct Submission {
     read: Option<Box<ReadAcross>>,
     /// A FLUSHALL that goes on in the eventual partitions.
     flush: Option<StoredCommand>,
+    pipelined: Pipelined,
 }
 
 /// Whether the cluster runs anything across partitions that it runs within one.
@@ -137,7 +140,21 @@ impl Submitter {
     /// The bytes of the open transactions.
     pub(super) fn memory(&self) -> usize {
         let of_read = |it: &Submission| it.read.as_ref().map_or(0, |read| read.memory());
-        self.open.values().map(|it| it.words.len() + of_read(it)).sum()
+        self.open.values().map(|it| it.words.len() + of_read(it) + it.pipelined.memory()).sum()
+    }
+
+    /// Whether a script can join the open submission of its client, which awaits no other reply.
+    pub(in crate::engine::clients) fn takes_behind(
+        &self,
+        (id, client): (ClientId, &Client),
+        (spec, args): (&Spec, &Args<'_>),
+        context: &Context<'_>,
+    ) -> bool {
+        self.open.get(&id).is_some_and(|Submission { words, pipelined, .. }| {
+            pipelined.takes(spec, words.len() + args.encoded_len(), &context.config.limits)
+                && client.pending() == 1 + pipelined.len()
+                && context.ring.level() >= Level::RELEASE_0_5
+        })
     }
 
     /// Takes the commands of EXEC, or the one command that a client has `asked`.
@@ -160,23 +177,33 @@ impl Submitter {
                 }
             }
         }
+        let watched_under = (commands.watched() > 0).then_some(first);
+        let words = commands.submit_under(first);
+        context.sessions.room.take(words.len());
+        if let Some(open) = self.open.get_mut(&ticket.client) {
+            return open.pipelined.push(Script { ticket, words });
+        }
         let goes_on = asked.spec.id == FLUSHALL && context.ring.eventual_partitioning().is_some();
         let new = Submission {
             ticket,
             proto,
             is_single: asked.spec.scope != Scope::Exec,
-            watched_under: (commands.watched() > 0).then_some(first),
-            words: commands.submit_under(first),
+            watched_under,
+            words,
             since: None,
             pause: FIRST_PAUSE,
             send_at: context.now.mono,
             attempts: if writes { 0 } else { MOST_CONFLICTS },
             read: None,
             flush: goes_on.then(|| StoredCommand::new(asked)),
+            pipelined: Pipelined::behind(asked.spec),
         };
-        context.sessions.park(ticket, Parked::Across);
-        context.sessions.room.take(new.words.len());
-        self.open.insert(ticket.client, new);
+        self.park(new, context);
+    }
+
+    fn park(&mut self, submission: Submission, context: &mut Context<'_>) {
+        context.sessions.park(submission.ticket, Parked::Across);
+        self.open.insert(submission.ticket.client, submission);
     }
 
     pub(super) fn client_gone(&mut self, client: ClientId) {
@@ -229,11 +256,9 @@ impl Submitter {
         // A pass of a read ends with any of its parts.
         let ticket = submission.ticket;
         let Some(answer) = submission.take(answer, context) else {
-            context.sessions.park(ticket, Parked::Across);
-            self.open.insert(ticket.client, submission);
-            return;
+            return self.park(submission, context);
         };
-        let Submission { proto, is_single, flush, .. } = submission;
+        let Submission { proto, is_single, ref flush, ref mut pipelined, .. } = submission;
         let is_oom = answer.get(1..).is_some_and(|text| text.starts_with(command::OOM.as_bytes()));
         match flush {
             Some(flush) if only_reply(&answer) == b"+OK\r\n" => {
@@ -243,6 +268,7 @@ impl Submitter {
                     context,
                 );
             }
+            _ if pipelined.are_sent() => pipelined.reply(ticket, &answer, context),
             _ if is_single => context.reply_bytes(ticket, only_reply(&answer)),
             _ if is_oom => {
                 let client = context.sessions.client_mut(ticket.client).expect("it is open");
@@ -250,6 +276,10 @@ impl Submitter {
                 context.reply(ticket, proto, |reply| reply.error(command::EXEC_OOM));
             }
             _ => take_applied(ticket, &answer, context),
+        }
+        if let Some(Script { ticket, words }) = pipelined.pop() {
+            let next = Submission { ticket, words, since: None, pause: FIRST_PAUSE, ..submission };
+            self.park(next, context);
         }
     }
 }
@@ -275,7 +305,8 @@ impl Submission {
             self.attempts = if self.read.is_some() { self.attempts - 1 } else { 0 };
         }
         let Some(read) = &self.read else {
-            return send((ticket, proto), &self.words, router, partitions, context);
+            let words = self.pipelined.join(&self.words, most);
+            return send((ticket, proto), &words, router, partitions, context);
         };
         let (pass, agreed) = (read.pass(), Agreed::default());
         let (spec, keyspace): (&Spec, _) = (ReadAcross::ROW, read.keyspace);
@@ -295,6 +326,7 @@ impl Submission {
         let is_patient = waited < context.config.timing.patience;
         let refusal = each_reply(answer).find(|it| it.strip_prefix(b"-").is_some_and(is_temporary));
         match (self.read.take(), refusal) {
+            (_, Some(_)) if self.pipelined.are_sent() => self.pipelined.separate(),
             (_, Some(refusal)) if !is_patient => return Some(refusal.into()),
             (_, Some(_)) => {
                 self.send_at = now.plus(self.pause);

@@ -11,6 +11,7 @@ pub(super) mod exec;
 mod former_writers;
 pub(super) mod login;
 mod password_rules;
+mod pipelined;
 pub(super) mod questions;
 mod ranges;
 mod saves;

@@ -195,6 +195,7 @@ impl Decoder {
                 let (count, partition) = watched.split_at_checked(4).ok_or(Malformed)?;
                 match partition.len() {
                     0 => {}
+                    1 => self.knows(Some(14), format_args!("a pipeline of scripts"))?,
                     4 => self.knows(Some(12), format_args!("a transaction across partitions"))?,
                     _ => self.knows(Some(13), format_args!("a guard"))?,
                 }
