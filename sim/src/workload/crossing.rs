@@ -213,10 +213,18 @@ impl Crossing {
         // Older releases miss a watched key that is created and removed again.
         let watches = !clients.machines.releases.were_mixed()
             || clients.machines.rings.newest().level() >= Level::RELEASE_0_3;
-        for _ in 0..[1, 1, 1, 2, 3][clients.machines.chances.workload.index(5)] {
+        let count = [1, 1, 1, 2, 3][clients.machines.chances.workload.index(5)];
+        let only_scripts = count == 3 && self.value % 4 == 0;
+        for _ in 0..count {
             let chance = &mut clients.machines.chances.workload;
             let (keys, [from, to]) = (two_of(0..KEYS, chance), two_of(LISTS, chance));
             let (form, steps) = match chance.up_to(23) {
+                _ if only_scripts => {
+                    let steps = self.draw_steps(chance);
+                    // Most declare all their keys, and so go to the coordinator together.
+                    self.value |= i64::from(chance.chance(3, 4));
+                    (Form::Script, steps)
+                }
                 _ if is_atomic && chance.chance(1, 3) => {
                     let [one, other] = two_of(STRINGS, chance);
                     self.value += 1;
