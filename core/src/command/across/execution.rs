@@ -108,7 +108,7 @@ struct Attempt {
     /// The commands that may make further calls, in their order.
     open: Vec<(usize, Probe)>,
     script: Option<ScriptAcross>,
-    /// The place of the last script that has ended, and the store with its text.
+    /// Between two scripts in a row: the place of the first, and the store with its text.
     texts: Option<(usize, Store)>,
     /// The command for which the script waits.
     call: Option<(Command, Option<Pending>)>,
@@ -322,7 +322,12 @@ impl Execution {
                 Yield::Calls(command) => self.admit(command, rounds, host.suspects)?,
                 Yield::Ended(reply) => {
                     running.report_calls(host.interpreter);
-                    *texts = script.take().map(|script| (place, script.into_texts()));
+                    let is_followed =
+                        self.commands.get(place + 1).is_some_and(|it| it.spec.runs_script());
+                    *texts = script
+                        .take()
+                        .filter(|_| is_followed)
+                        .map(|script| (place, script.into_texts()));
                     let mut buffer = ArgsBuffer::default();
                     returned.collect(&self.commands[place].args(&mut buffer), place, published);
                     return Ok(Some(Pending::Ready(reply)));
