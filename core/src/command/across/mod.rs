@@ -4,9 +4,10 @@
 //! * At the coordinator: a `batch` schedules the `execution` of each transaction, which `spread`s
 //!   its commands into `call`s, and collects these in `rounds`.
 //! * At a participant: a `draft` runs the calls, some with `copies` of foreign keys, some on
-//!   `all_keys`, some for a `derived` value.
+//!   `all_keys`, some for a `derived` value or an `excerpt`.
 //! * At all replicas: the `operations` of the logs, which apply a `piece`.
-//! * At the client's engine: a `read` makes the same calls without locks.
+//! * At the client's engine: a `read` makes the same calls without locks. Scripts in a row form a
+//!   `pipeline`.
 
 mod all_keys;
 mod batch;
@@ -14,10 +15,12 @@ mod call;
 mod copies;
 mod derived;
 mod draft;
+mod excerpt;
 mod execution;
 mod operations;
 mod pending;
 mod piece;
+mod pipeline;
 mod read;
 mod rounds;
 mod spread;
@@ -26,9 +29,11 @@ pub(crate) use batch::{Batch, BatchLimits, Next};
 pub(super) use call::Command;
 pub(crate) use call::{accessed_by_calls, each_command};
 pub(crate) use draft::{Draft, DraftLimits, Ran};
+pub(crate) use excerpt::Excerpt;
 pub(crate) use execution::{Execution, Host};
 pub(crate) use operations::{LOCKED, Step, meets_locks, refuses_locked};
 pub(crate) use piece::{LongPiece, Piece};
+pub(crate) use pipeline::join_scripts;
 pub(super) use read::CALLS_RO;
 pub(crate) use read::{Pass, ReadAcross};
 pub(crate) use rounds::Site;
