@@ -220,6 +220,11 @@ impl Replica {
         (self.may_hold() || !self.held.is_idle()) && self.hold(request, is_next, context)
     }
 
+    /// Whether it has taken commands that have yet to run or to enter the log.
+    pub(super) fn has_held_commands(&self) -> bool {
+        !self.held.commands.is_empty()
+    }
+
     /// Whether any key is claimed or locked.
     #[inline]
     pub(super) fn may_hold(&self) -> bool {

@@ -58,7 +58,8 @@ impl Replica {
             .filter(|_| serves || planted!(NewPartitionExpires, context.config.bug))
     }
 
-    /// Proposes a seal or its end, if the ring asks for that.
+    /// Proposes a seal or its end, if the ring asks for that. Held commands go first: this
+    /// leader has taken them already, and behind the seal they would fail.
     pub(super) fn follow_reshard(&mut self, context: &mut Context<'_>) {
         let ring = context.ring;
         let wanted = ring.reshard().filter(|it| it.phase == Phase::Sealing);
@@ -73,6 +74,7 @@ impl Replica {
             || epoch <= self.store.seal().0
             || !self.accepts()
             || self.batch.is_cut()
+            || sealed && self.has_held_commands()
             || self.participant.locks().is_some() && !Flaw::SealIgnoresLocks.active(context.flaw)
         {
             return;
