@@ -124,13 +124,13 @@ crate::tally::counted! {
         LongFlushingPiece,
         /// A resharding patches the middle of a list, and has to hash its shorter side.
         LongPatch,
-        /// An error or a closed connection has no other cause than the memory limits of its run.
+        /// An error or a closed connection has no other cause than short memory at its nodes.
         MemoryLimited,
-        /// A client that has logged in is closed, and users have been changed.
+        /// A client is closed after its engine has lost its user, or may have changed its rights.
         LoginMayBeRevoked,
         /// A partition has no majority of sound replicas after the heal.
         MajorityLost,
-        /// A repair seems premature, but voters can change or writes can be lost.
+        /// A replica is repaired by an unclean election, or begins anew without any entry.
         RepairAmidChanges,
         /// An eventual replica was amid a long change, or has lost its disk.
         ReplicaUnseen,

@@ -171,11 +171,19 @@ impl Replica {
 
     /// Its node has deleted it. After a crash it may be there again.
     pub fn delete(&mut self, at: Moment) {
-        let Self { disk_damaged, life, starts, led_until, .. } = *self;
+        let Self { disk_damaged, life, starts, led_until, log_times, .. } = *self;
         let empty = Self::new(self.state.partition, self.node);
         let state = ReplicaState { damaged: true, ..empty.state };
-        *self =
-            Self { state, disk_damaged, life, starts, led_until, deleted_at: Some(at), ..empty };
+        *self = Self {
+            state,
+            disk_damaged,
+            life,
+            starts,
+            led_until,
+            log_times,
+            deleted_at: Some(at),
+            ..empty
+        };
     }
 
     /// The last entry on its disk, by its own account.

@@ -23,6 +23,7 @@ impl Clients<'_> {
         let state = &self.connections[client];
         let Some(pending) = state.pending.front() else { return };
         let (name, since) = (pending.sent.spec.map(|spec| spec.name), pending.since);
+        let is_write = writes(pending);
         if reply[0] == b'-' || reply::has_lost_outcome(reply) {
             let route = self.route_of(client, pending);
             let is_seen = |cause| self.is_seen(cause, (client, pending), &route);
@@ -35,6 +36,9 @@ impl Clients<'_> {
         }
         let state = &mut self.connections[client];
         state.answered_at = self.machines.now;
+        if is_write {
+            state.write_answered_at = Some(self.machines.now);
+        }
         if name == Some("backup|begin") {
             state.backup_since = since;
         }
@@ -88,6 +92,11 @@ impl Clients<'_> {
             Seen::ReplicaLost => eventual.any(|id| self.has_lost_replica(node, *id, sent.0)),
             Seen::ReplicaBehind => eventual
                 .any(|id| self.has_lost_replica(node, *id, sent.0.saturating_sub(CATCHES_UP))),
+            Seen::ForwardLost => eventual.any(|id| self.may_have_lost_forward(node, *id, sent.0)),
+            Seen::NewLife => eventual.any(|id| self.has_begun_life(node, *id, sent.0)),
+            Seen::Write => {
+                state.write_answered_at >= Some(sent.0) || state.pending.iter().any(writes)
+            }
             Seen::LaterWrite => later.any(|it| self.may_be_committed(it)),
             Seen::LaterCommandLost => {
                 let engine = machines.nodes[state.node].threads[state.thread].engine.as_ref();
@@ -108,18 +117,14 @@ impl Clients<'_> {
             }
             Seen::RecordLost if route.consensus.is_empty() => false,
             Seen::RecordLost => {
-                let has_lost_log = incidents.log_lost(state.node) >= sent;
                 switched.max(corrupt) >= sent
-                    || has_lost_log
+                    || incidents.log_lost(state.node) >= sent
                     || machines.nodes[state.node].has_lost_disk
                     || self.may_wait_for_all(client) && self.has_waited(pending)
             }
-            Seen::MemoryLimit => has_limit,
-            Seen::FullQueue => {
-                let Limits { waiting_reads, waiting_bytes, uncommitted_bytes, .. } = options.limits;
-                (waiting_reads <= 2 || waiting_bytes.min(uncommitted_bytes) <= 4 << 10)
-                    && self.connections.clients.iter().any(|it| it.answered_at > pending.since)
-            }
+            Seen::ClientsCrowded => self.has_met_crowd(node, pending, route),
+            Seen::NodeFull => self.has_met_full_node(node, pending, route, sent.0),
+            Seen::FullQueue => self.may_have_met_full_queue(pending),
             Seen::Unrepeatable => state.listens || state.has(role::CACHES | role::MODELLED),
             Seen::TrackingGap => {
                 self.connections.harm.closes.may_miss_changes(machines.now, client)
@@ -128,6 +133,12 @@ impl Clients<'_> {
                 state.transaction.clean_since.is_none_or(|at| switched >= Moment(at))
             }
         }
+    }
+
+    fn may_have_met_full_queue(&self, pending: &Pending) -> bool {
+        let Limits { waiting_reads, waiting_bytes, uncommitted_bytes, .. } = self.options.limits;
+        (waiting_reads <= 2 || waiting_bytes.min(uncommitted_bytes) <= 4 << 10)
+            && self.connections.clients.iter().any(|it| it.answered_at > pending.since)
     }
 
     /// Whether a slow disk has kept the engine of a client from adopting a ring since then.
@@ -178,11 +189,14 @@ impl Clients<'_> {
     /// Whether a command writes, and the logs do not show that it has yet to commit.
     fn may_be_committed(&self, pending: &Pending) -> bool {
         let (OperationId(first), count) = pending.operations;
-        let writes = pending.sent.spec.is_some_and(|spec| {
-            spec.has(flag::WRITE) || matches!(spec.scope, Scope::Write | Scope::Exec)
-        });
-        writes
+        writes(pending)
             && (count == 0
                 || (first..first + count).any(|id| self.checkers.may_be_committed(OperationId(id))))
     }
+}
+
+fn writes(pending: &Pending) -> bool {
+    pending.sent.spec.is_some_and(|spec| {
+        spec.has(flag::WRITE) || matches!(spec.scope, Scope::Write | Scope::Exec)
+    })
 }

@@ -83,6 +83,8 @@ pub(crate) struct Client {
     pub(crate) user: Option<u8>,
     /// When it got its last answer.
     pub(crate) answered_at: Time,
+    /// The same for a write.
+    pub(super) write_answered_at: Option<Time>,
     /// When it asked for its last backup.
     pub(crate) backup_since: Time,
     /// The last answer, for scenarios.

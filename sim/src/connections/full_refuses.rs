@@ -1,9 +1,11 @@
-//! Compares replies with the sizes of nodes, for [`FullRefuses`](crate::check::full_refuses).
+//! Compares the sizes of nodes with replies and limits, for
+//! [`FullRefuses`](crate::check::full_refuses) and [`HardLimit`](hard_limit).
 
-use driftless_core::ring::Ring;
+use driftless_core::ring::{Level, Ring};
 use driftless_core::{Key, NodeId};
 
 use crate::check::full_refuses::{NAME, needs_no_room};
+use crate::check::{hard_limit, within_budget};
 use crate::connections::Clients;
 use crate::connections::harm::REPORT_AGE;
 use crate::excuse::Excuse;
@@ -42,6 +44,34 @@ impl Clients<'_> {
             && needs_no_room(spec)
         {
             self.report_violation(NAME, format!("`{}` gets OOM, but grows no key", spec.name));
+        }
+    }
+
+    /// A node with this memory limit has finished a turn.
+    pub(super) fn check_hard_limit(&mut self, node: usize, maxmemory: u64) {
+        let (machines, sizes) = (&*self.machines, &self.connections.harm.sizes);
+        let (bytes, limits) = (sizes.least_bytes(node), &self.options.limits);
+        let has_quotas = limits.waiting_bytes == within_budget::WITH_PROCESS
+            && machines.rings.newest().level() >= Level::RELEASE_0_4;
+        if !has_quotas || bytes <= hard_limit::most_bytes(maxmemory, 0) {
+            return;
+        }
+        let Some(set) = sizes.limited_since(node, maxmemory) else { return };
+        // Each node has been measured by then, and its report has arrived.
+        let known = set + 2 * REPORT_AGE;
+        let most = hard_limit::most_bytes(maxmemory, sizes.bytes_at(node, known));
+        // One partition of each engine may use the room of the others once more.
+        let views = machines.partitions().filter_map(|id| machines.view(node, id));
+        let largest = views.map(|it| it.store().live_memory() as u64).max().unwrap_or(bytes);
+        let results = limits.result_bytes as u64 * u64::from(self.options.engines);
+        let is_heard = || (0..machines.nodes.len()).all(|other| self.hears(other, node, known));
+        if bytes > most + results.min(bytes.saturating_sub(largest))
+            && !Excuse::FullUnheard.count_if(!is_heard())
+        {
+            let node = node + 1;
+            let what =
+                format!("node {node} has {bytes} bytes of keys, with a limit of {maxmemory}");
+            self.report_violation(hard_limit::NAME, what);
         }
     }
 

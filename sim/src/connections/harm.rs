@@ -2,15 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use driftless_core::command::spec::flag;
 use driftless_core::config::Fsync;
 use driftless_core::ring::Level;
 use driftless_core::room::Capacity;
-use driftless_core::{PartitionId, Role};
+use driftless_core::{Engine, Event, PartitionId, Role};
 
 use crate::check::sizes::Sizes;
 use crate::check::stays_connected::{self, NOTICES, StaysConnected, Surroundings};
 use crate::check::{Moment, evicts_by_policy, within_budget};
 use crate::connections::Clients;
+use crate::connections::client::Pending;
+use crate::connections::crowds::{Crowd, Crowds};
+use crate::connections::route::Route;
 use crate::excuse::Excuse;
 use crate::machines::Machines;
 use crate::queue::{MS, Time};
@@ -26,6 +30,7 @@ pub(crate) struct Harm {
     /// The bytes of the longest command so far.
     pub(super) longest: usize,
     pub(super) closes: StaysConnected,
+    crowds: Crowds,
     /// By node and thread: the first partition of its ring.
     firsts: BTreeMap<(usize, usize), PartitionId>,
     /// The same for its count of evicted keys.
@@ -50,6 +55,9 @@ impl Clients<'_> {
             let all_sync = self.options.fsync == Fsync::Always && !self.options.settings_differ;
             harm.closes.after_turn(now, (node, engine), all_sync);
         }
+        if within_budget::applies(&self.options.limits) {
+            harm.crowds.after_turn(now, (node, thread), engine.books());
+        }
         let Some(limits) = limits else { return };
         harm.sizes.measure((now, machines.nodes[node].boot), (node, thread), engine, &limits);
         let excess = |limit| {
@@ -73,6 +81,56 @@ impl Clients<'_> {
         if let Err(what) = verdict {
             self.report_violation(evicts_by_policy::NAME, what);
         }
+        self.check_hard_limit(node, limits.memory);
+    }
+
+    /// Notes the connections whose logins may have ended with the events of a turn.
+    pub(crate) fn follow_logins(&mut self, place: (usize, usize), events: &[Event]) {
+        let changes = events.iter().filter(|it| matches!(it, Event::UsersChanged { .. })).count();
+        if changes == 0 {
+            return;
+        }
+        let (machines, connections) = (&*self.machines, &mut *self.connections);
+        let loaded = connections.readiness.of(place, machines).and_then(|it| it.loaded);
+        let engine = machines.nodes[place.0].threads[place.1].engine.as_ref();
+        // A login by unconfirmed users is checked again. A second change hides the first.
+        let is_plain = changes == 1 && loaded.is_some_and(|at| at < machines.now);
+        let users = engine.filter(|_| is_plain).and_then(Engine::users_known);
+        let stays = |user: &str| {
+            users.is_some_and(|(_, digest)| {
+                user == "default" || self.checkers.has_user(digest, user) == Some(true)
+            })
+        };
+        for client in 0..connections.clients.len() {
+            if connections.place_of(client) == place {
+                connections.harm.closes.users_changed(client, stays);
+            }
+        }
+    }
+
+    /// Whether a command of a node has passed any node that was short of memory for clients.
+    pub(super) fn has_met_crowd(&self, node: usize, pending: &Pending, route: &Route) -> bool {
+        // The books are counted as often as reports are sent.
+        let since = pending.since.saturating_sub(REPORT_AGE);
+        let mut nodes = self.nodes_on(route, pending).chain([node]);
+        nodes.any(|it| self.connections.harm.crowds.has_had(Crowd::DropsReplies, it, since))
+    }
+
+    /// Whether it has needed a node without room for a second copy of its keys, as a backup keeps.
+    pub(super) fn has_met_full_node(
+        &self,
+        node: usize,
+        pending: &Pending,
+        route: &Route,
+        sent: Time,
+    ) -> bool {
+        let sizes = &self.connections.harm.sizes;
+        self.nodes_on(route, pending).any(|other| {
+            let since = heard_since(node, other, sent, self.machines);
+            // Each engine gets an equal part of the free memory.
+            let copy = sizes.most_bytes(other, since) * u64::from(self.options.engines);
+            sizes.was_full(other, copy, since)
+        })
     }
 
     /// Whether some node may have lacked the room for a command of a client, as far as its node can
@@ -102,13 +160,21 @@ impl Clients<'_> {
             (0..machines.nodes.len()).any(|other| !is_calm(node, other, since, machines));
         let neighbours = self.connections.clients.iter().filter(|it| it.node == node);
         let mut pending = neighbours.flat_map(|it| &it.pending).filter_map(|it| it.sent.spec);
+        let crowds = &self.connections.harm.crowds;
+        let mut own = state.pending.iter().filter_map(|it| it.sent.spec);
+        let asks_to_close = |other| {
+            let since = heard_since(node, other, since, machines);
+            crowds.has_had(Crowd::ClosesRemote, other, since)
+        };
         let around = Surroundings {
             node,
             is_killing: pending.any(|spec| spec.name == "client|kill"),
             idle: self.longest_since(state.answered_at),
             is_disturbed,
             has_stranded_events: machines.partitions().any(|id| strands_events(id, machines)),
-            is_crowded: within_budget::applies(&self.options.limits),
+            is_crowded: crowds.has_had(Crowd::ClosesOwn, node, since),
+            is_leader_crowded: (0..machines.nodes.len()).any(asks_to_close),
+            is_blocked: own.any(|spec| spec.has(flag::BLOCKING)),
             announces_flushes: machines.rings.newest().level() >= Level::RELEASE_0_3,
         };
         if let Some(kind) = self.connections.harm.closes.closed(machines.now, client, around) {

@@ -5,6 +5,7 @@ mod answers;
 mod causes;
 pub(crate) mod client;
 pub(crate) mod commands;
+mod crowds;
 pub(crate) mod exchange;
 mod features;
 mod full_refuses;
@@ -138,6 +139,7 @@ impl Clients<'_> {
             keyspace: Keyspace(0),
             user: None,
             answered_at: 0,
+            write_answered_at: None,
             backup_since: 0,
             last_answer: None,
             met_no_leader: false,

@@ -34,6 +34,21 @@ impl Clients<'_> {
         })
     }
 
+    /// Whether commands of a node have waited for a replica elsewhere, and one has failed that
+    /// node. A command that runs at the node's own replica needs no other.
+    pub(super) fn may_have_lost_forward(&self, node: usize, id: PartitionId, since: Time) -> bool {
+        let place = (node, self.machines.engine_of(id));
+        let own = self.connections.readiness.of(place, self.machines);
+        own.and_then(|it| it.forwarded.get(&id)).is_some_and(|until| *until >= since)
+            && self.replicas_of(id).any(|replica| !self.has_served((replica, node), id, since))
+    }
+
+    /// Whether the engine of a node for a partition has begun another life since then.
+    pub(super) fn has_begun_life(&self, node: usize, id: PartitionId, since: Time) -> bool {
+        let place = (node, self.machines.engine_of(id));
+        self.connections.readiness.of(place, self.machines).is_some_and(|it| it.born >= since)
+    }
+
     /// How long a node may take to notice that a fault has begun or ended.
     pub(super) fn time_to_notice(&self) -> Time {
         2 * self.options.timing.election_timeout.0

@@ -24,6 +24,8 @@ pub(super) struct EngineTimes {
     pub(super) started: Time,
     /// When it first had a founded ring, and users that a leader had confirmed.
     pub(super) loaded: Option<Time>,
+    /// When it last began a life.
+    pub(super) born: Time,
     /// When it last began a life or had its clock set. Either voids commands on their way.
     pub(super) upset: Time,
     /// Since when there is a newer ring than its own.
@@ -32,6 +34,8 @@ pub(super) struct EngineTimes {
     pub(super) outdated: Time,
     /// Since when each of its eventual replicas is filled, in a row that does not move.
     pub(super) steady: BTreeMap<PartitionId, Time>,
+    /// Until when commands have waited in the outbox of each eventual partition.
+    pub(super) forwarded: BTreeMap<PartitionId, Time>,
 }
 
 impl Readiness {
@@ -51,6 +55,9 @@ impl Readiness {
             own.loaded = Some(now);
         }
         let (life, stepped_ms) = (Some(engine.life()), machine.clock.stepped_ms());
+        if own.life != life {
+            own.born = now;
+        }
         if (own.life, own.stepped_ms) != (life, stepped_ms) || machine.clock.is_frozen() {
             (own.life, own.stepped_ms, own.upset) = (life, stepped_ms, now);
         }
@@ -60,6 +67,11 @@ impl Readiness {
         let is_behind = engine.ring().epoch() < machines.rings.newest().epoch();
         own.behind_since = is_behind.then(|| own.behind_since.unwrap_or(now));
         for id in engine.eventual_partitions() {
+            if engine.forwards(id) {
+                own.forwarded.insert(id, Time::MAX);
+            } else if let Some(until) = own.forwarded.get_mut(&id) {
+                *until = now.min(*until);
+            }
             let is_filled = engine.eventual_view(id).is_some_and(|it| it.filled && !it.leaving);
             if is_filled && !engine.ring().row(id).is_moving() {
                 own.steady.entry(id).or_insert(now);

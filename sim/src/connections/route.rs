@@ -45,6 +45,14 @@ impl Clients<'_> {
         route
     }
 
+    /// The nodes that have had replicas on its route since then. Some come more than once.
+    pub(super) fn nodes_on(&self, route: &Route, pending: &Pending) -> impl Iterator<Item = usize> {
+        let rows = self.machines.rings.since(pending.epoch).flat_map(|ring| ring.rows());
+        rows.filter(|(id, _)| route.consensus.contains(id) || route.eventual.contains(id))
+            .flat_map(|(_, row)| row.nodes())
+            .map(|node| node.0 as usize - 1)
+    }
+
     /// Whether that command names all that it uses, and its keyspace is certain.
     pub(super) fn knows_keys(&self, client: usize, pending: &Pending) -> bool {
         pending.uses.is_complete() && self.connections.features.knows_keyspace(client)

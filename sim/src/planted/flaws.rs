@@ -98,7 +98,7 @@ const WITNESSES: &[Witness] = &[
     witness!(NewEnginesForgetVotes, "TermMonotonic", "engines_change_with_all_promises"),
     witness!(IdleTimeLost, "AsDocumented", "a_rolling_restart_keeps_ttls"),
     witness!(LateHeartbeatSetsClock, "expect", "a_late_first_heartbeat_sets_no_clock"),
-    witness!(DraftWithoutQuota, "AsDocumented", "across_writes_keep_the_hard_limit"),
+    witness!(DraftWithoutQuota, "HardLimit", "across_writes_keep_the_hard_limit"),
     witness!(WriteReplyNeverWaits, "WithinBudget", "large_replies_to_writes_wait_for_room"),
     witness!(BatchIgnoresRoom, "WithinBudget", "across_replies_stay_within_the_share"),
     witness!(CostlyWritesFillTheLog, "Prompt", "a_small_write_passes_costly_ones"),

@@ -214,6 +214,7 @@ impl World {
             self.report_violation(within_budget::NAME, what);
         }
         clients!(self).follow_logs(node, thread, turns.is_multiple_of(COMPARE_EVERY));
+        clients!(self).follow_logins((node, thread), &out.events);
         if self.options.workload.collections > 0 && turns.is_multiple_of(COMPARE_EVERY) {
             count_pages(node, thread, &mut clients!(self));
         }

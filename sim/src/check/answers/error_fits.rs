@@ -59,6 +59,13 @@ pub(crate) enum Seen {
     ReplicaLost,
     /// The same, so recently before it was sent that the replica may still catch up.
     ReplicaBehind,
+    /// It has waited for an eventual replica elsewhere, and one was down, slow or cut off from its
+    /// node.
+    ForwardLost,
+    /// Its node has begun another life, which voids the dots and attempts of eventual writes.
+    NewLife,
+    /// It is a write, or one of its connection was in flight with it.
+    Write,
     /// A later write of its connection may be committed.
     LaterWrite,
     /// Its connection has a later command, and an earlier release or a second fault is involved.
@@ -77,8 +84,10 @@ pub(crate) enum Seen {
     RecordLost,
     /// A few commands fill the queues of a leader, and other clients were served meanwhile.
     FullQueue,
-    /// Clients have a limit of memory.
-    MemoryLimit,
+    /// Its node, or a node of its partitions, has had little memory left for clients.
+    ClientsCrowded,
+    /// A node of its partitions has had little room left for keys.
+    NodeFull,
     /// It is of a kind that is never repeated: a message, or a command of a subscriber.
     Unrepeatable,
     /// A command of its transaction has got an error.
@@ -91,21 +100,21 @@ pub(crate) enum Seen {
 /// of which one must be complete. The first row that matches counts.
 const TRANSIENT: [(&str, &[&[Seen]]); 21] = {
     use Seen::{
-        AnyOutage, EarlierOutage, FullQueue, Idle, KindChange, LaterCommandLost, LaterWrite,
-        LongWait, MemoryLimit, NoReplica, Outage, QueueError, RecordLost, ReplicaBehind,
-        ReplicaLost, RingOutage, RingUnsaved, Seal, StuckCutover, StuckLocks, Switch, TrackingGap,
-        Unrepeatable, UsersOutOfReach,
+        AnyOutage, ClientsCrowded, EarlierOutage, ForwardLost, FullQueue, Idle, KindChange,
+        LaterCommandLost, LaterWrite, LongWait, NewLife, NoReplica, NodeFull, Outage, QueueError,
+        RecordLost, ReplicaBehind, ReplicaLost, RingOutage, RingUnsaved, Seal, StuckCutover,
+        StuckLocks, Switch, TrackingGap, Unrepeatable, UsersOutOfReach, Write,
     };
     [
         ("has not asked for the next page", &[&[Idle]]),
-        ("TRYAGAIN The backup has failed", &[&[Outage], &[Switch], &[MemoryLimit], &[LongWait]]),
-        ("TRYAGAIN The replica was lost", &[&[ReplicaLost, LaterWrite]]),
+        ("TRYAGAIN The backup has failed", &[&[Outage], &[Switch], &[NodeFull], &[LongWait]]),
+        ("TRYAGAIN The replica was lost", &[&[ForwardLost, LaterWrite], &[NewLife, LaterWrite]]),
         ("the key was written since", &[&[Outage, LaterWrite], &[LaterCommandLost]]),
         ("a later read went ahead", &[&[LaterCommandLost]]),
         ("TRYAGAIN The keys move", &[&[Switch], &[Seal, LongWait], &[Seal, StuckCutover]]),
         ("has locked the key", &[&[StuckLocks]]),
         ("TRYAGAIN The keyspace changes", &[&[KindChange]]),
-        ("no memory for the reply", &[&[MemoryLimit]]),
+        ("no memory for the reply", &[&[ClientsCrowded]]),
         ("TRYAGAIN The ring cannot raise", &[&[RingOutage]]),
         ("TRYAGAIN The ring cannot record", &[&[RingOutage]]),
         ("still being founded", &[&[RingOutage], &[RingUnsaved]]),
@@ -116,26 +125,41 @@ const TRANSIENT: [(&str, &[&[Seen]]); 21] = {
                 &[NoReplica],
                 &[LongWait, ReplicaLost],
                 &[LongWait, FullQueue],
-                &[LongWait, MemoryLimit],
+                &[LongWait, ClientsCrowded],
+                &[LongWait, NodeFull],
             ],
         ),
         ("CLUSTERDOWN No majority", &[&[ReplicaLost]]),
         (
             "CLUSTERDOWN A partition of the transaction",
-            &[&[LongWait, AnyOutage], &[LongWait, MemoryLimit], &[LongWait, FullQueue]],
+            &[
+                &[LongWait, AnyOutage],
+                &[LongWait, ClientsCrowded],
+                &[LongWait, NodeFull],
+                &[LongWait, FullQueue],
+            ],
         ),
-        ("CLUSTERDOWN", &[&[LongWait, Outage], &[LongWait, MemoryLimit], &[LongWait, FullQueue]]),
+        (
+            "CLUSTERDOWN",
+            &[
+                &[LongWait, Outage],
+                &[LongWait, ClientsCrowded],
+                &[LongWait, NodeFull],
+                &[LongWait, FullQueue],
+            ],
+        ),
         ("LOADING", &[&[UsersOutOfReach]]),
         ("UNKNOWN The leader was lost", &[&[Outage], &[Switch]]),
         (
             "UNKNOWN The outcome",
             &[
                 &[RecordLost],
-                &[MemoryLimit],
+                &[ClientsCrowded],
                 &[Unrepeatable, EarlierOutage],
                 &[TrackingGap],
-                &[ReplicaLost],
-                &[LongWait, ReplicaBehind],
+                &[Write, ForwardLost],
+                &[Write, NewLife],
+                &[Write, LongWait, ReplicaBehind],
             ],
         ),
         ("because of previous errors", &[&[QueueError], &[KindChange]]),
@@ -148,8 +172,8 @@ pub(crate) fn judge_transient(error: &[u8], is_seen: impl Fn(Seen) -> bool) -> O
     let error = String::from_utf8_lossy(error[1..].trim_ascii_end());
     let (_, causes) = TRANSIENT.iter().find(|(part, _)| error.contains(part))?;
     let complete = || causes.iter().filter(|all| all.iter().all(|cause| is_seen(*cause)));
-    // A limit holds for a whole run, and does not show that memory was short just then.
-    if complete().any(|all| !all.contains(&Seen::MemoryLimit))
+    // Memory was short, but the simulator cannot tell whether this command would have fitted.
+    if complete().any(|all| !all.contains(&Seen::ClientsCrowded) && !all.contains(&Seen::NodeFull))
         || Excuse::MemoryLimited.count_if(complete().next().is_some())
     {
         return None;
@@ -207,6 +231,16 @@ mod tests {
             assert!(judge_transient(error.as_bytes(), |it| it != cause).is_some(), "{error}");
             assert_eq!(judge_transient(error.as_bytes(), |it| it == cause), None);
         }
+    }
+
+    #[test]
+    fn an_eventual_outcome_is_lost_only_with_a_write_that_needed_the_replica() {
+        let fits = |seen: &[Seen]| {
+            judge_transient(b"-UNKNOWN The outcome is lost", |it| seen.contains(&it)).is_none()
+        };
+        assert!(fits(&[Seen::Write, Seen::ForwardLost]));
+        assert!(!fits(&[Seen::ForwardLost]));
+        assert!(!fits(&[Seen::Write, Seen::ReplicaLost, Seen::ReplicaBehind, Seen::NodeFull]));
     }
 
     #[test]

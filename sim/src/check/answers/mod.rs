@@ -12,6 +12,7 @@ pub mod evicts_by_policy;
 pub mod exactly_once;
 pub(crate) mod full_refuses;
 pub(crate) mod guarded;
+pub(crate) mod hard_limit;
 pub mod heard;
 pub mod linearizable;
 pub(crate) mod log_pace;

@@ -118,9 +118,32 @@ impl Sizes {
         keys.saturating_sub(limit - limit / 5)
     }
 
+    /// The most bytes of keys and entries that a node may have had since some time.
+    pub(crate) fn most_bytes(&self, node: usize, since: Time) -> u64 {
+        self.peak(node, since, |it| it.all)
+    }
+
+    /// The bytes of keys that a node surely has.
+    pub(crate) fn least_bytes(&self, node: usize) -> u64 {
+        self.peak(node, Time::MAX, |it| it.least)
+    }
+
+    /// Since when all engines of a node have had this memory limit.
+    pub(crate) fn limited_since(&self, node: usize, limit: u64) -> Option<Time> {
+        self.since(node, 0).try_fold(0, |latest: Time, all| {
+            let (first, _) = all.iter().rev().take_while(|(_, it)| it.memory == limit).last()?;
+            Some(latest.max(*first))
+        })
+    }
+
+    /// The most bytes of keys and entries that a node may have had at some time.
+    pub(crate) fn bytes_at(&self, node: usize, at: Time) -> u64 {
+        self.since(node, at).map(|all| all[0].1.all).sum()
+    }
+
     /// Whether a node may have lacked the room for this many bytes since some time.
     pub(crate) fn was_full(&self, node: usize, bytes: u64, since: Time) -> bool {
-        let needed = self.peak(node, since, |it| it.all) + bytes;
+        let needed = self.most_bytes(node, since) + bytes;
         self.since(node, since).flatten().any(|(_, it)| needed >= it.memory || it.disk < u64::MAX)
     }
 

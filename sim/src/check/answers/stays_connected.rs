@@ -4,7 +4,7 @@
 //!
 //! Finds: `NewLeaderClosesTrackers`, `RestartClosesSubscribers`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use driftless_core::command::{Scope, Spec};
 use driftless_core::store::Version;
@@ -25,8 +25,6 @@ const OUTAGE: Time = 300 * MS;
 #[derive(Debug, Default)]
 pub(crate) struct StaysConnected {
     clients: BTreeMap<usize, Asked>,
-    /// Whether any client has changed users.
-    has_changed_users: bool,
     has_flushed: bool,
     has_tracked: bool,
     /// By node: when `CLIENT KILL` last had a victim.
@@ -39,11 +37,16 @@ pub(crate) struct StaysConnected {
 }
 
 /// What one connection has asked for.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Asked {
     /// QUIT, or a subscription that has failed in some partition.
     end: bool,
-    login: bool,
+    /// The users that it may be logged in as. Only logins in a transaction leave a doubt.
+    users: Vec<String>,
+    /// Each unanswered `AUTH` or `HELLO`, with the user that it names.
+    logins: VecDeque<Option<String>>,
+    /// Its engine has changed to users that may end its login or forbid its channels.
+    is_revoked: bool,
     messages: bool,
     broadcast: bool,
 }
@@ -71,8 +74,12 @@ pub(crate) struct Surroundings {
     pub(crate) is_disturbed: bool,
     /// Crashes have deposed a leader while a long write held up the events of later entries.
     pub(crate) has_stranded_events: bool,
-    /// Greedy clients compete for a small share of memory.
+    /// The client's node was short of memory for its own clients.
     pub(crate) is_crowded: bool,
+    /// Some leader was short of memory for subscriptions and blocked commands.
+    pub(crate) is_leader_crowded: bool,
+    /// The client waits in a blocking command.
+    pub(crate) is_blocked: bool,
     /// Before release 0.3.0, a leader cannot tell a flush from a gap in its changes.
     pub(crate) announces_flushes: bool,
 }
@@ -85,12 +92,11 @@ impl StaysConnected {
         match spec.name {
             "quit" => asked.end = true,
             "flushall" | "flushdb" | "swapdb" => self.has_flushed = true,
-            "auth" | "hello" => asked.login |= has("auth"),
+            "auth" | "hello" => asked.logins.push_back(user_in(words)),
             "client|tracking" => {
                 self.has_tracked = true;
                 asked.broadcast |= has("bcast");
             }
-            "acl|setuser" | "acl|deluser" => self.has_changed_users = true,
             "config|set" => {
                 self.idle_limit = idle_limit_in(words).into_iter().chain(self.idle_limit).min();
             }
@@ -112,6 +118,23 @@ impl StaysConnected {
         if matches!(spec.scope, Scope::Subscribe(_)) && answer.starts_with(b"-") {
             self.clients.entry(client).or_default().end = true;
         }
+        if matches!(spec.name, "auth" | "hello")
+            && let Some(asked) = self.clients.get_mut(&client)
+            && let Some(user) = asked.logins.pop_front().flatten()
+        {
+            match answer {
+                [b'-', ..] => {}
+                b"+QUEUED\r\n" => asked.users.push(user),
+                _ => asked.users = vec![user],
+            }
+        }
+    }
+
+    /// The engine of a client has other users. `stays`: whether a login as this one surely holds.
+    pub(crate) fn users_changed(&mut self, client: usize, stays: impl Fn(&str) -> bool) {
+        let Some(asked) = self.clients.get_mut(&client) else { return };
+        let mut users = asked.users.iter().chain(asked.logins.iter().flatten());
+        asked.is_revoked |= users.any(|user| asked.messages || !stays(user));
     }
 
     /// A connection has ended.
@@ -178,7 +201,8 @@ impl StaysConnected {
         client: usize,
         around: Surroundings,
     ) -> Option<&'static str> {
-        let asked = self.clients.get(&client).copied().unwrap_or_default();
+        let asked = self.clients.get(&client).cloned().unwrap_or_default();
+        let burdens_leader = around.is_leader_crowded && (asked.messages || around.is_blocked);
         let has_cause = asked.end
             || around.is_killing
             || self.killed_at.get(&around.node).is_some_and(|at| now <= at + NOTICES)
@@ -187,14 +211,23 @@ impl StaysConnected {
             || asked.broadcast && around.is_disturbed
             || asked.broadcast && self.has_flushed && !around.announces_flushes
             || self.may_miss_changes(now, client)
-            || Excuse::LoginMayBeRevoked.count_if(asked.login && self.has_changed_users)
-            || Excuse::MemoryLimited.count_if(around.is_crowded);
+            || Excuse::LoginMayBeRevoked.count_if(asked.is_revoked)
+            || Excuse::MemoryLimited.count_if(around.is_crowded || burdens_leader);
         (!has_cause).then_some(match asked {
             Asked { broadcast: true, .. } => "a tracking client",
             Asked { messages: true, .. } => "a subscriber",
             Asked { .. } => "an ordinary client",
         })
     }
+}
+
+/// The user that an `AUTH` or a `HELLO` logs in as.
+fn user_in(words: &[&[u8]]) -> Option<String> {
+    let at = words.iter().position(|word| word.eq_ignore_ascii_case(b"auth"))?;
+    Some(match words[at + 1..] {
+        [user, _, ..] => String::from_utf8_lossy(user).into_owned(),
+        _ => "default".to_owned(),
+    })
 }
 
 /// The `timeout` that a `CONFIG SET` switches on.
@@ -208,6 +241,23 @@ fn idle_limit_in(words: &[&[u8]]) -> Option<Time> {
 mod tests {
     use super::*;
     use crate::generate::spec_of;
+
+    #[test]
+    fn only_the_removal_of_its_present_user_explains_a_close() {
+        let explains = |removed: &str| {
+            let mut checker = StaysConnected::default();
+            for (user, answer) in [("former", "+OK"), ("present", "+OK"), ("refused", "-WRONGPASS")]
+            {
+                let words: [&[u8]; 3] = [b"AUTH", user.as_bytes(), b"password"];
+                let spec = spec_of(&words).expect("it is a command");
+                checker.sent(0, spec, &words);
+                checker.answered(0, (0, 0), spec, answer.as_bytes());
+            }
+            checker.users_changed(0, |user| user != removed);
+            checker.closed(0, 0, Surroundings::default()).is_none()
+        };
+        assert_eq!(["former", "present", "refused"].map(explains), [false, true, false]);
+    }
 
     #[test]
     fn a_kill_explains_a_close_only_with_a_victim_at_its_own_node_and_time() {

@@ -2,14 +2,15 @@
 //! has got a new entry. A candidate that it has voted for lacks that entry.
 //!
 //! Without this checker, a premature repair shows only if a forgotten vote decides an election.
-//! It covers partitions whose voters stay, once they have committed an entry.
+//! It covers a partition once that has committed an entry. While voters change, those count that
+//! any leader has had since the damage.
 //!
 //! Finds: `OldEntryHeals`, `RepairOutlivesLife`.
 
-use driftless_core::{Index, Term};
+use driftless_core::{Index, NodeId, Role, Term};
 
 use crate::check::cluster_view::{Change, Partition, Violations};
-use crate::check::observe::Moment;
+use crate::check::observe::{Moment, NodeSet, Voters};
 use crate::excuse::Excuse;
 
 /// The name in violations.
@@ -24,6 +25,10 @@ pub struct LogTimes {
     grown: Moment,
     /// When a fault damaged it.
     pub damaged: Moment,
+    /// When a leader last had voters whose new entries allowed its repair.
+    repairable: Option<Moment>,
+    /// When it last voted in an unclean election.
+    voted_uncleanly: Option<Moment>,
 }
 
 /// Checks a replica after a turn.
@@ -33,22 +38,93 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
     if std::mem::replace(&mut replica.log_times.end, end) != end {
         replica.log_times.grown = found.at;
     }
+    if new.term.is_unclean() && new.vote.is_some() && change.old.damaged {
+        replica.log_times.voted_uncleanly = Some(found.at);
+    }
+    if partition.moves && [change.old.role, new.role].contains(&Role::Leader) {
+        note_repairable(change, partition, found.at);
+    }
+    let replica = &partition.replicas[change.place];
     let is_repaired = change.old.damaged && !new.damaged && !change.fresh;
-    if !is_repaired || replica.damaged_at.0 == 0 {
+    let LogTimes { damaged: since, repairable, voted_uncleanly, .. } = replica.log_times;
+    if !is_repaired || replica.damaged_at.0 == 0 || repairable >= Some(since) {
         return;
     }
-    let since = replica.log_times.damaged;
-    let voters = partition.replicas.iter().filter(|it| !partition.moves || new.voters.has(it.node));
-    let others = voters.filter(|other| other.node != change.node);
-    let (all, grown) =
-        (others.clone().count(), others.filter(|other| other.log_times.grown >= since).count());
-    let may_have_changed = partition.moves || found.may_lose_writes();
-    if all > 0 && grown <= all / 2 && !Excuse::RepairAmidChanges.count_if(may_have_changed) {
+    let is_voter = |node| !partition.moves || new.voters.has(node);
+    let (grown, all) = count_grown(partition, change.place, is_voter);
+    // After the loss of all entries, a partition begins anew.
+    let needs_no_entry =
+        voted_uncleanly >= Some(since) || found.may_lose_writes() && new.durable.0 == 0;
+    if all > 0 && grown <= all / 2 && !Excuse::RepairAmidChanges.count_if(needs_no_entry) {
         found.report(NAME, || {
             format!(
                 "{}: is repaired, but only {grown} of {all} others have a new entry",
                 change.who()
             )
         });
+    }
+}
+
+/// Notes the damaged replicas that a leader may repair, by its voters before or after a turn.
+fn note_repairable(change: &Change<'_>, partition: &mut Partition, now: Moment) {
+    for place in 0..partition.replicas.len() {
+        let has_majority = |set: NodeSet| {
+            let (grown, all) = count_grown(partition, place, |node| set.has(node));
+            all == 0 || grown > all / 2
+        };
+        let allow = |voters: Voters| voters.sets.into_iter().all(has_majority);
+        let replica = &partition.replicas[place];
+        if replica.state.damaged
+            && replica.log_times.repairable < Some(replica.log_times.damaged)
+            && (allow(change.old.voters) || allow(change.new.state.voters))
+        {
+            partition.replicas[place].log_times.repairable = Some(now);
+        }
+    }
+}
+
+/// How many other voters have got an entry since the damage of a replica, and how many there are.
+fn count_grown(
+    partition: &Partition,
+    place: usize,
+    is_voter: impl Fn(NodeId) -> bool,
+) -> (usize, usize) {
+    let damaged = &partition.replicas[place];
+    let others =
+        || partition.replicas.iter().filter(|it| it.node != damaged.node && is_voter(it.node));
+    let grown = others().filter(|other| other.log_times.grown >= damaged.log_times.damaged);
+    (grown.count(), others().count())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::fixture::Fixture;
+
+    /// Node 3 is repaired after these nodes have got a new entry.
+    fn repair_after(nodes: &[u32]) -> Fixture {
+        let mut cluster = Fixture::that_may_lose_writes(3);
+        cluster.leads(1, 1);
+        for node in 1..=3 {
+            cluster.change(node, |state| state.term = Term(1));
+            cluster.append(node, 1, b"old");
+            cluster.sync(node);
+        }
+        cluster.commit(1, 1, 7);
+        cluster.pass_ms(1);
+        cluster.show(3);
+        cluster.damage_disk(3);
+        cluster.change(3, |state| state.damaged = true);
+        for node in nodes {
+            cluster.append(*node, 1, b"new");
+        }
+        cluster.change(3, |state| state.damaged = false);
+        cluster
+    }
+
+    #[test]
+    fn a_repair_needs_a_new_entry_even_if_writes_may_be_lost() {
+        repair_after(&[1, 2]).clean();
+        repair_after(&[1]).violates(NAME);
     }
 }
