@@ -1,5 +1,6 @@
 //! The trees of a large collection.
 
+use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::ops::Range;
@@ -8,6 +9,7 @@ use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use crate::store::Pass;
 use crate::store::collection::list::List;
+use crate::store::collection::medium::Medium;
 use crate::store::collection::records::Records;
 use crate::store::collection::{DEADLINE_SHIFT, Layout, name_of, order_of};
 use crate::store::content::{Kind, Parts};
@@ -27,6 +29,7 @@ const fn larger(kind: Kind) -> usize {
 /// The items of a large collection.
 #[derive(Clone, Debug)]
 pub(super) enum Large {
+    Medium(Medium),
     Named(Named),
     List(List),
     Records(Records),
@@ -37,16 +40,15 @@ impl Large {
         match kind {
             Kind::List => Self::List(List::new(layout.page)),
             Kind::Stream => Self::Records(Records::new(layout.page)),
-            _ => Self::Named(Named::new(kind, layout)),
+            _ => Self::Medium(Medium::new(kind, layout)),
         }
     }
 
     /// Adds an item behind all others, or where its name puts it.
     pub(super) fn push(&mut self, item: &[u8]) {
         match self {
-            Self::Named(named) => named.put(item),
             Self::List(list) => list.insert(list.items().len(), item),
-            Self::Records(records) => _ = records.put_if(item, |_| true),
+            _ => _ = self.put_if(item, |_| true),
         }
     }
 
@@ -57,15 +59,34 @@ impl Large {
         item: &[u8],
         wanted: impl FnOnce(Option<&[u8]>) -> bool,
     ) -> bool {
+        if matches!(self, Self::Medium(medium) if !medium.takes(item)) {
+            self.add_keys();
+        }
         match self {
+            Self::Medium(medium) => medium.put_if(item, wanted),
             Self::Named(named) => named.put_if(item, wanted),
             Self::Records(records) => records.put_if(item, wanted),
             Self::List(_) => unreachable!("the items of a list have no names"),
         }
     }
 
+    /// The same collection, with keys and index if it is medium.
+    pub(super) fn with_keys(&self) -> Cow<'_, Self> {
+        let Self::Medium(medium) = self else { return Cow::Borrowed(self) };
+        let mut named = Named::new(medium.kind, medium.layout);
+        medium.items.few().for_each(|item| named.put(item));
+        // A new sum would hide corrupt items from the next scrub.
+        Cow::Owned(Self::Named(Named { sum: medium.sum, ..named }))
+    }
+
+    #[cold]
+    fn add_keys(&mut self) {
+        *self = self.with_keys().into_owned();
+    }
+
     pub(super) fn len(&self) -> usize {
         match self {
+            Self::Medium(medium) => medium.items.len(),
             Self::Named(named) => named.items.len(),
             Self::List(list) => list.items().len(),
             Self::Records(records) => records.items.len(),
@@ -74,6 +95,7 @@ impl Large {
 
     pub(super) fn defragment(&mut self, pass: &mut Pass) {
         match self {
+            Self::Medium(medium) => medium.items.defragment(pass),
             Self::Named(Named { items, index: None, .. }) => items.defragment(pass),
             Self::Named(Named { items, index: Some(index), .. }) => {
                 pass.each(2, |tree, pass| match tree {
@@ -89,6 +111,7 @@ impl Large {
     /// Whether two collections share all pages of their items, and so are equal.
     pub(super) fn is_clone_of(&self, other: &Self) -> bool {
         match (self, other) {
+            (Self::Medium(one), Self::Medium(other)) => one.items.is_clone_of(&other.items),
             (Self::Named(one), Self::Named(other)) => one.items.is_clone_of(&other.items),
             (Self::List(one), Self::List(other)) => one.items().is_clone_of(other.items()),
             (Self::Records(one), Self::Records(other)) => one.items.is_clone_of(&other.items),
@@ -99,6 +122,7 @@ impl Large {
     /// Bytes of all items.
     pub(super) fn bytes(&self) -> usize {
         match self {
+            Self::Medium(medium) => medium.items.bytes(),
             Self::Named(named) => named.items.bytes(),
             Self::List(list) => list.items().bytes(),
             Self::Records(records) => records.items.bytes(),
@@ -108,6 +132,7 @@ impl Large {
     /// The number of pages of its items.
     pub(super) fn pages(&self) -> usize {
         match self {
+            Self::Medium(medium) => medium.items.pages(),
             Self::Named(named) => named.items.pages(),
             Self::List(list) => list.items().pages(),
             Self::Records(records) => records.items.pages(),
@@ -130,6 +155,7 @@ impl Large {
     /// A hash of the contents, kept up to date by each change.
     pub(super) fn sum(&self) -> u128 {
         match self {
+            Self::Medium(medium) => medium.sum,
             Self::Named(named) => named.sum,
             Self::List(list) => list.sum(),
             Self::Records(records) => records.sum,
@@ -139,6 +165,7 @@ impl Large {
     /// The same hash, computed from the items.
     pub(super) fn recompute_sum(&self) -> u128 {
         match self {
+            Self::Medium(medium) => medium.items.items().fold(0, add),
             Self::Named(named) => named.items.items().fold(0, add),
             Self::List(list) => list.recompute_sum(),
             Self::Records(records) => records.items.items().fold(0, add),
@@ -159,7 +186,7 @@ impl Large {
                 named.items.walk(from..named.items.len()).all(|(_, item)| add(item, 1))
             }
             Self::List(list) => list.factors(from).all(|(item, factor)| add(item, factor)),
-            Self::Records(Records { items, .. }) => {
+            Self::Medium(Medium { items, .. }) | Self::Records(Records { items, .. }) => {
                 items.walk(from..items.len()).all(|(_, item)| add(item, 1))
             }
         };
@@ -171,15 +198,20 @@ impl Large {
     /// Replaces the last item as failing memory does: the index stays as it is. Updates the hash
     /// only if `rehash` is true.
     pub(super) fn spoil(&mut self, item: &[u8], rehash: bool) {
+        // A key keeps the item in order, although its name changes.
+        self.add_keys();
         let last = self.len() - 1;
         match self {
             Self::Named(Named { items, .. }) => items.replace(&items.place(last), item),
             Self::List(list) => list.spoil(last, item),
-            Self::Records(Records { items, .. }) => items.replace(&items.place(last), item),
+            Self::Medium(Medium { items, .. }) | Self::Records(Records { items, .. }) => {
+                items.replace(&items.place(last), item)
+            }
         }
         if rehash {
             let sum = self.recompute_sum();
             match self {
+                Self::Medium(medium) => medium.sum = sum,
                 Self::Named(named) => named.sum = sum,
                 Self::List(list) => list.set_sum(sum),
                 Self::Records(records) => records.sum = sum,
@@ -189,6 +221,7 @@ impl Large {
 
     pub(super) fn memory(&self) -> usize {
         let trees = match self {
+            Self::Medium(medium) => medium.items.memory(),
             Self::Named(Named { items, index, .. }) => {
                 items.memory() + index.as_ref().map_or(0, Ordered::memory)
             }
@@ -201,6 +234,7 @@ impl Large {
     /// Hands over the pages, to be freed little by little.
     pub(super) fn discard(self, waste: &mut Waste) {
         match self {
+            Self::Medium(medium) => waste.trees.add(medium.items),
             Self::Named(Named { items, index, .. }) => {
                 waste.trees.add(items);
                 if let Some(index) = index {
@@ -216,6 +250,7 @@ impl Large {
     pub(super) fn check(&self) {
         assert_eq!(self.sum(), self.recompute_sum(), "a large collection has a wrong hash");
         match self {
+            Self::Medium(medium) => medium.check(),
             Self::Named(named) => named.check(),
             Self::List(list) => list.items().check(),
             Self::Records(records) => records.check(),

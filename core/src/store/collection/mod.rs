@@ -12,7 +12,8 @@
 //!
 //! The items of a small collection are packed: they follow one another, each after its length. A
 //! collection that outgrows [`Layout::packed`] moves into trees of pages and stays there. Trees are
-//! shared by reference, so a copy or a snapshot of a large collection costs nothing.
+//! shared by reference, so a copy or a snapshot of a large collection costs nothing. A set, hash or
+//! sorted set is [`medium`] at first, and gets keys and an index when it grows further.
 //!
 //! What a client can see must not depend on the pages. Items of a packed set or hash have the order
 //! of their arrival; in a tree they are sorted by the hash of their names. A sorted set is sorted
@@ -22,6 +23,7 @@ mod edit;
 mod hash;
 mod large;
 mod list;
+mod medium;
 mod packed;
 mod patch;
 mod read;

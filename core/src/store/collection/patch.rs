@@ -45,7 +45,7 @@ impl Comparison {
         let (Form::Large(before), Form::Large(after)) = (&old.form, &new.form) else {
             unreachable!("only trees are compared");
         };
-        let cost = match (&**before, &**after) {
+        let cost = match (&*before.with_keys(), &*after.with_keys()) {
             (Large::List(old), Large::List(new)) => {
                 self.put_elements([old.items(), new.items()], most, out)
             }

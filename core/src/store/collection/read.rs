@@ -83,6 +83,7 @@ impl<'a> Items<'a> {
                 let mut items = packed::fields(bytes).map(|(_, item)| item);
                 items.find(|item| name_of(self.kind, item) == name)
             }
+            Form::Large(Large::Medium(medium)) => medium.find(name).item,
             Form::Large(Large::Named(named)) => named.get(name),
             Form::Large(Large::Records(records)) => records.find(name).item,
             Form::Large(Large::List(_)) => unreachable!("the items of a list have no names"),
@@ -116,6 +117,9 @@ impl<'a> Items<'a> {
             Form::Large(Large::List(list)) => {
                 Walk(Source::Sequence(list.items().walk(clamp(list.items().len()))))
             }
+            Form::Large(Large::Medium(medium)) => {
+                Walk(Source::Sequence(medium.items.walk(clamp(medium.items.len()))))
+            }
             Form::Large(Large::Records(records)) => {
                 Walk(Source::Sequence(records.items.walk(clamp(records.items.len()))))
             }
@@ -136,6 +140,7 @@ impl<'a> Items<'a> {
                     .map(|(_, item)| (order_of(self.kind, item), name_of(self.kind, item)));
                 orders.take_while(|other| *other < (Some(order), name)).count()
             }
+            Form::Large(Large::Medium(medium)) => medium.rank_of(order, name),
             Form::Large(Large::Named(named)) => named.rank_of(order, name),
             Form::Large(_) => unreachable!("only a sorted set has scores"),
         }
@@ -165,21 +170,17 @@ impl<'a> Items<'a> {
     /// end. A cursor stays valid however the collection changes, and on every replica. The items of
     /// a packed collection are visited together.
     pub fn scan(self, cursor: u64, count: usize, visit: &mut dyn FnMut(&'a [u8])) -> Option<u64> {
-        let Form::Large(Large::Named(named)) = self.form else {
-            self.iter().for_each(visit);
-            return None;
-        };
-        let items = named.items();
-        let (mut visited, mut last) = (0, None);
-        for (key, item) in items.walk(items.rank_of(cursor)..items.len()) {
-            // Items with the same key are visited together: a cursor cannot separate them.
-            if visited >= count && last.is_some_and(|last| last != key) {
-                return Some(key);
+        match self.form {
+            Form::Large(Large::Medium(medium)) => scan(medium.by_hash(cursor), count, visit),
+            Form::Large(Large::Named(named)) => {
+                let items = named.items();
+                scan(items.walk(items.rank_of(cursor)..items.len()), count, visit)
             }
-            visit(item);
-            (visited, last) = (visited + 1, Some(key));
+            _ => {
+                self.iter().for_each(visit);
+                None
+            }
         }
-        None
     }
 
     /// The items in the order of the hashes of their names, from a hash on. For all but lists.
@@ -188,20 +189,21 @@ impl<'a> Items<'a> {
         seed: u64,
         from: u64,
     ) -> impl Iterator<Item = (u64, &'a [u8])> {
-        let (mut sorted, mut walk) = (Vec::new(), None);
+        let (mut sorted, mut of_medium, mut walk) = (Vec::new(), None, None);
         match self.form {
             Form::Packed(bytes) => {
                 let hashed = |(_, item)| (key_of(name_of(self.kind, item), seed), item);
                 sorted.extend(packed::fields(bytes).map(hashed).filter(|(hash, _)| *hash >= from));
                 sorted.sort_unstable();
             }
+            Form::Large(Large::Medium(medium)) => of_medium = Some(medium.by_hash(from)),
             Form::Large(Large::Named(named)) if from >> Hashed::KEY_BITS == 0 => {
                 let items = named.items();
                 walk = Some(items.walk(items.rank_of(from)..items.len()));
             }
             Form::Large(_) => {}
         }
-        sorted.into_iter().chain(walk.into_iter().flatten())
+        sorted.into_iter().chain(of_medium.into_iter().flatten()).chain(walk.into_iter().flatten())
     }
 
     /// Whether some fields of a hash may end. Quick for large hashes.
@@ -238,6 +240,7 @@ impl<'a> Items<'a> {
     pub fn len_ended(self, now: WallTime) -> usize {
         match self.form {
             Form::Packed(bytes) => deadlines(bytes).flatten().filter(|at| *at <= now).count(),
+            Form::Large(Large::Medium(_)) => 0,
             Form::Large(Large::Named(named)) => named.rank_of(last_order(now), b""),
             Form::Large(_) => unreachable!("only a hash has fields"),
         }
@@ -279,6 +282,24 @@ impl<'a> Items<'a> {
             Form::Large(large) => large.sum(),
         }
     }
+}
+
+/// Visits at least `count` items, which are sorted by their keys. Returns the next key.
+fn scan<'a>(
+    items: impl Iterator<Item = (u64, &'a [u8])>,
+    count: usize,
+    visit: &mut dyn FnMut(&'a [u8]),
+) -> Option<u64> {
+    let mut last = None;
+    for (visited, (key, item)) in items.enumerate() {
+        // Items with the same key are visited together: a cursor cannot separate them.
+        if visited >= count && last.is_some_and(|last| last != key) {
+            return Some(key);
+        }
+        visit(item);
+        last = Some(key);
+    }
+    None
 }
 
 /// The deadlines of all fields of a packed hash.

@@ -1,11 +1,13 @@
 //! Compares collections in a store with simple models, under random edits.
 
 use alloc::collections::BTreeMap;
-use alloc::vec;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 
 use crate::ids::{Key, Keyspace};
 use crate::rng::{Chance, Seed};
+use crate::store::collection::Form;
+use crate::store::collection::large::Large;
 use crate::store::{Edit, Field, Items, Kind, Layout, Rollback, Score, Store, Version, score_of};
 use crate::time::WallTime;
 
@@ -430,5 +432,109 @@ fn a_scan_finds_each_item_that_stays() {
     assert_eq!(found.len(), whole, "no item is found twice");
     for name in names(0, 290) {
         assert!(found.binary_search(&name.to_vec()).is_ok(), "an item that stays is found");
+    }
+}
+
+/// An item with this name. The number is its score or its value, if it has one.
+fn item_with(kind: Kind, name: &str, number: u32) -> Vec<u8> {
+    let (name, mut item) = (name.as_bytes(), Vec::new());
+    match kind {
+        Kind::Hash => {
+            Field { name, value: format!("{number}").as_bytes(), expires_at: None }.put(&mut item);
+        }
+        Kind::SortedSet => item = [&Score::new(number.into()).0.to_be_bytes(), name].concat(),
+        _ => item = name.to_vec(),
+    }
+    item
+}
+
+fn items_of(store: &Store, kind: Kind) -> Items<'_> {
+    store.get(key(&0)).expect("the key exists").items(kind).expect("it has this kind")
+}
+
+/// The cursor and the items of each step of a scan.
+fn scan_steps(items: Items<'_>) -> Vec<(u64, Vec<&[u8]>)> {
+    let (mut steps, mut next) = (Vec::new(), Some(0));
+    while let Some(cursor) = next {
+        let mut found = Vec::new();
+        next = items.scan(cursor, 7, &mut |item| found.push(item));
+        steps.push((cursor, found));
+    }
+    steps
+}
+
+/// A store with other pages, from a snapshot.
+fn reloaded(source: &mut Store, page: usize, version: Version) -> Store {
+    let (mut copy, mut chunk) = (store(page), Vec::new());
+    source.begin_snapshot(version);
+    assert!(source.snapshot_chunk(&mut chunk, 1 << 20), "it takes one chunk");
+    copy.load_chunk(&chunk).expect("the chunk is well formed");
+    copy.remember_changes(1000, version);
+    copy
+}
+
+/// The pages of the first store are too small for medium collections. The second store has one
+/// until it grows, and again once it has shrunk and passed through a snapshot.
+#[test]
+fn medium_collections_give_the_results_of_large_ones() {
+    for (kind, page) in [(Kind::Set, 320), (Kind::Hash, 320), (Kind::SortedSet, 1280)] {
+        let mut chance = Chance::new(Seed::from_number(1), 0);
+        let (mut stores, mut model) = ([store(16), store(page)], BTreeMap::new());
+        let mut forms = Vec::new();
+        for step in 1..=1000 {
+            let name = format!("{}", 100_000 + chance.up_to(70) - step / 500 * 5);
+            let item = item_with(kind, &name, chance.up_to(12) as u32);
+            let is_put = model.len() < 15 || step / 250 % 2 == 0;
+            for store in &mut stores {
+                store.edit(key(&0), kind, None, Version(step), &mut |edit| {
+                    let old = model.get(&name).map(Vec::as_slice);
+                    assert_eq!(edit.items().get(name.as_bytes()), old);
+                    if is_put {
+                        edit.put(&item);
+                    } else {
+                        assert_eq!(edit.remove(name.as_bytes()), old.is_some());
+                    }
+                });
+            }
+            _ = if is_put { model.insert(name, item) } else { model.remove(&name) };
+            if step % 20 > 0 {
+                continue;
+            }
+            stores.iter().for_each(Store::check);
+            assert_eq!(stores[0].digest(), stores[1].digest());
+            let [large, other] = stores.each_ref().map(|store| items_of(store, kind));
+            assert_eq!((other, other.len()), (large, model.len()));
+            assert_eq!(scan_steps(other), scan_steps(large));
+            for from in [0, chance.bits() >> 32, 1 << 32] {
+                assert!(other.by_hash(42, from).eq(large.by_hash(42, from)));
+            }
+            let five = Score::new(5.0).0;
+            assert_eq!(other.rank_of(five, b"100030"), large.rank_of(five, b"100030"));
+            if let Form::Large(form) = other.to_collection().form {
+                forms.push(matches!(*form, Large::Medium(_)));
+            }
+            stores[1] = reloaded(&mut stores[1], page, Version(step));
+        }
+        forms.dedup();
+        assert_eq!(forms, [true, false, true, false, true], "when a {kind:?} is medium");
+    }
+}
+
+#[test]
+fn medium_collections_take_little_more_than_their_items() {
+    let shapes = [(Kind::SortedSet, 100), (Kind::Set, 500), (Kind::List, 200), (Kind::Hash, 200)];
+    for (kind, count) in shapes {
+        // Only ids of different lengths need slots.
+        for (first, slot) in [(100_000_000, 0), (99_999_950, 2)] {
+            let mut store = Store::new(1);
+            store.edit(key(&0), kind, None, Version(1), &mut |edit| {
+                let add = if kind == Kind::List { Edit::push } else { Edit::put };
+                (first..first + count)
+                    .for_each(|id| add(edit, &item_with(kind, &format!("{id}"), 7)));
+            });
+            let items = items_of(&store, kind);
+            let added = items.to_collection().memory() - items.bytes();
+            assert!(added <= 300 + slot * items.len(), "a {kind:?} adds {added} bytes");
+        }
     }
 }

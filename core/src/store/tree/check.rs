@@ -48,6 +48,7 @@ fn check_page<S: Slot>(page: &Page<S>, room: usize) -> usize {
 fn check_leaf<S: Slot>(leaf: &Leaf<S>, room: usize) {
     let lens = (0..leaf.len()).map(|at| leaf.item(at).len());
     assert_eq!(lens.clone().sum::<usize>(), leaf.bytes(), "items do not fill their leaf");
+    assert!([0, leaf.len()].contains(&leaf.slots().len()), "only some items have slots");
     let long = lens.clone().any(|len| !Leaf::<S>::empty().shares(len, room));
     assert!(!long || leaf.len() == 1, "a long item shares its leaf");
     assert!(leaf.memory() <= leaf.weight() + 4 * SPARE, "a leaf wastes memory");

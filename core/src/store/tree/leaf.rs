@@ -26,6 +26,9 @@ const PREFETCHED: usize = 7;
 
 /// What a leaf notes about each item: where it starts, and its sort key if the tree has keys.
 pub(in crate::store) trait Slot: Copy + Debug {
+    /// Whether the tree has keys.
+    const HAS_KEY: bool = true;
+
     /// The slot of an item.
     fn new(key: u64, start: usize) -> Self;
     /// The sort key; 0 if the tree has none.
@@ -51,6 +54,8 @@ pub(in crate::store) trait Sorted: Slot {
 pub(in crate::store) struct Unkeyed(u16);
 
 impl Slot for Unkeyed {
+    const HAS_KEY: bool = false;
+
     fn new(_: u64, start: usize) -> Self {
         Self(start as u16)
     }
@@ -147,8 +152,18 @@ impl Sorted for Hashed {
 /// The items of one page.
 #[derive(Debug)]
 pub(in crate::store) struct Leaf<S> {
+    /// Empty while the leaf is uniform.
     slots: Vec<S>,
     bytes: Vec<u8>,
+    uniform: Option<Uniform>,
+}
+
+/// Items without keys need no slots while all have one length, as ids often do.
+#[derive(Clone, Copy, Debug)]
+struct Uniform {
+    count: u16,
+    /// Bytes of each item.
+    width: u16,
 }
 
 /// A leaf is cloned in order to be changed, so the clone keeps the spare room.
@@ -158,25 +173,26 @@ impl<S: Clone> Clone for Leaf<S> {
         let mut bytes = Vec::with_capacity(self.bytes.capacity());
         slots.extend_from_slice(&self.slots);
         bytes.extend_from_slice(&self.bytes);
-        Self { slots, bytes }
+        Self { slots, bytes, uniform: self.uniform }
     }
 }
 
 impl<S: Slot> Leaf<S> {
     pub(super) fn empty() -> Self {
-        Self { slots: Vec::new(), bytes: Vec::new() }
+        Self { slots: Vec::new(), bytes: Vec::new(), uniform: None }
     }
 
     /// A leaf with one item.
     pub(super) fn one(key: u64, item: &[u8]) -> Self {
-        let mut slots = Vec::new();
-        grow(&mut slots, 1);
-        slots.push(S::new(key, 0));
-        Self { slots, bytes: item.to_vec() }
+        let width = u16::try_from(item.len()).ok().filter(|_| !S::HAS_KEY);
+        let uniform = width.map(|width| Uniform { count: 0, width });
+        let mut leaf = Self { slots: Vec::new(), bytes: item.to_vec(), uniform };
+        leaf.insert_slot(0, S::new(key, 0));
+        leaf
     }
 
     pub(super) fn len(&self) -> usize {
-        self.slots.len()
+        self.uniform().map_or(self.slots.len(), |uniform| uniform.count.into())
     }
 
     /// Bytes of the items.
@@ -194,14 +210,14 @@ impl<S: Slot> Leaf<S> {
         self.slots.capacity() * size_of::<S>() + self.bytes.capacity()
     }
 
-    /// Bytes that the items use in a leaf.
+    /// Bytes that the items use in a leaf with slots.
     pub(super) fn weight(&self) -> usize {
-        self.slots.len() * size_of::<S>() + self.bytes.len()
+        self.len() * size_of::<S>() + self.bytes.len()
     }
 
     /// Whether the only item is too long to share a leaf.
     pub(super) fn is_alone(&self, room: usize) -> bool {
-        self.slots.len() == 1 && is_long::<S>(self.bytes.len(), room)
+        self.len() == 1 && is_long::<S>(self.bytes.len(), room)
     }
 
     /// Whether an item of `len` bytes may be in this leaf, if there is room.
@@ -219,7 +235,7 @@ impl<S: Slot> Leaf<S> {
     }
 
     pub(super) fn key(&self, at: usize) -> u64 {
-        self.slots[at].key()
+        if S::HAS_KEY { self.slots[at].key() } else { 0 }
     }
 
     pub(super) fn item(&self, at: usize) -> &[u8] {
@@ -245,21 +261,26 @@ impl<S: Slot> Leaf<S> {
 
     /// Where the bytes of some items are.
     fn range(&self, items: Range<usize>) -> Range<usize> {
+        if let Some(Uniform { width, .. }) = self.uniform() {
+            return items.start * usize::from(width)..items.end * usize::from(width);
+        }
         let start = |at| self.slots.get(at).map_or(self.bytes.len(), |slot: &S| slot.start());
         start(items.start)..start(items.end)
     }
 
+    #[inline(always)]
     pub(super) fn insert(&mut self, at: usize, key: u64, item: &[u8]) {
         let fits = at == 0 || self.key(at - 1) <= key;
         assert!(fits && (at == self.len() || key <= self.key(at)), "keys must stay in order");
         let start = self.range(at..at).start;
-        grow(&mut self.slots, 1);
-        self.slots.insert(at, S::new(key, start));
+        self.prepare_for(item);
+        self.insert_slot(at, S::new(key, start));
         self.stretch(start..start, item.len(), at + 1);
         self.bytes[start..start + item.len()].copy_from_slice(item);
     }
 
     pub(super) fn replace(&mut self, at: usize, item: &[u8]) {
+        self.prepare_for(item);
         let old = self.range(at..at + 1);
         let start = old.start;
         self.stretch(old, item.len(), at + 1);
@@ -268,27 +289,29 @@ impl<S: Slot> Leaf<S> {
 
     pub(super) fn remove(&mut self, items: Range<usize>) {
         self.stretch(self.range(items.clone()), 0, items.end);
-        self.slots.drain(items);
-        trim(&mut self.slots);
+        if let Some(uniform) = &mut self.uniform {
+            uniform.count -= items.len() as u16;
+        } else {
+            self.slots.drain(items);
+            trim(&mut self.slots);
+        }
     }
 
     /// Moves some items to a leaf of their own.
     pub(super) fn cut(&mut self, items: Range<usize>) -> Self {
         let range = self.range(items.clone());
-        let moved = self.slots[items.clone()].iter();
+        let moved = self.slots.iter().take(items.end).skip(items.start);
         let slots = moved.map(|slot| S::new(slot.key(), slot.start() - range.start)).collect();
-        let part = Self { slots, bytes: self.bytes[range].to_vec() };
+        let uniform = self.uniform.map(|all| Uniform { count: items.len() as u16, ..all });
+        let part = Self { slots, bytes: self.bytes[range].to_vec(), uniform };
         self.remove(items);
         part
     }
 
     /// Adds the items of another leaf at the end.
     pub(super) fn append(&mut self, other: &Self) {
-        let start = self.bytes.len();
-        grow(&mut self.slots, other.slots.len());
         grow(&mut self.bytes, other.bytes.len());
-        self.slots.extend(other.slots.iter().map(|it| S::new(it.key(), it.start() + start)));
-        self.bytes.extend_from_slice(&other.bytes);
+        (0..other.len()).for_each(|at| self.insert(self.len(), other.key(at), other.item(at)));
     }
 
     /// The place that cuts the leaf into halves of about the same weight.
@@ -300,6 +323,30 @@ impl<S: Slot> Leaf<S> {
             above - 1
         } else {
             above
+        }
+    }
+
+    /// A constant in trees with keys, so their searches do not ask.
+    fn uniform(&self) -> Option<Uniform> {
+        self.uniform.filter(|_| !S::HAS_KEY)
+    }
+
+    /// Gives a uniform leaf its slots, if a new item has another length.
+    #[inline(always)]
+    fn prepare_for(&mut self, item: &[u8]) {
+        if self.uniform().is_some_and(|uniform| usize::from(uniform.width) != item.len()) {
+            self.slots = (0..self.len()).map(|at| S::new(0, self.range(at..at).start)).collect();
+            self.uniform = None;
+        }
+    }
+
+    #[inline(always)]
+    fn insert_slot(&mut self, at: usize, slot: S) {
+        if let Some(uniform) = &mut self.uniform {
+            uniform.count += 1;
+        } else {
+            grow(&mut self.slots, 1);
+            self.slots.insert(at, slot);
         }
     }
 
@@ -319,7 +366,7 @@ impl<S: Slot> Leaf<S> {
             self.bytes.truncate(end + len - old.len());
             trim(&mut self.bytes);
         }
-        for slot in &mut self.slots[later..] {
+        for slot in self.slots.get_mut(later..).unwrap_or_default() {
             slot.shift(len.cast_signed() - old.len().cast_signed());
         }
     }

@@ -3,8 +3,8 @@
 //! A tree of pages: the leaves hold the items, the branches hold pages and count their items. So an
 //! item has a rank, and a search by rank takes as long as a search by key. There are three kinds:
 //!
-//! * A [`Sequence`] knows only positions. It needs 2 bytes for each item. If its items are sorted,
-//!   a search compares them.
+//! * A [`Sequence`] knows only positions. It needs 2 bytes for each item, or none in a leaf whose
+//!   items have one length. If its items are sorted, a search compares them.
 //! * An [`Ordered`] tree has a key of 48 bits for each item, and is sorted by it. A search compares
 //!   numbers. Only items with equal keys are compared themselves, by a function of the caller. It
 //!   needs 8 bytes for each item.

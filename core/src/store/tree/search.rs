@@ -83,17 +83,16 @@ impl<S: Sorted> Leaf<S> {
             self.prefetch(expected(key, keys, self.len()), expected(key, keys, self.bytes()));
         }
         let mut exists = false;
-        let at = partition_keys::<S, _>(
-            self.slots(),
-            key,
-            keys,
-            |slot| slot.key(),
-            |at| {
-                let order = compare(self.item(at));
-                exists |= order == Ordering::Equal;
-                order == Ordering::Less
-            },
-        );
+        let before = |at| {
+            let order = compare(self.item(at));
+            exists |= order == Ordering::Equal;
+            order == Ordering::Less
+        };
+        let at = if S::HAS_KEY {
+            partition_keys::<S, _>(self.slots(), key, keys, |slot| slot.key(), before)
+        } else {
+            partition(0..self.len(), before)
+        };
         (at, exists)
     }
 }

@@ -47,6 +47,18 @@ fn check_sequence(tree: &Sequence, model: &[Vec<u8>]) {
 
 #[test]
 fn a_sequence_behaves_like_a_vector() {
+    check_against_vector(item);
+}
+
+#[test]
+fn a_sequence_of_mostly_one_length_behaves_like_a_vector() {
+    check_against_vector(|chance, _| {
+        let len = if chance.chance(1, 100) { chance.up_to(8) as usize } else { 6 };
+        chance.bits().to_le_bytes()[..len].to_vec()
+    });
+}
+
+fn check_against_vector(item: fn(&mut Chance, usize) -> Vec<u8>) {
     for (seed, room) in ROOMS.into_iter().enumerate() {
         let chance = &mut chance(seed as u64);
         let (mut tree, mut model) = (Sequence::new(room), Vec::new());
@@ -208,7 +220,7 @@ fn little_memory_is_wasted() {
     for _ in 0..100_000 {
         list.insert_at(list.len(), &[0; 16]);
     }
-    assert!(list.memory() / list.len() < 16 + 2 + 1);
+    assert!(list.memory() / list.len() < 16 + 1);
     assert!(memory_of_items(18) < 18 + 6 + 2);
     assert!(memory_of_items(35) < 35 + 6 + 4);
 }

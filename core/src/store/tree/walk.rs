@@ -1,5 +1,6 @@
 //! A walk over the items of a tree, from either end.
 
+use core::iter::successors;
 use core::ops::Range;
 
 use crate::effort;
@@ -28,6 +29,15 @@ impl<S: Slot> Tree<S> {
     /// All items.
     pub(in crate::store) fn items(&self) -> impl DoubleEndedIterator<Item = &[u8]> {
         self.walk(0..self.len()).map(|(_, item)| item)
+    }
+
+    /// All items of a tree of bounded size. Like packed items, they count as no [`effort`].
+    pub(in crate::store) fn few(&self) -> impl Iterator<Item = &[u8]> {
+        let leaves = successors(Some(self.leaf_at(0)), |&(leaf, first)| {
+            let next = first + leaf.len();
+            (next < self.len()).then(|| self.leaf_at(next))
+        });
+        leaves.flat_map(|(leaf, _)| (0..leaf.len()).map(|at| leaf.item(at)))
     }
 }
 

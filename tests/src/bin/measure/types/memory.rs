@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use driftless_tests::process::resident_bytes;
+use redis::ToRedisArgs;
 
 use super::Both;
 use super::fill::Filler;
@@ -19,6 +20,10 @@ const EARLY: u64 = 5;
 const WARM_UP: usize = 100 << 20;
 /// Bytes of this string.
 const STRING: usize = 10_000;
+/// The first id in a medium collection.
+const FIRST_ID: u64 = 100_000_000;
+/// Its score, a Unix time.
+const FIRST_SCORE: u64 = 1_767_225_600;
 
 /// A kind of collection.
 struct Load {
@@ -35,7 +40,7 @@ struct Load {
     most_ratio: f64,
 }
 
-const LOADS: [Load; 6] = [
+const LOADS: [Load; 10] = [
     Load {
         piece: "hash: a field of 18 + 16 bytes",
         copies: 50,
@@ -84,6 +89,38 @@ const LOADS: [Load; 6] = [
         most_bytes: 235.0,
         most_ratio: 0.95,
     },
+    Load {
+        piece: "sorted set of 100: an id of 9 digits",
+        copies: 80,
+        fill: |filler, copy| {
+            medium(filler, "ZADD", copy, 100, |at| (FIRST_SCORE + at, FIRST_ID + at))
+        },
+        most_bytes: 24.0,
+        most_ratio: 1.2,
+    },
+    Load {
+        piece: "set of 500: an id of 9 digits",
+        copies: 160,
+        fill: |filler, copy| medium(filler, "SADD", copy, 500, |at| FIRST_ID + at),
+        most_bytes: 13.0,
+        most_ratio: 1.2,
+    },
+    Load {
+        piece: "list of 200: an id of 9 digits",
+        copies: 160,
+        fill: |filler, copy| medium(filler, "RPUSH", copy, 200, |at| FIRST_ID + at),
+        most_bytes: 14.0,
+        most_ratio: 1.2,
+    },
+    Load {
+        piece: "hash of 200: a field of 8 + 8 bytes",
+        copies: 80,
+        fill: |filler, copy| {
+            medium(filler, "HSET", copy, 200, |at| (format!("field{at:03}"), "value123"))
+        },
+        most_bytes: 23.0,
+        most_ratio: 1.2,
+    },
 ];
 
 /// Prints a table. Returns the results above their limits.
@@ -115,6 +152,21 @@ pub(super) fn run() -> Result<Vec<String>, Failure> {
         }
     }
     Ok(over)
+}
+
+/// Writes a copy that consists of collections with `len` elements each.
+fn medium<E: ToRedisArgs>(
+    filler: &mut Filler,
+    command: &str,
+    copy: u64,
+    len: u64,
+    element: fn(u64) -> E,
+) -> Result<(), Failure> {
+    (0..COUNT / len).try_for_each(|key| {
+        filler.add(command, &format!("key:{copy}:{key}"), len, |at, command| {
+            command.arg(element(at));
+        })
+    })
 }
 
 /// The growth of a server's memory by the copies that are measured.
