@@ -95,7 +95,7 @@ enum Command {
         #[arg(long)]
         jobs: Option<usize>,
     },
-    /// Measures one part of the core at a large scale. Fails on counts; times only inform.
+    /// Measures one part of the core. Fails on counts; times only inform.
     #[command(subcommand)]
     Experiment(Experiment),
 }
@@ -117,6 +117,8 @@ enum Experiment {
         #[arg(long, default_value_t = 8_192, value_parser = clap::value_parser!(u32).range(1..=16_384))]
         partitions: u32,
     },
+    /// Counts the round trips between nodes that requests wait for.
+    Trips,
 }
 
 /// Changes to the configuration of a seed from the command line.
@@ -196,6 +198,7 @@ fn main() -> ExitCode {
         Command::Experiment(Experiment::Scale { nodes, partitions }) => {
             Ok(scale(&nodes, partitions))
         }
+        Command::Experiment(Experiment::Trips) => Ok(trips()),
     };
     match result {
         Ok(code) => code,
@@ -316,6 +319,19 @@ fn scale(sizes: &[u32], partitions: u32) -> ExitCode {
         }
     }
     code
+}
+
+fn trips() -> ExitCode {
+    match experiment::trips::measure() {
+        Ok(tables) => {
+            say!("{tables}");
+            ExitCode::SUCCESS
+        }
+        Err(failure) => {
+            say!("FAILED: {failure}");
+            ExitCode::FAILURE
+        }
+    }
 }
 
 fn threads(jobs: Option<usize>) -> usize {

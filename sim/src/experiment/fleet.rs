@@ -1,20 +1,23 @@
 //! A driver for thousands of nodes. Unlike [`crate::world`], it has no checkers and only one fault:
-//! a node stops without a word. Each message, sync and piece of background work takes one tick.
+//! a node stops without a word. Each message, sync and piece of background work takes one tick,
+//! unless the links have a longer delay.
 
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use cpu_time::ThreadTime;
 use driftless_core::cluster::{Cluster, ClusterConfig, ClusterOutputs, GossipTiming};
 use driftless_core::config::{Bug, EngineConfig};
+use driftless_core::extra::ExtraConfig;
 use driftless_core::placement::{Placement, Site};
 use driftless_core::resp::ArgsBuffer;
-use driftless_core::ring::{Member, Ring, Settings};
+use driftless_core::ring::{Level, Member, Ring, Settings};
 use driftless_core::rng::Seed;
 use driftless_core::{
     Admission, ClientId, ClusterId, DiskOp, Engine, Instant, Liveness, NodeId, Now, Outputs,
-    Recovery, SyncToken, WallTime, WorkDone,
+    Recovery, SyncToken, Turn, WallTime, WorkDone,
 };
 
 use crate::queue::{MS, Time};
@@ -23,12 +26,18 @@ use crate::queue::{MS, Time};
 pub(super) const ZONES: u32 = 3;
 
 const TICK: Time = 2 * MS;
+/// A real node reads this much from a client in one turn.
+const READ_BYTES: usize = 16 << 10;
 const CLUSTER: ClusterId = ClusterId(1);
 
 /// A cluster with the default settings, and one engine and one client at each node.
 pub(super) struct Fleet {
     pub(super) now: Time,
     pub(super) nodes: Vec<Node>,
+    /// How long a message between engines takes.
+    pub(super) link_delay: Time,
+    /// These messages, in the order of their arrival.
+    in_flight: VecDeque<InFlight>,
     /// The inputs of the next tick.
     next: Vec<(NodeId, Input)>,
     out: Outputs,
@@ -46,13 +55,23 @@ pub(super) struct Node {
     pub(super) longest_turn: Option<Duration>,
     datagrams: u64,
     inputs: Vec<Input>,
+    /// The commands of its client that the engine has not taken yet.
+    commands: VecDeque<String>,
     engine_due: Time,
     gossip_due: Time,
 }
 
+struct InFlight {
+    due: Time,
+    to: NodeId,
+    frames: Input,
+}
+
 enum Input {
     Client,
+    ClientGone,
     Command(String),
+    Levels(Vec<(NodeId, Level)>),
     Frames(NodeId, Vec<u8>),
     Datagram(NodeId, Vec<u8>),
     Liveness(NodeId, Liveness),
@@ -69,7 +88,7 @@ impl Node {
 
 impl Fleet {
     /// Founds a cluster.
-    pub(super) fn new(nodes: u32, partitions: u32) -> (Self, Arc<Placement>) {
+    pub(super) fn new(nodes: u32, partitions: u32, extra: &ExtraConfig) -> (Self, Arc<Placement>) {
         let ids = || (1..=nodes).map(NodeId);
         let sites: Vec<Site> =
             ids().map(|node| Site { node, weight: 100, zone: node.0 % ZONES }).collect();
@@ -77,12 +96,13 @@ impl Fleet {
         let member =
             |node: NodeId| Member { zone: (node.0 % ZONES).to_string(), ..Member::new(node) };
         let ring = Ring::found(&placement, ids().map(member).collect(), Settings::default());
-        let (out, gossip_out) = <_>::default();
-        let mut fleet = Self { now: 0, nodes: Vec::new(), next: Vec::new(), out, gossip_out };
+        let (in_flight, next, out, gossip_out) = <_>::default();
+        let mut fleet =
+            Self { now: 0, nodes: Vec::new(), link_delay: TICK, in_flight, next, out, gossip_out };
         for id in ids() {
             let seed = Seed::from_number(id.0.into());
             let recovery = Recovery::new(EngineConfig::new(CLUSTER, id), &placement, seed, &[]);
-            let recovery = recovery.with_ring(ring.clone(), member(id));
+            let recovery = recovery.with_ring(ring.clone(), member(id)).with_extra(extra.clone());
             fleet.nodes.push(Node {
                 id,
                 up: true,
@@ -92,6 +112,7 @@ impl Fleet {
                 longest_turn: None,
                 datagrams: 0,
                 inputs: vec![Input::Client],
+                commands: VecDeque::new(),
                 engine_due: 0,
                 gossip_due: 0,
             });
@@ -100,7 +121,22 @@ impl Fleet {
         (fleet, placement)
     }
 
-    /// Lets the client of a node send a command.
+    /// Asks for the newest feature level.
+    pub(super) fn upgrade(&mut self) {
+        let levels: Vec<_> = self.nodes.iter().map(|node| (node.id, Level::SPOKEN)).collect();
+        self.next.extend(self.nodes.iter().map(|node| (node.id, Input::Levels(levels.clone()))));
+        self.command(NodeId(1), "RING UPGRADE".into());
+    }
+
+    /// Gives the client of a node a new connection.
+    pub(super) fn reconnect(&mut self, node: NodeId) {
+        for input in [Input::ClientGone, Input::Client] {
+            self.next.push((node, input));
+            self.tick();
+        }
+    }
+
+    /// Lets the client of a node send a command. Only spaces separate its words.
     pub(super) fn command(&mut self, node: NodeId, words: String) {
         self.next.push((node, Input::Command(words)));
     }
@@ -123,6 +159,9 @@ impl Fleet {
 
     fn tick(&mut self) {
         self.now += TICK;
+        while let Some(arrived) = self.in_flight.pop_front_if(|it| it.due <= self.now) {
+            self.next.push((arrived.to, arrived.frames));
+        }
         for (to, input) in self.next.drain(..) {
             let node = &mut self.nodes[to.0 as usize - 1];
             match input {
@@ -170,14 +209,9 @@ impl Fleet {
         for input in std::mem::take(&mut node.inputs) {
             match input {
                 Input::Client => turn.client_opened(ClientId(0)),
-                Input::Command(text) => {
-                    let words: Vec<&[u8]> = text.split(' ').map(str::as_bytes).collect();
-                    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-                    let args = buffer.compose(&mut bytes, &words);
-                    if turn.request(ClientId(0), &args) == Admission::Busy {
-                        node.inputs.push(Input::Command(text));
-                    }
-                }
+                Input::ClientGone => turn.client_gone(ClientId(0)),
+                Input::Command(text) => node.commands.push_back(text),
+                Input::Levels(levels) => turn.levels(&levels),
                 Input::Frames(from, bytes) => _ = turn.receive(from, &bytes),
                 Input::Datagram(..) => unreachable!("the gossip has taken it"),
                 Input::Liveness(other, liveness) => turn.liveness(other, liveness),
@@ -185,6 +219,7 @@ impl Fleet {
                 Input::Worked(done) => turn.work_done(done),
             }
         }
+        offer(&mut node.commands, &mut turn);
         turn.finish();
         node.longest_turn = node.longest_turn.max(begun.map(|begun| begun.elapsed()));
     }
@@ -192,9 +227,12 @@ impl Fleet {
     /// No node starts again, so the disk keeps nothing.
     fn carry_out(&mut self, at: usize) {
         let (node, out, next) = (&mut self.nodes[at], &mut self.out, &mut self.next);
-        node.engine_due = out.wake_at.map_or(0, |(at, _)| at.0);
+        node.engine_due =
+            out.wake_at.filter(|_| node.commands.is_empty()).map_or(0, |(at, _)| at.0);
+        let due = self.now + self.link_delay;
         out.sends.drain(|to, bytes| {
-            next.push((NodeId(to), Input::Frames(node.id, std::mem::take(bytes))));
+            let frames = Input::Frames(node.id, std::mem::take(bytes));
+            self.in_flight.push_back(InFlight { due, to: NodeId(to), frames });
         });
         out.replies.drain(|_, bytes| node.replies.append(bytes));
         next.extend(out.work.drain(..).map(|work| (node.id, Input::Worked(work.run()))));
@@ -204,6 +242,20 @@ impl Fleet {
             }
         }
         out.clear();
+    }
+}
+
+/// Offers the commands of one read from a socket, until the engine is busy.
+fn offer(commands: &mut VecDeque<String>, turn: &mut Turn<'_>) {
+    let mut read = 0;
+    while let Some(text) = commands.front().filter(|_| read < READ_BYTES) {
+        let words: Vec<&[u8]> = text.split(' ').map(str::as_bytes).collect();
+        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        if turn.request(ClientId(0), &buffer.compose(&mut bytes, &words)) == Admission::Busy {
+            return;
+        }
+        read += text.len() + words.len() * "$1\r\n\r\n".len();
+        commands.pop_front();
     }
 }
 

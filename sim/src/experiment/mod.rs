@@ -1,5 +1,6 @@
-//! Measurements of the core at a large scale.
+//! Measurements of the core at a large scale, or over slow links.
 
 mod fleet;
 pub mod placement;
 pub mod scale;
+pub mod trips;

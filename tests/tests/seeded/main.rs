@@ -3,6 +3,7 @@
 mod garbage;
 mod scenarios;
 mod swarm;
+mod trips;
 
 /// A run allocates many short-lived buffers.
 #[global_allocator]
