@@ -182,7 +182,8 @@ pub struct Limits {
     pub snapshot_bytes: usize,
     /// Unanswered commands of a client, before it is Busy.
     pub client_pending: usize,
-    /// Unanswered reads of a client, before it is Busy. Their answers may be large.
+    /// Unanswered reads of a client, before it is Busy. Their answers may be large. Eight times as
+    /// many may be open if a replica here shows that the further answers are small.
     pub client_reads: usize,
     /// Bytes of answers to a client, before it is Busy: a few milliseconds at 10 Gbit/s. Counts
     /// unsent answers and the expected ones of open commands.

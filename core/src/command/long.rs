@@ -401,6 +401,12 @@ pub(super) fn reply_size(content: Content<'_>) -> usize {
     content.bytes() + elements * FRAMING_BYTES
 }
 
+/// The most bytes of the reply to a read of one key, if its value shows that.
+pub(crate) fn reply_bound(spec: &Spec, key: Key<'_>, store: &Store) -> Option<usize> {
+    (spec.is_plain && COPYING.contains(&spec.name))
+        .then(|| store.get(key).map_or(FRAMING_BYTES, |value| reply_size(value.content)))
+}
+
 /// Whether a read needs only the keys that it names, so that it can become a [`LongCommand`].
 pub(crate) fn can_run_later(spec: &Spec, args: &Args<'_>) -> bool {
     matches!(spec.scope, Scope::Read | Scope::SplitRead(_) | Scope::Exec)

@@ -110,7 +110,7 @@ pub(crate) use keyspaces::{
     swaps_apart,
 };
 pub(crate) use likeness::Likeness;
-pub(crate) use long::{Identity, can_run_later};
+pub(crate) use long::{Identity, can_run_later, reply_bound};
 pub use long::{LongCommand, LongResult, keys_of};
 pub(crate) use long_call::{Detour, LongCall};
 pub use merge::merge;

@@ -126,7 +126,7 @@ pub(crate) struct Client {
     /// The number of slots that are answered and wait for earlier ones.
     stashed: usize,
     /// The number of open reads.
-    reads: usize,
+    pub(crate) reads: usize,
     /// Bytes in the answers to parts of split commands.
     gathered: usize,
     /// Bytes in the long answers that wait.
@@ -585,7 +585,7 @@ impl Client {
     /// Whether the client may open another command. Its answers that wait here, and those expected
     /// for its open commands, have limits.
     pub(crate) fn has_room(&self, buffers: &Buffers, limits: &Limits) -> bool {
-        if self.slots.len() >= limits.client_pending || self.reads >= limits.client_reads {
+        if self.slots.len() >= limits.client_pending {
             return false;
         }
         let held = buffers.len(self.number) + self.stash.len() + self.gathered;

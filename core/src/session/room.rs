@@ -248,6 +248,11 @@ impl Client {
         self.generation
     }
 
+    /// Whether all its unanswered commands are reads.
+    pub(crate) fn awaits_only_reads(&self) -> bool {
+        self.reads + self.stashed == self.slots.len()
+    }
+
     /// Whether a partition may hold a reply back for it.
     pub(crate) fn awaits_partition(&self) -> bool {
         self.reads > 0 || self.slots.iter().rev().any(|it| it.kind == Kind::Write && it.is_open())

@@ -25,6 +25,7 @@ mod observers;
 mod parked;
 mod queries;
 mod queued_logins;
+mod read_window;
 mod relogins;
 mod report;
 mod reshard;
@@ -224,6 +225,9 @@ impl Clients {
                 return Admission::Taken;
             }
         };
+        if !read_window::admits(state, &command, partitions, context) {
+            return Admission::Busy;
+        }
         if state.is_unreachable && command.only_replies() {
             return Admission::Taken;
         }
