@@ -91,6 +91,10 @@ crate::tally::counted! {
         PastExportCompared,
         /// An export finishes a transaction across partitions.
         ExportAppliedPiece,
+        /// A leader answers a read after the end of its lease, and does not renew that.
+        ReadRenewedNoLease,
+        /// A leader answers a read, and its last entry only renews its lease.
+        ReadRenewedLease,
         /// A leader feeds a follower from its log files.
         FedFromLogFiles,
         /// A leader cannot read a file for a follower.

@@ -1,4 +1,4 @@
-//! Fits the length of leases to the time that commits take, and renews them for reads.
+//! Fits the length of leases to the time that commits take, and renews them for dense reads.
 //!
 //! After a crash, writes wait for the end of the old lease, so it should be short. But only a
 //! commit renews it, and without it each read needs a round trip. So it must outlast a few commits.
@@ -77,25 +77,32 @@ impl Replica {
         }
     }
 
-    /// Whether the lease holds. If it does not, or not for long, an entry will renew it: more reads
-    /// are likely, and a lease makes them free.
+    /// Whether the lease holds for a read. If not, the read needs the round of this turn.
     pub(super) fn use_lease(&mut self, context: &mut Context<'_>) -> bool {
         if context.config.reads != Reads::Lease {
             return false;
         }
+        self.read_pace.note_read();
         let holds = self.raft.lease_holds(&context.raft());
-        let length = context.config.timing.lease.min(self.raft.logged_lease(context.flaw));
-        if !holds || self.raft.lease_age(context.now.mono) > Some(Span(length.0 / 2)) {
-            self.reads.ask_for_renewal();
+        if !holds {
+            let round = self.round_of_turn();
+            self.read_pace.time_round(self.raft.term(), round, context.now.mono);
         }
         holds
     }
 
-    /// Appends an entry if the lease is old and reads go on.
+    /// Appends an entry if half of the lease is over and reads are dense: more of them are likely,
+    /// and a lease makes them free.
     pub(super) fn renew_lease(&mut self, context: &mut Context<'_>) {
-        let renew = self.reads.take_renewal();
-        let idle = self.raft.commit() == self.raft.log.last() && self.batch.is_empty();
-        if renew && idle && self.accepts() {
+        let (raft, now) = (&self.raft, context.now.mono);
+        self.read_pace.end_round(raft.term(), || raft.confirmed_round(), now);
+        if !self.read_pace.end_turn(now, context.shortest_lease) {
+            return;
+        }
+        let length = context.config.timing.lease.min(raft.logged_lease(context.flaw));
+        let is_old = raft.lease_age(now).is_none_or(|age| age > Span(length.0 / 2));
+        let idle = raft.commit() == raft.log.last() && self.batch.is_empty();
+        if is_old && idle && self.accepts() {
             self.propose_plain(Kind::Open, context);
         }
     }

@@ -33,6 +33,7 @@ mod propose;
 mod queries;
 mod reactions;
 mod read_order;
+mod read_pace;
 mod reads;
 mod recall;
 mod recover;
@@ -113,6 +114,7 @@ pub(crate) struct Replica {
     batch: propose::Batch,
     backlog: backlog::Backlog,
     lease_fit: lease::LeaseFit,
+    read_pace: read_pace::ReadPace,
     /// The commands to answer when their entries are applied, in log order.
     waiters: VecDeque<Waiter>,
     /// Whether some of them wait only for the disk here.
@@ -180,6 +182,7 @@ impl Replica {
             batch: propose::Batch::default(),
             backlog: backlog::Backlog::default(),
             lease_fit: lease::LeaseFit::default(),
+            read_pace: read_pace::ReadPace::default(),
             applying: Applying::default(),
             long_commands: LongCommands::default(),
             scripts: scripts::Scripts::default(),

@@ -142,15 +142,13 @@ pub(super) struct Reads {
     pub(super) finds: AnswerBudget,
     /// The round that this turn's reads share; 0 if none was begun.
     turn_round: u64,
-    /// The lease is old and reads go on, so an entry will renew it.
-    renew: bool,
 }
 
 impl Default for Reads {
     fn default() -> Self {
         let finds = AnswerBudget::new(FIRST_FIND, 1);
         let unfinished = LatestReads::default();
-        Self { waiting: Vec::new(), unfinished, found_bytes: 0, finds, turn_round: 0, renew: false }
+        Self { waiting: Vec::new(), unfinished, found_bytes: 0, finds, turn_round: 0 }
     }
 }
 
@@ -200,15 +198,6 @@ impl Reads {
                 && read.origin.ticket().is_some_and(|it| it.sequence < own.sequence)
         };
         self.waiting.iter().filter(is_earlier).any(WaitingRead::needs_leader)
-    }
-
-    pub(super) fn ask_for_renewal(&mut self) {
-        self.renew = true;
-    }
-
-    /// Whether a read has asked for a new lease since the last call.
-    pub(super) fn take_renewal(&mut self) -> bool {
-        core::mem::take(&mut self.renew)
     }
 
     /// Later reads need a round of their own.

@@ -1,10 +1,15 @@
 //! Rare situations that the commands of any client may reach.
 
-use driftless_core::{PartitionId, Role};
+use driftless_core::config::Reads;
+use driftless_core::{PartitionId, ReplicaView, Role};
 
 use crate::check::{Kind, OperationId};
 use crate::connections::Clients;
 use crate::coverage::Situation;
+use crate::rare::Rare;
+
+/// The first byte of an entry that changes nothing.
+const EMPTY_ENTRY: u8 = 1;
 
 impl Clients<'_> {
     /// Counts writes without a time to live that replace a key that had one.
@@ -46,6 +51,13 @@ impl Clients<'_> {
         let view = engine.and_then(|engine| engine.view(partition));
         let Some(view) = view.filter(|view| view.role == Role::Leader) else { return };
         let lease = self.options.timing.lease.0;
+        if answered && self.options.reads == Reads::Lease {
+            if ends_with_renewal(&view) {
+                Rare::ReadRenewedLease.count();
+            } else if view.commit == view.last && view.lease_age() > Some(view.config.lease) {
+                Rare::ReadRenewedNoLease.count();
+            }
+        }
         let situation = match view.lease_age() {
             Some(age) if answered && (lease - lease / 10..lease).contains(&age.0) => {
                 Situation::LeaseNearlyOver
@@ -56,4 +68,10 @@ impl Clients<'_> {
         };
         self.counts.coverage.reach(situation);
     }
+}
+
+/// Whether the last entry of a leader is empty, although it does not open the term.
+fn ends_with_renewal(leader: &ReplicaView<'_>) -> bool {
+    leader.entry(leader.last).is_some_and(|(_, bytes)| bytes.first() == Some(&EMPTY_ENTRY))
+        && leader.entry(leader.last.previous()).is_some_and(|(term, _)| term == leader.term)
 }
