@@ -18,7 +18,7 @@ use crate::command;
 use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::entry;
-use crate::ids::{Index, PartitionId, Term};
+use crate::ids::{Index, PartitionId};
 use crate::replica::Replica;
 use crate::replica::propose::encode_write;
 use crate::resp::ArgsBuffer;
@@ -42,9 +42,8 @@ pub(super) struct Noting {
     proposed: Index,
     /// Whether an offset waits for the level of the cluster.
     lacks_level: bool,
-    /// The last offset in the log, applied or not, as of the term in which this replica has led.
+    /// The last offset in the log, applied or not, while this replica leads.
     last: Option<Offset>,
-    term: Option<Term>,
 }
 
 impl Replica {
@@ -140,7 +139,7 @@ impl Replica {
     /// Precedes an operation that converts Unix times by the skew in the log, and corrects that.
     #[inline(never)]
     pub(super) fn note_skew(&mut self, context: &mut Context<'_>) {
-        let logged = self.leaders_offset().map_or(0, Offset::skew);
+        let logged = self.noting.last.map_or(0, Offset::skew);
         if self.skew_to_log(context).is_some_and(|skew| skew != logged) && self.may_log_offset() {
             self.log_offset(context);
         } else {
@@ -161,6 +160,7 @@ impl Replica {
     /// A new leader has the time of its log from a message, which may have been delayed. Without an
     /// offset before them, its first writes would pass for older ones in a point-in-time recovery.
     pub(super) fn note_lost_time(&mut self, context: &mut Context<'_>) {
+        self.noting.last = self.last_offset();
         let lags = self.clock(context).0 + OFFSET_STEP_MS <= context.now.wall.0;
         if lags && self.id != PartitionId::RING && context.ring.level() >= OFFSETS {
             self.propose_offset(true, context);
@@ -171,7 +171,10 @@ impl Replica {
     #[inline]
     fn propose_offset(&mut self, matters: bool, context: &mut Context<'_>) {
         let noted = self.store.offset();
-        let is_near = |skew: i64| skew.abs_diff(noted.map_or(0, Offset::skew)) < OFFSET_STEP_MS;
+        let logged = noted.map_or(0, Offset::skew);
+        // Once the clocks agree again, nothing of a passing skew may stay.
+        let is_near =
+            |skew: i64| skew == logged || (skew != 0 && skew.abs_diff(logged) < OFFSET_STEP_MS);
         if self.new_millis(noted, context).is_none()
             && self.skew_to_log(context).is_none_or(is_near)
         {
@@ -210,19 +213,10 @@ impl Replica {
         self.serves() && self.participant.locks().is_none() && !self.is_proposing()
     }
 
-    /// [`Self::last_offset`] for a leader, which searches its log once a term.
-    fn leaders_offset(&mut self) -> Option<Offset> {
-        let term = self.raft.term();
-        if self.noting.term.replace(term) != Some(term) {
-            self.noting.last = self.last_offset();
-        }
-        self.noting.last
-    }
-
     #[cold]
     fn log_offset(&mut self, context: &mut Context<'_>) {
         assert!(self.may_log_offset(), "no offset changes under locks or a seal");
-        let (last, now) = (self.leaders_offset(), self.clock(context));
+        let (last, now) = (self.noting.last, self.clock(context));
         let offset = Offset {
             node: context.config.node,
             millis: self.new_millis(last, context).or(last.map(|it| it.millis)).unwrap_or(0),

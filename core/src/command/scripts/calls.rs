@@ -518,7 +518,7 @@ impl Caller {
         let keyspace = self.keyspace;
         self.saved += keys_of(spec, args, keyspace).filter(|key| store.save(*key)).count();
         let (mut places, mut bytes) = (ArgsBuffer::default(), Vec::new());
-        let skew = if may_name_moment(spec, args) { self.clock.skew(store) } else { 0 };
+        let skew = if may_name_moment(spec, args) { store.skew() } else { 0 };
         let shifted = if skew == 0 { None } else { shift_moments(spec, args, skew) };
         let args = &shifted.map_or(*args, |words| {
             places.compose(&mut bytes, &words.iter().map(AsRef::as_ref).collect::<Vec<_>>())

@@ -68,12 +68,6 @@ impl Clock {
         let store = access.store();
         (time.0 + slew_left(time, store) / 2).saturating_add_signed(-store.skew() * 1_000)
     }
-
-    /// Milliseconds to add to the script's Unix times. It may have computed them from TIME.
-    pub(super) fn skew(self, store: &Store) -> i64 {
-        let lead = self.seen.map_or(0, |time| slew_left(time, store) / 2);
-        store.skew() - (lead / 1_000).cast_signed()
-    }
 }
 
 /// For how many microseconds after `time` the clock runs at half speed.

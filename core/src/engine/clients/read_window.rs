@@ -2,7 +2,7 @@
 //!
 //! A pipeline takes a round trip to the leader for each full window. So the window is wider for
 //! reads whose values are small in the replica here. That is only a forecast: a value may have
-//! grown at the leader, which then holds the reply back until this node has room.
+//! grown at the leader, which then holds a large reply back until this node has room.
 
 use crate::command::reply_bound;
 use crate::context::Context;
@@ -11,8 +11,8 @@ use crate::engine::partitions::Partitions;
 use crate::ids::Key;
 use crate::session::Client;
 
-/// The wide window has this many times the reads. Their replies are that much smaller than those
-/// which a leader never holds back, so they add up to no more.
+/// The wide window has this many times the reads. Their forecasts are that much smaller than the
+/// replies which a leader never holds back.
 const WIDENING: usize = 8;
 
 /// Whether the open reads of a client leave room for its next command.

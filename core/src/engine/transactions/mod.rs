@@ -369,6 +369,9 @@ fn send(
 
 /// The time on the clock by which participants convert the Unix times of a script.
 fn unix_time(Context { now, peers, ring, .. }: &Context<'_>) -> WallTime {
-    let is_median = ring.level() >= Level::RELEASE_0_5;
-    now.wall.shifted(if is_median { -peers.skew(now.wall, *now, None) } else { 0 })
+    /// Clocks that seem to lag by no more may only be far away. To follow them would shorten TTLs.
+    const TRANSIT_MS: i64 = 200;
+    let skew = peers.skew(now.wall, *now, None);
+    let is_wrong = ring.level() >= Level::RELEASE_0_5 && !(0..=TRANSIT_MS).contains(&skew);
+    now.wall.shifted(if is_wrong { -skew } else { 0 })
 }
