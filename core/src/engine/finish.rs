@@ -42,7 +42,7 @@ impl Engine {
         }
         clients.reroute(partitions, context);
         clients.resume(partitions, context);
-        clients.parked.submitter.go_on(&clients.router, partitions, context);
+        clients.parked.submitter.go_on(&clients.router, &clients.resharding, partitions, context);
         clients.parked.ranges.go_on(&clients.router, &clients.resharding, partitions, context);
         clients.transactions.go_on(partitions, context);
         clients.publish_for_scripts(partitions, context);
@@ -140,7 +140,7 @@ impl Engine {
         sooner(clients.parked.waits.wake(), "wait");
         sooner(shared.sessions.unconfirmed.wake(), "local write");
         sooner(clients.backups.wake(), "backup");
-        sooner(clients.parked.submitter.wake(), "submission");
+        sooner(clients.parked.submitter.wake(clients.resharding.is_paused(now)), "submission");
         sooner(clients.transactions.due, "coordinator");
         sooner(partitions.shadows.wake(), "hold");
         sooner(self.planner.due.then_some(now), "planner");

@@ -263,6 +263,10 @@ pub(super) fn lock(replica: &mut Replica, outbox: &mut Outbox, context: &mut Con
     let keys = round.locks.clone();
     replica.release_held(outbox, context);
     replica.follow_reshard(context);
+    if replica.has_held_commands() && replica.due_seal(context.ring).is_some() {
+        // The seal waits for those commands, and further locks would hold more of them.
+        return refuse(replica, context);
+    }
     replica.follow_closing(context);
     replica.note_skew(context);
     replica.expire_if_due(context);

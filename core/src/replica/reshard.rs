@@ -11,7 +11,7 @@ use crate::event::StepDown;
 use crate::ids::{Epoch, Index};
 use crate::replica::{Outbox, Replica, recall};
 use crate::resp::Args;
-use crate::ring::Phase;
+use crate::ring::{Phase, Ring};
 use crate::time::{Stamp, WallTime};
 
 impl Replica {
@@ -58,15 +58,20 @@ impl Replica {
             .filter(|_| serves || planted!(NewPartitionExpires, context.config.bug))
     }
 
+    /// The epoch of the seal that the ring asks of this partition, if any.
+    pub(super) fn due_seal(&self, ring: &Ring) -> Option<Epoch> {
+        let reshard = ring.reshard().filter(|it| it.phase == Phase::Sealing)?;
+        ring.partitioning().has(self.id).then_some(reshard.since)
+    }
+
     /// Proposes a seal or its end, if the ring asks for that. Held commands go first: this
     /// leader has taken them already, and behind the seal they would fail.
     pub(super) fn follow_reshard(&mut self, context: &mut Context<'_>) {
         let ring = context.ring;
-        let wanted = ring.reshard().filter(|it| it.phase == Phase::Sealing);
-        let (epoch, sealed) = match wanted {
-            Some(reshard) if ring.partitioning().has(self.id) => (reshard.since, true),
-            _ if self.store.is_sealed() => (ring.epoch(), false),
-            _ => return,
+        let (epoch, sealed) = match self.due_seal(ring) {
+            Some(since) => (since, true),
+            None if self.store.is_sealed() => (ring.epoch(), false),
+            None => return,
         };
         cold_path();
         let proposal = (self.raft.term(), epoch);

@@ -108,6 +108,8 @@ struct Attempt {
     /// The commands that may make further calls, in their order.
     open: Vec<(usize, Probe)>,
     script: Option<ScriptAcross>,
+    /// Bytes of the replies of the scripts that have ended.
+    reply_bytes: usize,
     /// Between two scripts in a row: the place of the first, and the store with its text.
     texts: Option<(usize, Store)>,
     /// The command for which the script waits.
@@ -295,7 +297,9 @@ impl Execution {
         rounds: &mut Rounds,
         host: &mut Host<'_>,
     ) -> Result<Option<Pending>, Setback> {
-        if self.attempt.script.is_none() {
+        if rounds.is_too_large() {
+            return Ok(None);
+        } else if self.attempt.script.is_none() {
             match self.begin_script(place, probe, rounds, host) {
                 None => return Ok(None),
                 Some(Ok(script)) => self.attempt.script = Some(script),
@@ -330,6 +334,7 @@ impl Execution {
                         .map(|script| (place, script.into_texts()));
                     let mut buffer = ArgsBuffer::default();
                     returned.collect(&self.commands[place].args(&mut buffer), place, published);
+                    self.count_reply(reply.len(), rounds);
                     return Ok(Some(Pending::Ready(reply)));
                 }
                 Yield::Aborted(error) => {
@@ -343,6 +348,20 @@ impl Execution {
                     return Err(Setback);
                 }
             }
+        }
+    }
+
+    /// A script has ended. What it leaves behind stays in memory until the decision.
+    fn count_reply(&mut self, bytes: usize, rounds: &mut Rounds) {
+        let Attempt { reply_bytes, published, .. } = &mut self.attempt;
+        *reply_bytes += bytes;
+        let messages = || published.iter().map(|it| it.command.len()).sum::<usize>();
+        if *reply_bytes > rounds.terms.most {
+            rounds.hold(*reply_bytes);
+        } else if self.form == Form::Pipeline
+            && rounds.bytes + *reply_bytes + messages() > rounds.terms.most / 2
+        {
+            self.cut_short();
         }
     }
 

@@ -176,7 +176,7 @@ impl Rounds {
         self.add(self.terms.partitioning.home_of(key), &call, false);
     }
 
-    fn hold(&mut self, bytes: usize) {
+    pub(super) fn hold(&mut self, bytes: usize) {
         self.bytes += bytes;
         self.peak = self.peak.max(self.bytes);
     }

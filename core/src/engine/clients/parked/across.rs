@@ -19,6 +19,7 @@ use crate::engine::clients::eventual::FLUSHALL;
 use crate::engine::clients::parked::blocking::{is_temporary, put_nothing};
 use crate::engine::clients::parked::exec::take_applied;
 use crate::engine::clients::parked::pipelined::{Pipelined, Script};
+use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::router::{Router, homes_of, partition_of};
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
@@ -65,6 +66,8 @@ struct Submission {
     /// A FLUSHALL that goes on in the eventual partitions.
     flush: Option<StoredCommand>,
     pipelined: Pipelined,
+    /// Whether it is a script that the one before it has left behind.
+    is_left_over: bool,
 }
 
 /// Whether the cluster runs anything across partitions that it runs within one.
@@ -197,6 +200,7 @@ impl Submitter {
             read: None,
             flush: goes_on.then(|| StoredCommand::new(asked)),
             pipelined: Pipelined::behind(asked.spec),
+            is_left_over: false,
         };
         self.park(new, context);
     }
@@ -218,8 +222,15 @@ impl Submitter {
 
     /// When a turn is needed even if nothing arrives.
     #[inline]
-    pub(in crate::engine) fn wake(&self) -> Option<Instant> {
-        self.unsent.values().copied().min()
+    pub(in crate::engine) fn wake(&self, is_paused: bool) -> Option<Instant> {
+        let due =
+            self.unsent.iter().filter(|(client, _)| !is_paused || !self.open[client].can_rest());
+        due.map(|(_, at)| *at).min()
+    }
+
+    /// The number of commands that a resharding does not have to wait for.
+    pub(in crate::engine::clients) fn resting(&self) -> usize {
+        self.open.values().filter(|it| it.can_rest()).map(|it| 1 + it.pipelined.len()).sum()
     }
 
     /// Sends the transactions that are due.
@@ -227,6 +238,7 @@ impl Submitter {
     pub(in crate::engine) fn go_on(
         &mut self,
         router: &Router,
+        resharding: &Resharding,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
@@ -235,11 +247,12 @@ impl Submitter {
         }
         let now = context.now.mono;
         self.unsent.retain(|client, at| {
-            if *at <= now {
-                let submission = self.open.get_mut(client).expect("an unsent one is open");
+            let submission = self.open.get_mut(client).expect("an unsent one is open");
+            let waits = now < *at || (submission.can_rest() && resharding.is_paused(now));
+            if !waits {
                 submission.send(router, partitions, context);
             }
-            now < *at
+            waits
         });
     }
 
@@ -278,13 +291,19 @@ impl Submitter {
             _ => take_applied(ticket, &answer, context),
         }
         if let Some(Script { ticket, words }) = pipelined.pop() {
-            let next = Submission { ticket, words, since: None, pause: FIRST_PAUSE, ..submission };
+            let (since, pause, is_left_over) = (None, FIRST_PAUSE, true);
+            let next = Submission { ticket, words, since, pause, is_left_over, ..submission };
             self.park(next, context);
         }
     }
 }
 
 impl Submission {
+    /// Whether it waits for the end of a pause, as it would have if it had not been pipelined.
+    fn can_rest(&self) -> bool {
+        self.is_left_over && self.since.is_none()
+    }
+
     /// Sends the next pass of its read, or else itself to the coordinator.
     fn send(&mut self, router: &Router, partitions: &mut Partitions, context: &mut Context<'_>) {
         let (&Self { ticket, proto, watched_under, .. }, ring) = (&*self, context.ring);
