@@ -205,7 +205,7 @@ impl Large {
             Self::Named(Named { items, .. }) => items.replace(&items.place(last), item),
             Self::List(list) => list.spoil(last, item),
             Self::Medium(Medium { items, .. }) | Self::Records(Records { items, .. }) => {
-                items.replace(&items.place(last), item)
+                items.replace(&items.place(last), item);
             }
         }
         if rehash {
