@@ -57,6 +57,8 @@ pub(crate) struct Outbox {
     ask: usize,
     /// The same node gets no command before then.
     pause_until: Option<Instant>,
+    /// The leader that the last refusal named, if out of reach. Contact with it ends the pause.
+    unreached: Option<(NodeId, Term)>,
     /// No command is given up before then, because the leader works on earlier ones of this node.
     patient_until: Instant,
     /// Whether all its commands have come by [`Outbox::push_unordered`].
@@ -84,6 +86,7 @@ impl Default for Outbox {
             hint: None,
             ask: 0,
             pause_until: None,
+            unreached: None,
             patient_until: Instant::default(),
             is_unordered: false,
             awaits_own_log: false,
@@ -180,6 +183,9 @@ impl Outbox {
 
     fn send(&mut self, id: PartitionId, replica: Option<&Replica>, context: &mut Context<'_>) {
         self.restart_if_quiet(context);
+        if let Some(leader) = self.unreached.take_if(|it| context.peers.connected(it.0)) {
+            (self.hint, self.pause_until) = (self.hint.or(Some(leader)), None);
+        }
         let paused = self.pause_until.is_some_and(|until| context.now.mono < until);
         let target = match replica.filter(|replica| replica.learns_leader(context)) {
             Some(replica) => replica
@@ -293,6 +299,7 @@ impl Outbox {
 
     /// Sends all commands to `target` from now on.
     fn aim(&mut self, target: (NodeId, Term), context: &Context<'_>) {
+        self.unreached = None;
         if self.target != Some(target) {
             (self.target, self.aimed_at) = (Some(target), context.now.mono);
             self.pause_until = None;
@@ -471,6 +478,7 @@ impl Outbox {
             return;
         }
         if answer.fate == Fate::NotLeader && (self.hint.is_none() || self.hint == self.target) {
+            self.unreached = answer.leader.filter(|_| told.is_none()).map(|it| (it, answer.term));
             self.hint = None;
             self.ask += 1;
         }
