@@ -124,7 +124,7 @@ impl Clients<'_> {
             }
             Seen::ClientsCrowded => self.has_met_crowd(node, pending, route),
             Seen::NodeFull => self.has_met_full_node(node, pending, route, sent.0),
-            Seen::FullQueue => self.may_have_met_full_queue(pending),
+            Seen::FullQueue => self.may_have_met_full_queue(pending, route),
             Seen::Unrepeatable => state.listens || state.has(role::CACHES | role::MODELLED),
             Seen::TrackingGap => {
                 self.connections.harm.closes.may_miss_changes(machines.now, client)
@@ -135,9 +135,15 @@ impl Clients<'_> {
         }
     }
 
-    fn may_have_met_full_queue(&self, pending: &Pending) -> bool {
-        let Limits { waiting_reads, waiting_bytes, uncommitted_bytes, .. } = self.options.limits;
-        (waiting_reads <= 2 || waiting_bytes.min(uncommitted_bytes) <= 4 << 10)
+    /// A leader may have drawn lower limits than those of the seed.
+    fn may_have_met_full_queue(&self, pending: &Pending, route: &Route) -> bool {
+        let (machines, options) = (&*self.machines, self.options);
+        let are_low = |it: &Limits| {
+            it.waiting_reads <= 2 || it.waiting_bytes.min(it.uncommitted_bytes) <= 4 << 10
+        };
+        let mut leaders = route.consensus.iter().filter_map(|id| machines.leader(*id));
+        (are_low(&options.limits)
+            || leaders.any(|node| are_low(&machines.engine_config(node, 0, options).limits)))
             && self.connections.clients.iter().any(|it| it.answered_at > pending.since)
     }
 
