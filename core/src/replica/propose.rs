@@ -290,7 +290,7 @@ impl Replica {
     }
 
     /// Before the first WATCH reads its keys, lets the log begin to trace removals. So partitions
-    /// without WATCH pay nothing for that.
+    /// without WATCH pay nothing for that. The entry is synced: a watch may outlive a power cut.
     #[inline]
     pub(super) fn prepare_watch(&mut self, spec: &Spec, context: &mut Context<'_>) {
         if spec.id != WATCH || self.store.traces_removals() {
@@ -299,12 +299,8 @@ impl Replica {
         cold_path();
         let has_level = context.ring.level() >= Level::RELEASE_0_3;
         if self.accepts() && (has_level || Flaw::OperationAboveLevel.active(context.flaw)) {
-            if !self.batch.has_place() {
-                self.propose_whole(context);
-            }
             // Until it is applied, further commands repeat it, which does no harm.
-            self.push_operation(command::encode_trace_removals);
-            self.touched.note_all(self.batch_index());
+            self.propose_barrier(command::encode_trace_removals, context);
         }
     }
 
