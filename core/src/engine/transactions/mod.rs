@@ -228,7 +228,7 @@ impl Coordinator {
     fn begin(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let replica = leader(partitions);
         submissions::release_others(replica, context);
-        if self.pace.waits(&replica.submissions, context)
+        if self.pace.waits(replica, context)
             || replica.submissions.is_empty()
             || !submissions::is_settled(replica)
         {

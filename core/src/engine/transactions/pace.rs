@@ -5,11 +5,11 @@
 
 use alloc::vec::Vec;
 
-use crate::command::{Batch, BatchLimits, most_across};
+use crate::command::{Batch, BatchLimits, most_across, stored_ring};
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::context::read_queue::lacks_room;
-use crate::replica::submissions::Submissions;
+use crate::replica::Replica;
 use crate::ring::Level;
 use crate::time::{Instant, Span};
 
@@ -56,11 +56,10 @@ impl Pace {
     }
 
     /// Whether the next batch has to wait.
-    pub(super) fn waits(&mut self, submissions: &Submissions, context: &Context<'_>) -> bool {
-        let now = context.now.mono;
+    pub(super) fn waits(&mut self, replica: &Replica, context: &Context<'_>) -> bool {
+        let (now, submissions) = (context.now.mono, &replica.submissions);
         let since = self.waits_since.take().unwrap_or(now);
-        // No node submits a transaction below this level, so a newer ring is about to take effect.
-        let lacks_ring = context.ring.level() < Level::RELEASE_0_3 && !submissions.is_empty();
+        let lacks_ring = !submissions.is_empty() && is_outdated(context.ring.level(), replica);
         let is_crowded = self.has_large_replies
             && submissions.origins().take(self.len).any(|origin| lacks_room(origin, 0, context));
         let waits = (lacks_ring || is_crowded) && now.since(since) < LONGEST_WAIT;
@@ -76,6 +75,14 @@ impl Pace {
     pub(super) fn wake(&self, now: Instant) -> Option<Instant> {
         self.is_waiting().then(|| now.plus(POLL_EVERY))
     }
+}
+
+/// Whether other engines may follow a newer ring, and submit what this level refuses. None submits
+/// anything below the level of release 0.3.
+fn is_outdated(level: Level, replica: &Replica) -> bool {
+    level < Level::RELEASE_0_3
+        || level < Level::RELEASE_0_4
+            && stored_ring(&replica.store).is_some_and(|ring| ring.level() > level)
 }
 
 /// The bounds of a batch that begins now.
