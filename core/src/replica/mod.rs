@@ -108,6 +108,8 @@ pub(crate) struct Replica {
     catch_up: usage::CatchUp,
     pub(crate) lag: lag::Lag,
     noting: clock::Noting,
+    /// The term whose leadership ends as soon as its events are published.
+    retires_in: Option<Term>,
     /// The largest stamp of the entries applied.
     applied_stamp: Stamp,
     /// Writes accepted in this turn: they become one entry, or several if they are large.
@@ -177,6 +179,7 @@ impl Replica {
             log_clock: LogClock::new(snapshot.stamp, now),
             catch_up: usage::CatchUp::default(),
             lag: lag::Lag::default(),
+            retires_in: None,
             noting: clock::Noting::default(),
             applied_stamp: snapshot.stamp,
             batch: propose::Batch::default(),
@@ -414,6 +417,9 @@ impl Replica {
         self.store.free(context.config.limits.freed_pages);
         self.reads.end_turn();
         recall::all(self, outbox, context);
+        if self.retires_in.is_some() {
+            self.resume_retiring(outbox, context);
+        }
     }
 
     /// Gives the outbox those commands of a former leadership that can go to the next leader.

@@ -4,7 +4,7 @@
 use crate::context::Context;
 use crate::event::StepDown;
 use crate::ids::{Index, NodeId, Term};
-use crate::replica::Replica;
+use crate::replica::{Outbox, Replica};
 use crate::wal::Durable;
 
 /// Other nodes.
@@ -125,10 +125,26 @@ impl Replica {
         self.raft.begin(&mut context.raft());
     }
 
-    /// The node is about to stop, so a leader transfers its leadership.
+    /// The node is about to stop, so a leader transfers its leadership. Without a successor it
+    /// resigns, once it has published its events.
     pub(crate) fn retire(&mut self, context: &mut Context<'_>) {
-        if self.raft.leads() && !self.raft.transfer(&mut context.raft()) {
+        if !self.raft.leads() || self.raft.transfer(&mut context.raft()) {
+            return;
+        }
+        if self.owes_events(context.flaw) {
+            self.retires_in = Some(self.raft.term());
+        } else {
             self.resign(context);
+        }
+    }
+
+    /// Retires at the end of a turn, unless events still hold that up.
+    #[cold]
+    pub(super) fn resume_retiring(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
+        if !self.owes_events(context.flaw) && self.retires_in.take() == Some(self.raft.term()) {
+            self.retire(context);
+            // A former leader gives its waiting commands back.
+            self.finish(outbox, context);
         }
     }
 
