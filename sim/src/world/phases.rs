@@ -209,11 +209,7 @@ impl World {
             }
             end_migration(self);
         }
-        if self.unsettled().is_none() && self.checkers.members_apart().is_some() {
-            self.run_while(detected, |world| world.checkers.members_apart().is_none());
-            // Expired keys are removed by one more entry.
-            self.run_while(self.machines.now + most, |world| world.unsettled().is_none());
-        }
+        self.await_members(detected);
         for client in &mut self.connections.clients {
             client.done = true;
         }
@@ -234,6 +230,8 @@ impl World {
         } else if self.options.phases.datagram_loss && self.machines.is_whole() {
             lose_datagrams(self);
         }
+        // A probe that was lost before the heal may time out after the views first agreed.
+        self.await_members(detected);
         if let Some(what) = self
             .partitions()
             .find_map(|partition| self.machines.changes_apart(partition, &self.checkers))
@@ -253,6 +251,16 @@ impl World {
         check_leaders(self);
         self.count_void_changes();
         self.counts.searched = self.checkers.searched();
+    }
+
+    /// Gives an otherwise settled core until this time to agree on who is alive.
+    fn await_members(&mut self, until: Time) {
+        if self.checkers.members_apart().is_some() && self.unsettled().is_none() {
+            self.run_while(until, |world| world.checkers.members_apart().is_none());
+            // Expired keys are removed by one more entry.
+            let most = self.options.phases.settle;
+            self.run_while(self.machines.now + most, |world| world.unsettled().is_none());
+        }
     }
 
     /// Why the healed core has not converged yet.
