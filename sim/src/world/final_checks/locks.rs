@@ -31,6 +31,11 @@ pub(in crate::world) fn check_locks(world: &mut World) {
 /// Reads each key of a family, writes all in a transaction, and then writes each. Returns `None`
 /// unless all of that succeeds.
 fn use_all(world: &mut World, place @ (client, _): (usize, usize), is_retry: bool) -> Option<()> {
+    let now = world.machines.now;
+    if is_retry && clients!(world).may_be_full(client, now) {
+        // A broken link may have lost the report that a node has room. It is repeated each second.
+        world.run_until(now + SECOND);
+    }
     let node = world.machines.core().find(|node| world.machines.nodes[*node].takes_clients())?;
     world.workloads.crossing.connect(client, node, &mut clients!(world));
     await_success(world, client)?;
