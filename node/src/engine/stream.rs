@@ -66,7 +66,13 @@ impl Stream {
         bytes: &mut [u8],
     ) -> Poll<io::Result<usize>> {
         match self {
-            Self::Socket(socket) => net::poll_read(socket, context, bytes),
+            Self::Socket(socket) => match net::poll_read(socket, context, bytes) {
+                // Many TLS clients end without `close_notify`. A truncated command never runs.
+                Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                    Poll::Ready(Ok(0))
+                }
+                read => read,
+            },
             Self::Local { pipe, .. } => net::poll_read(pipe, context, bytes),
         }
     }

@@ -238,6 +238,11 @@ impl Tls {
         }
     }
 
+    /// Whether that fails for lack of a CA.
+    pub(crate) fn lacks_ca_for_http(&self) -> bool {
+        self.settings.doors && self.configs().to_http.is_none()
+    }
+
     fn configs(&self) -> Configs {
         self.configs.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -1,5 +1,6 @@
 //! TLS at every door and between nodes: only valid certificates are accepted.
 
+mod half_close;
 mod renewals;
 
 use std::fs;

@@ -76,6 +76,12 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     notes.extend(status.ring().advice_on_prefixes(stats.values().flatten().flat_map(crossings)));
     notes.extend(members.iter().filter_map(|(node, member)| unchecked(*node, member)));
     notes.extend(stats.iter().filter_map(|(node, stats)| saturated(*node, stats.as_ref()?)));
+    if members.len() > 1 && context.tls.lacks_ca_for_http() {
+        notes.push(format!(
+            "node {} needs --tls-ca to ask other nodes for their state",
+            context.node.0
+        ));
+    }
     state["problems"] = json!(overview.problems);
     state["notes"] = json!(notes);
     let details = members.iter().map(|(node, member)| {
