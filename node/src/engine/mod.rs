@@ -64,6 +64,7 @@ use batching::Batching;
 use clients::{Clients, NewClient};
 use connection::READ_BYTES;
 use inputs::Inputs;
+use io_threads::Pace;
 use peers::Peers;
 use stream::Stream;
 
@@ -177,6 +178,7 @@ struct Driver {
     disk_error: Option<std::io::Error>,
     disk_stopped: bool,
     batching: Batching,
+    pace: Option<Pace>,
     clients: Clients,
     runtime_settings: Arc<RuntimeSettings>,
     peers: Peers,
@@ -246,6 +248,8 @@ impl Driver {
             disk_error: None,
             disk_stopped: false,
             batching: Batching::default(),
+            // A simulation has one thread, which must not sleep.
+            pace: (!threads.is_empty() && !cfg!(madsim)).then(Pace::default),
             clients: Clients::new(settings.client_limits(), settings.memory.input.clone(), threads),
             runtime_settings: parts.runtime_settings,
             peers,
@@ -302,6 +306,12 @@ impl Driver {
         if let Some(most) = self.batching.take_pause() {
             self.disk.await_sync(most);
         }
+        if let Some(pause) = self.pace.as_ref().and_then(|it| it.pause(self.clock.now().mono)) {
+            // The timers of tokio count whole milliseconds.
+            std::thread::sleep(pause);
+            tokio::task::yield_now().await;
+            self.turns_in_a_row = 0;
+        }
         // Other threads may always have work for the engine, so that it never sleeps.
         self.turns_in_a_row += 1;
         poll_fn(|context| self.poll_wait(context)).await;
@@ -337,6 +347,9 @@ impl Driver {
     fn gather(&mut self) {
         self.arena.clear();
         let mut tokens = std::mem::take(&mut self.tokens);
+        if let Some(pace) = &mut self.pace {
+            pace.note(&tokens, self.clock.now().mono);
+        }
         if std::mem::take(&mut self.is_crowded) {
             // A link carries the work of all clients, so it does not wait for its turn among them.
             tokens.sort_by_key(|token| !matches!(token, Token::Peer(_)));

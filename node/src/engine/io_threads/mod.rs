@@ -16,6 +16,7 @@
 //! output of their client until the socket has taken them.
 
 mod mailbox;
+mod pace;
 mod relay;
 mod socket;
 #[cfg(all(test, not(madsim)))]
@@ -28,6 +29,7 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
+pub(super) use pace::Pace;
 pub(super) use relay::Relay;
 
 use crate::inbox::{Inbox, ReadyQueue, ReadyWaker};

@@ -118,7 +118,8 @@ async fn the_engine_learns_of_a_failed_write() {
 #[tokio::test]
 async fn the_last_replies_of_an_engine_are_written_after_its_end() {
     let mut engine = Engine::new();
-    let (mut connection, client) = engine.accept(b"").await;
+    let (mut connection, client) = engine.accept(b"SET k v\r\n").await;
+    engine.wait(&connection).await;
     connection.send(b"+OK\r\n").unwrap();
     drop((connection, engine));
     assert_eq!(read_all(client).await, b"+OK\r\n");
