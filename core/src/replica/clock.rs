@@ -24,7 +24,7 @@ use crate::replica::propose::encode_write;
 use crate::resp::ArgsBuffer;
 use crate::ring::Level;
 use crate::store::{Median, Offset};
-use crate::time::{Now, Stamp, WallTime};
+use crate::time::{Instant, Now, Stamp, WallTime};
 
 /// The level that the ring needs for offsets in the log.
 const OFFSETS: Level = Level::of("clock offsets");
@@ -44,6 +44,8 @@ pub(super) struct Noting {
     lacks_level: bool,
     /// The last offset in the log, applied or not, while this replica leads.
     last: Option<Offset>,
+    /// The last turn that has found the skew in the log right.
+    checked_at: Instant,
 }
 
 impl Replica {
@@ -139,12 +141,17 @@ impl Replica {
     /// Precedes an operation that converts Unix times by the skew in the log, and corrects that.
     #[inline(never)]
     pub(super) fn note_skew(&mut self, context: &mut Context<'_>) {
-        let logged = self.noting.last.map_or(0, Offset::skew);
-        if self.skew_to_log(context).is_some_and(|skew| skew != logged) && self.may_log_offset() {
-            self.log_offset(context);
-        } else {
-            self.note_offset(context);
+        if self.noting.checked_at == context.now.mono {
+            return;
         }
+        match self.skew_to_log(context) {
+            Some(skew) if skew == self.noting.last.map_or(0, Offset::skew) => {
+                self.noting.checked_at = context.now.mono;
+            }
+            Some(_) if self.may_log_offset() => return self.log_offset(context),
+            _ => {}
+        }
+        self.note_offset(context);
     }
 
     /// Proposes the offsets to the wall clocks, if those in the log are far off.

@@ -105,6 +105,7 @@ impl<S: Slot> Tree<S> {
     }
 
     /// The item at a rank.
+    #[inline]
     pub(super) fn get(&self, rank: usize) -> Option<&[u8]> {
         (rank < self.len()).then(|| {
             let (leaf, first) = self.leaf_at(rank);
