@@ -93,9 +93,10 @@ impl EngineConfig {
     }
 
     /// How long a backup may hold the writes of a partition back. A healthy cluster needs a commit
-    /// and a round trip, which take far less than an election timeout.
+    /// and a round trip, which take far less than an election timeout. The writes that have waited
+    /// keep half of their patience.
     pub(crate) fn longest_hold(&self) -> Span {
-        Span(2 * self.timing.election_timeout.0)
+        Span((2 * self.timing.election_timeout.0).min(self.timing.patience.0 / 2))
     }
 
     /// How long the transfer of `bytes` may take. Timeouts are extended by it.
