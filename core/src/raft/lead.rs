@@ -161,14 +161,17 @@ impl Raft {
         if !follower.hears(reply.life, damaged, last, context.config.bug) {
             return;
         }
-        let before = (follower.matched, follower.commit, follower.round);
+        let (before, round) = ((follower.matched, follower.commit), follower.round);
         follower.matched = follower.matched.max(reply.matched);
         follower.commit = follower.commit.max(reply.commit);
         if !damaged {
             follower.round = follower.round.max(reply.round);
         }
         follower.next = follower.next.max(follower.matched.next());
-        if (follower.matched, follower.commit, follower.round) != before {
+        // A round does not name the entries sent from files, so only the timeout finds their loss.
+        let owes_stored = follower.state == State::Files && follower.matched.next() < follower.next;
+        let has_advanced = (follower.matched, follower.commit) != before;
+        if has_advanced || (follower.round > round && !owes_stored) {
             follower.moved_at = context.now;
         }
         follower.waiting = false;
