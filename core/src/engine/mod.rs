@@ -185,8 +185,8 @@ impl Engine {
         if core::mem::replace(&mut self.clock_ahead, ahead) != ahead {
             out.events.push(Event::ClockAhead { ahead, wall: now.wall });
         }
-        heartbeats.begin_turn(self.wake, now.mono, now.wall, timing);
-        if heartbeats.has_just_resumed(now.mono) {
+        let was_paused = heartbeats.begin_turn(self.wake, now.mono, now.wall, timing);
+        if was_paused {
             shared.peers.forget_lags();
         }
         let first = !core::mem::replace(&mut self.started, true);

@@ -62,22 +62,24 @@ impl Heartbeats {
     }
 
     /// Begins a turn that was due at `due`. Even if every turn is late, silent nodes are noticed
-    /// from time to time.
+    /// from time to time. Returns whether this turn ends a pause of the process.
     pub(in crate::engine) fn begin_turn(
         &mut self,
         due: Instant,
         now: Instant,
         wall: WallTime,
         timing: &Timing,
-    ) {
+    ) -> bool {
         self.wall = wall;
         let every = timing.heartbeat_every;
-        if now.since(due) >= timing.election_timeout {
+        let was_paused = now.since(due) >= timing.election_timeout;
+        if was_paused {
             self.unsure_until = now.plus(Span(2 * timing.election_timeout.0));
         }
         if self.reads_until.is_none() && now.since(due) >= every {
             self.reads_until = Some(now.plus(every));
         }
+        was_paused
     }
 
     /// Whether the process was paused lately, so that others may not have told it what it missed.
