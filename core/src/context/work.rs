@@ -12,6 +12,7 @@ use crate::message::{Answer, Piece, Ticket, open_answer};
 use crate::outputs::{Work, WorkDone};
 use crate::ring::Change;
 use crate::session::LOST;
+use crate::time::Instant;
 
 /// A turn frees buffers up to this size by itself.
 const FREED_AT_ONCE: usize = 4 << 20;
@@ -34,7 +35,7 @@ pub(crate) enum Done {
     /// Another engine of this node has the answer for a client here.
     Answer { ticket: Ticket, bytes: Vec<u8> },
     /// The long answer of another node is decoded.
-    Opened { from: NodeId, answer: Result<(Answer<'static>, Vec<u8>), Malformed> },
+    Opened { from: NodeId, arrived: Instant, answer: Result<(Answer<'static>, Vec<u8>), Malformed> },
     /// The planner has a plan, or nothing to do.
     Plan(Option<Change>),
     /// Memory is freed.
@@ -147,7 +148,9 @@ impl Context<'_> {
 
 /// Lets another thread decode a long answer.
 pub(crate) fn open_apart(from: NodeId, frame: Vec<u8>, context: &mut Context<'_>) {
-    let open = move || Done::Opened { from, answer: open_answer(frame) };
+    let arrived = context.now.mono;
+    context.lines.begin_opening(from, arrived);
+    let open = move || Done::Opened { from, arrived, answer: open_answer(frame) };
     context.out.work.push(Work::new(open));
 }
 

@@ -389,13 +389,15 @@ impl Turn<'_> {
                 clients.memory.owes_receipt = context.sessions.room.is_limited();
                 context.answer_long(Origin::Client(ticket), bytes);
             }
-            Done::Opened { answer: Ok((answer, bytes)), .. } => {
+            Done::Opened { from, arrived, answer: Ok((answer, bytes)) } => {
+                context.lines.end_opening(from, arrived);
                 partitions.on_long_answer(&answer, bytes, context);
             }
             Done::Twin { name, origin, bytes } => context.answer_twin(name, origin, bytes),
             Done::Plan(plan) => planner.take_plan(plan),
             Done::Freed => {}
-            Done::Opened { from, answer: Err(Malformed) } => {
+            Done::Opened { from, arrived, answer: Err(Malformed) } => {
+                context.lines.end_opening(from, arrived);
                 context.counts.malformed += 1;
                 context.out.events.push(Event::PeerMalformed { from });
             }

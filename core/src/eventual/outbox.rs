@@ -408,7 +408,9 @@ impl Outbox {
                 && context.peers.peer(node).is_some_and(|peer| peer.life == life)
                 && !is_too_slow(node, id, context);
             let most = Span(self.usual_silence(node, context).0 << self.quiet_rounds);
-            let is_quiet = context.now.mono.since(self.quiet_since) >= most;
+            let due = self.quiet_since.plus(most);
+            // The answer may be here already, and wait for a busy thread.
+            let is_quiet = context.now.mono >= due && !context.lines.is_opening(node, due);
             if !is_there || is_quiet {
                 self.quiet_rounds = (self.quiet_rounds + u32::from(is_quiet)).min(MOST_DOUBLINGS);
                 self.give_up_attempt(id, context);

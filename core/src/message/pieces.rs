@@ -220,6 +220,8 @@ pub(crate) struct Lines {
     by_engine: BTreeMap<EngineId, Line>,
     /// The number of frames that wait to be sent, to all nodes together.
     waiting: usize,
+    /// The answers that another thread decodes: their senders, and when they arrived.
+    opening: Vec<(NodeId, Instant)>,
     /// Memory for frames.
     pub(crate) pool: BufferPool,
     /// Whether a link could have taken more in the last turn.
@@ -316,6 +318,23 @@ impl Lines {
         let frame = self.line(from).arrive(piece, &mut pool);
         self.pool = pool;
         frame
+    }
+
+    /// Another thread begins to decode an answer.
+    pub(crate) fn begin_opening(&mut self, from: NodeId, arrived: Instant) {
+        self.opening.push((from, arrived));
+    }
+
+    /// That thread is done.
+    pub(crate) fn end_opening(&mut self, from: NodeId, arrived: Instant) {
+        if let Some(at) = self.opening.iter().position(|it| *it == (from, arrived)) {
+            self.opening.swap_remove(at);
+        }
+    }
+
+    /// Whether an answer of a node has arrived by a deadline, and is still being decoded.
+    pub(crate) fn is_opening(&self, node: NodeId, deadline: Instant) -> bool {
+        self.opening.iter().any(|&(from, arrived)| from == node && arrived <= deadline)
     }
 
     /// A node begins a frame. Forgets its earlier ones of more than `most` bytes: they have lost a
