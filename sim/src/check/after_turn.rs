@@ -72,7 +72,7 @@ impl Checkers {
             self.election_safety.leads(partition.id, new.state.term, node, life, found);
             self.promises.leads(&change, engine, partition);
         }
-        if !partition.forgotten.is_astray(new) {
+        if !partition.is_astray(node, new) {
             follow_commit(&change, partition, readers, found);
             if fresh || new.state.applied != old.applied {
                 state_machine_safety::check(&change, partition, found);

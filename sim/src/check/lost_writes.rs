@@ -107,7 +107,7 @@ impl Checkers {
                 term_at(*index).zip(known).is_some_and(|(own, known)| own < known)
             };
             let first = (replica.state.commit.0 + 1..=state.commit.0).map(Index).find(is_other);
-            let is_late = state.term < newest && !partition.forgotten.is_astray(new);
+            let is_late = state.term < newest && !partition.is_astray(node, new);
             if let Some(first) = first.filter(|it| is_late && partition.forgotten.covers(*it)) {
                 self.leave_astray(id, first);
             }
@@ -208,13 +208,24 @@ impl Checkers {
     /// Notes whether a replica has applied entries that are lost, and returns that.
     pub(super) fn note_astray(&mut self, node: NodeId, new: &Observed<'_>) -> bool {
         let id = new.state.partition;
-        let is_astray = self.cluster.partition(id).is_some_and(|it| it.forgotten.is_astray(new));
+        let is_astray = self.cluster.partition(id).is_some_and(|it| it.is_astray(node, new));
         self.losses.strays(self.found.at, (id, node), is_astray);
         is_astray
     }
 }
 
 impl Partition {
+    /// As [`Forgotten::is_astray`], but knows the term of a last entry that has left memory.
+    pub(super) fn is_astray(&self, node: NodeId, new: &Observed<'_>) -> bool {
+        let state = &new.state;
+        if state.last > state.before {
+            return self.forgotten.is_astray(new);
+        }
+        let newest = self.place(node).and_then(|at| self.replicas[at].terms.at(state.last));
+        let mut given_up = self.forgotten.given_up.iter();
+        given_up.any(|&(from, term)| state.commit >= from && newest < Some(term))
+    }
+
     fn give_up(&mut self, from: Index) {
         let kept = from.previous();
         self.committed.truncate(kept.0 as usize);
