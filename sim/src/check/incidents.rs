@@ -28,6 +28,8 @@ struct Partition {
     sealed: (Moment, bool),
     /// The latest term with a leader.
     term: Term,
+    /// The last entry that its leader has applied.
+    applied: Index,
     /// The locks at its leader, and when they were first seen there.
     locks: Option<(Version, Moment)>,
     /// The end of that log at some moment, until it is applied.
@@ -146,22 +148,29 @@ impl Partition {
         self.pace.follow(at, view);
         self.corrupt = if view.corrupt { at } else { self.corrupt };
         let store = view.store();
+        // Clocks may run fast by a third.
+        let is_overdue = at.0 - self.free.0 >= patience.0 * 2 / 3;
         if view.role != Role::Leader && !store.is_sealed() {
+            // While a long write holds the leader up, only followers show the locks behind it.
+            if is_overdue && view.applied >= self.applied && store.has_locks() {
+                self.stuck = at;
+            }
             return;
         }
         if store.is_sealed() || self.sealed.1 {
             self.sealed = (at, store.is_sealed());
         }
         let locks = store.get(LockSet::KEY).map(|value| value.version);
-        // Clocks may run fast by a third.
-        if (locks.is_some() || self.locks.is_some()) && at.0 - self.free.0 >= patience.0 * 2 / 3 {
+        if is_overdue && (locks.is_some() || self.locks.is_some()) {
             self.stuck = at;
         }
         // A leader that has missed its successor may lack locks that still stand.
         if view.term < self.term {
             return;
         }
-        self.term = if view.role == Role::Leader { view.term } else { self.term };
+        if view.role == Role::Leader {
+            (self.term, self.applied) = (view.term, view.applied);
+        }
         if let Some((_, since)) = self.locks.take_if(|(version, _)| Some(*version) != locks) {
             self.free = since;
         }
