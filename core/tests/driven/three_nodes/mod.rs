@@ -132,9 +132,7 @@ fn sent(three: &Three, at: usize, to: u32, kind: &str) -> Option<Vec<u8>> {
 fn a_leader_that_sends_a_snapshot_in_an_old_term_learns_the_new_term() {
     let limits = Limits { log_bytes: 4 << 10, ..Limits::default() };
     let mut three = Three::with(1, limits);
-    three.run(3_000 * MS);
-    let leads = |node: &Node| node.engine.leads();
-    let old = three.nodes.iter().position(leads).expect("there is a leader");
+    let old = settled_leader(&mut three);
     let away = (old + 1) % 3;
     three.stop(away);
     for number in 0..100 {
@@ -159,8 +157,7 @@ fn a_leader_that_sends_a_snapshot_in_an_old_term_learns_the_new_term() {
 fn a_leader_keeps_no_log_for_a_follower_that_takes_no_snapshot() {
     let limits = Limits { log_bytes: 4 << 10, ..Limits::default() };
     let mut three = Three::with(1, limits);
-    three.run(3_000 * MS);
-    let leader = three.nodes.iter().position(|node| node.engine.leads()).expect("one leads");
+    let leader = settled_leader(&mut three);
     let away = (leader + 1) % 3;
     three.stop(away);
     for number in 0..50 {
@@ -217,4 +214,13 @@ fn sort_uses_keys_of_one_partition() {
             }
         }
     }
+}
+
+/// Waits until the first partition has its preferred leader, which then stays.
+fn settled_leader(three: &mut Three) -> usize {
+    three.run(20_000 * MS);
+    let leads = |node: &Node| {
+        node.engine.view(PartitionId(1)).is_some_and(|it| it.role == driftless_core::Role::Leader)
+    };
+    three.nodes.iter().position(leads).expect("there is a leader")
 }
