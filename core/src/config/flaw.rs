@@ -246,6 +246,8 @@ pub enum Flaw {
     EventualClockCoarse,
     /// A backup leaves out the eventual partitions.
     BackupSkipsEventual,
+    /// A stand-in evicts among its few keys, although its node has many colder ones.
+    StandInEvictsItsShare,
 }
 
 impl Flaw {

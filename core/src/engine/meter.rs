@@ -11,7 +11,7 @@ use crate::engine::holdings::Holdings;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::{Engine, Turn};
 use crate::event::Event;
-use crate::eventual::{EventualReplica, Relief};
+use crate::eventual::{EventualReplica, Evictors, Relief};
 use crate::ids::{EngineId, Life, NodeId, PartitionId};
 use crate::message::{self, Memo, Message};
 use crate::outputs::Outputs;
@@ -191,14 +191,13 @@ impl Engine {
                 partition.replica.as_mut().is_some_and(|replica| replica.fit(portion, context))
             });
         }
-        // A lagging eventual replica may yet learn of deletions, so the headroom goes first.
-        let eventual = || partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica());
-        let waits = relief.is_cut_short()
-            || !room.awaits_eviction() && eventual().any(|it| it.is_lagging(context));
+        let eventual = partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica());
+        let evictors = Evictors::among(eventual, &room, context);
         let (mut evicts, mut hurries) = (false, false);
         partitions.each(context, |partition, context| {
             if let Some(replica) = eventual_replica(partition) {
-                let has_evicted = replica.evict((!waits).then_some(&room), context);
+                let is_due = !relief.is_cut_short() && evictors.include(replica);
+                let has_evicted = replica.evict(is_due.then_some(&room), context);
                 hurries |= has_evicted && room.excess() >= LARGE_EXCESS;
                 return has_evicted;
             }

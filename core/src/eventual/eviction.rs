@@ -13,6 +13,7 @@ use crate::config::Flaw;
 use crate::context::victims::{self, Round, Victims};
 use crate::context::{Context, Request};
 use crate::crdt::Crdt;
+use crate::eventual::EventualReplica;
 use crate::eventual::log::BatchBytes;
 use crate::eventual::peers::RowPeers;
 use crate::ids::{Key, PartitionId};
@@ -24,6 +25,54 @@ use crate::time::WallTime;
 pub(super) const ACCESSES: u8 = 0;
 /// The most bytes of hashes in one list.
 const MOST_LISTED: usize = 4 << 10;
+/// Stand-ins are spared up to this part of the evictable keys of their node. Otherwise they would
+/// displace all other keys during a long cut.
+const SPARED_PART: u64 = 4;
+
+/// Which replicas of an engine evict for the excess of their node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Evictors {
+    /// A lagging replica may yet learn of deletions, so the headroom goes first.
+    None,
+    /// A stand-in has only the latest writes. Even the coldest of them is hotter than most keys of
+    /// the filled replicas.
+    Filled,
+    All,
+}
+
+impl Evictors {
+    pub(crate) fn among<'r>(
+        replicas: impl Iterator<Item = &'r EventualReplica>,
+        room: &Occupancy,
+        context: &Context<'_>,
+    ) -> Self {
+        if room.excess() == 0 {
+            return Self::None;
+        }
+        if room.awaits_eviction() {
+            return Self::All;
+        }
+        let mut unfilled = 0;
+        for replica in replicas {
+            if replica.is_lagging(context) {
+                return Self::None;
+            }
+            if !replica.standing().is_filled() {
+                unfilled += replica.usage(room.policy, context).evictable;
+            }
+        }
+        let spared = room.used.evictable / SPARED_PART / u64::from(context.config.engines);
+        if unfilled > spared || Flaw::StandInEvictsItsShare.active(context.flaw) {
+            Self::All
+        } else {
+            Self::Filled
+        }
+    }
+
+    pub(crate) fn include(self, replica: &EventualReplica) -> bool {
+        self == Self::All || self == Self::Filled && replica.standing().is_filled()
+    }
+}
 
 /// What one replica keeps for eviction.
 #[derive(Debug, Default)]

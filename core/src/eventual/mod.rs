@@ -31,6 +31,7 @@ use crate::peers::Peers;
 use crate::ring::{Ring, Row};
 use crate::time::Instant;
 
+pub(crate) use eviction::Evictors;
 pub(crate) use partition::EventualPartition;
 pub(crate) use recover::Restore;
 pub(crate) use replica::EventualReplica;

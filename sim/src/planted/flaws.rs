@@ -156,6 +156,7 @@ const WITNESSES: &[Witness] = &[
     witness!(WaitMissesParticipants, "WaitIsTrue", "planted/wait_misses_participants"),
     witness!(EventualClockCoarse, "FromOneReplica", "planted/eventual_clock_coarse"),
     witness!(BackupSkipsEventual, "FromOneReplica", "planted/backup_skips_eventual"),
+    witness!(StandInEvictsItsShare, "expect", "eventual_stand_in_keeps_its_few_keys"),
 ];
 
 thread_local! {

@@ -50,7 +50,7 @@ impl EventualReplica {
     pub(crate) fn evict(&mut self, room: Option<&Occupancy>, context: &mut Context<'_>) -> bool {
         self.eviction.follow(&self.crdt, &self.peers, context);
         self.eviction.tell(self.id, &self.peers, context);
-        if let Some(room) = room.filter(|room| room.excess() > 0 && self.may_free(context)) {
+        if let Some(room) = room.filter(|_| self.may_free(context)) {
             self.eviction.evict(&mut self.crdt, room, context);
         }
         self.crdt.has_open_batch()
