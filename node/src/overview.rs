@@ -25,6 +25,10 @@ pub struct Report {
     /// The latest flushes that the running nodes have received, oldest first.
     #[serde(default)]
     pub flushes: Vec<FlushFacts>,
+    /// The members of the ring that the other lists lack, because the reporting node has not heard
+    /// of them since its start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unheard_nodes: Vec<u32>,
 }
 
 /// A `FLUSHALL` or `FLUSHDB` that a client has sent.

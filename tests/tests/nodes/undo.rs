@@ -126,6 +126,22 @@ fn a_flush_is_undone_after_crashes_compaction_and_a_failover() {
 }
 
 #[test]
+fn a_restore_warns_of_a_node_that_gossip_does_not_know() {
+    let mut cluster = Cluster::start(3, &[]);
+    ring::settled(&cluster, 0);
+    send(&cluster, "MSET a 1 b 2; FLUSHALL");
+    (0..3).for_each(|at| cluster.await_caught_up(at));
+    (0..3).for_each(|at| cluster.kill(at));
+    (0..2).for_each(|at| cluster.restart(at));
+    client(&cluster, 0);
+    until("only node 3 is unheard", || {
+        let status = get(cluster.http_address(0), "/status").json();
+        (status["unheard_nodes"] == serde_json::json!([3])).then_some(())
+    });
+    expect(undo(&cluster, &[]), 0, &["node 3 are left out", "2 of 2 keys are restored"]);
+}
+
+#[test]
 fn a_flush_is_undone_after_a_resharding_and_a_change_of_engines() {
     let mut cluster = Cluster::start_steady(1, &[&SMALL[..], &["--partitions=2"]].concat());
     send(&cluster, "MSET a 1 b 2; FLUSHALL");

@@ -47,6 +47,9 @@ impl<'a> Nodes<'a> {
         {
             own.http_port = Some(http_port);
         }
+        for node in &report.unheard_nodes {
+            warn_left_out(*node, &format!("{host}:{port} has not heard of it since its start"));
+        }
         let mut nodes = Self { access, report, given: (host, *port) };
         let mut members = std::mem::take(&mut nodes.report.overview.nodes);
         for hidden in members.extract_if(.., |it| nodes.is_hidden(it)) {
@@ -129,7 +132,7 @@ impl<'a> Nodes<'a> {
                 Err(spool.failed(&error).into())
             }
             _ => {
-                eprintln!("Warning: the files of node {} are left out: {error}", node.node);
+                warn_left_out(node.node, &error.to_string());
                 Ok(())
             }
         }
@@ -141,6 +144,10 @@ impl<'a> Nodes<'a> {
         let is_given = node.node == self.report.overview.seen_from;
         if is_given || is_beside && self.given.0 != "localhost" { self.given.0 } else { &node.host }
     }
+}
+
+fn warn_left_out(node: u32, why: &str) {
+    eprintln!("Warning: the files of node {node} are left out: {why}");
 }
 
 fn is_loopback(host: &str) -> bool {

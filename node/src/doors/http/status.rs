@@ -69,10 +69,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     overview.problems.extend(state["way_out"].as_str().map(str::to_owned));
     let partitions_under_replicated = replication.under_replicated.len() as u64;
     let mut notes = status.ring().advice();
-    notes.extend(status.ring().reshard().map(|it| {
-        let (count, phase) = (it.to.partitions(), it.phase.name());
-        format!("a resharding to {count} partitions is under way: {phase}")
-    }));
+    notes.extend(resharding(&status.ring()));
     notes.extend(status.ring().advice_on_prefixes(stats.values().flatten().flat_map(crossings)));
     notes.extend(members.iter().filter_map(|(node, member)| unchecked(*node, member)));
     notes.extend(stats.iter().filter_map(|(node, stats)| saturated(*node, stats.as_ref()?)));
@@ -91,10 +88,28 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     let details: Vec<_> = details.collect();
     let history_from_ms = past::of_cluster(&status.ring(), &details);
     let flushes = past::flushes(stats.values().flatten());
-    (
-        state,
-        Report { overview, partitions_under_replicated, notes, details, history_from_ms, flushes },
-    )
+    let report = Report {
+        overview,
+        partitions_under_replicated,
+        notes,
+        details,
+        history_from_ms,
+        flushes,
+        unheard_nodes: unheard(&status.ring(), &members),
+    };
+    (state, report)
+}
+
+/// The ring outlasts a restart, but the view of gossip does not.
+fn unheard(ring: &Ring, members: &BTreeMap<NodeId, MemberFacts>) -> Vec<u32> {
+    ring.nodes().filter(|node| !members.contains_key(node)).map(|node| node.0).collect()
+}
+
+/// A note on a resharding that is under way.
+fn resharding(ring: &Ring) -> Option<String> {
+    let reshard = ring.reshard()?;
+    let (count, phase) = (reshard.to.partitions(), reshard.phase.name());
+    Some(format!("a resharding to {count} partitions is under way: {phase}"))
 }
 
 /// A note on a node that cannot be asked for its problems.
