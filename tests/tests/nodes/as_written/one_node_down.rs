@@ -125,7 +125,10 @@ fn walk(lines: &[String], (port, http): (u16, u16), victims: &[usize]) -> Vec<(S
         ("DRIFTLESS_GRACE_S", "600"),
         ("DRIFTLESS_FSYNC", "never"),
         ("DRIFTLESS_DISK_STALL_MS", "30000"),
-        ("DRIFTLESS_ELECTION_TIMEOUT_MS", "1500"),
+        // After two silent heartbeats a link counts as broken, and the eventual writes that were
+        // forwarded over it get UNKNOWN.
+        ("DRIFTLESS_HEARTBEAT_MS", "1000"),
+        ("DRIFTLESS_ELECTION_TIMEOUT_MS", "2500"),
         ("DRIFTLESS_REPLICATION_TIMEOUT_MS", "1000"),
     ];
     let mut nodes = Nodes::start_lines(lines.to_vec(), variables);
