@@ -8,15 +8,19 @@ use std::time::{Duration, Instant};
 
 use driftless_tests::cluster::{Cluster, SEVERAL, binary, until};
 use driftless_tests::info::connect;
+use driftless_tests::process::processor_time;
 use driftless_tests::ring::settled;
 use redis::{Commands as _, Connection, RedisResult, cmd, pipe};
 
 use crate::Failure;
+use crate::loads::JOB;
 use crate::table::{Table, goal};
 
 const NODES: usize = 3;
 /// Commands in a pipeline.
 const DEPTH: usize = 16;
+/// Jobs that a client adds in one pipeline.
+const BULK: usize = 100;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Across {
@@ -112,7 +116,34 @@ pub(crate) fn many_partitions(arguments: &Across) -> Result<(), Failure> {
         table.row(&[name, &one, &many, &format!("{got:.2}"), &goal(share, got >= share)]);
         table.step();
     }
+    drop(table);
+    let (one, many) =
+        (cost_of_job(arguments, &clusters[0])?, cost_of_job(arguments, &clusters[1])?);
+    let table = Table::new(&["CPU time of a job, us", "1 partition", "      16", "ratio"], 0);
+    let [one, many, ratio] = [one, many, many / one].map(|it| format!("{it:.2}"));
+    table.row(&[format!("pipelines of {BULK}"), one, many, ratio]);
     Ok(())
+}
+
+/// One client adds jobs in bulk to a queue whose keys have no tag and no colocated prefix. Returns
+/// the CPU time of all nodes for a job, in microseconds.
+fn cost_of_job(arguments: &Across, cluster: &Cluster) -> Result<f64, Failure> {
+    let keys = ["mail:id", "mail:job", "mail:waiting", "mail:events"];
+    let mut connection = connect(&cluster.url(0))?;
+    let sha: String = cmd("SCRIPT").arg("LOAD").arg(JOB).query(&mut connection)?;
+    let mut bulk = pipe();
+    for _ in 0..BULK {
+        bulk.cmd("EVALSHA").arg(&sha).arg(keys.len()).arg(&keys).arg("x".repeat(64));
+    }
+    let request = |connection: &mut Connection, _: usize| bulk.exec(connection);
+    let used = || (0..NODES).map(|at| processor_time(cluster.process(at))).sum::<Duration>();
+    let before = used();
+    let jobs = arguments.load(cluster, 1, &request)?.len() * BULK;
+    let time = used().checked_sub(before).ok_or("a thread has ended")?;
+    if connection.llen::<_, usize>(keys[2])? != jobs {
+        return Err(format!("the queue differs from the {jobs} jobs that were added").into());
+    }
+    Ok(time.as_secs_f64() * 1e6 / jobs as f64)
 }
 
 /// Clients send pipelines with `ordered-pipelines` off and on.

@@ -13,7 +13,7 @@ if count == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return {count, redis.call('PTTL', KEYS[1])}";
 
 /// Adds a job, as queues do.
-const JOB: &str = "
+pub(crate) const JOB: &str = "
 local id = redis.call('INCR', KEYS[1])
 redis.call('HSET', KEYS[2], 'id', id, 'name', 'mail', 'data', ARGV[1])
 redis.call('LPUSH', KEYS[3], id)
