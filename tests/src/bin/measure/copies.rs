@@ -43,6 +43,8 @@ pub(crate) fn run(&Copies { keys, requests }: &Copies) -> Result<(), Failure> {
     let mut counted = under_valgrind(
         r#"--tool=dhat --mode=copy --dhat-out-file="$0.out""#,
         &plain.log_path(0).with_file_name("counted"),
+        binary(),
+        &[],
     )?;
     load(&counted)?;
     counted.stop(0);
@@ -54,11 +56,16 @@ pub(crate) fn run(&Copies { keys, requests }: &Copies) -> Result<(), Failure> {
 }
 
 /// Starts a node by a new script. The options of Valgrind may name that script as `$0`.
-pub(crate) fn under_valgrind(options: &str, script: &Path) -> Result<Cluster, Failure> {
-    std::os::unix::fs::symlink(binary(), script.with_extension("node"))?;
+pub(crate) fn under_valgrind(
+    options: &str,
+    script: &Path,
+    program: &Path,
+    flags: &[&str],
+) -> Result<Cluster, Failure> {
+    std::os::unix::fs::symlink(fs::canonicalize(program)?, script.with_extension("node"))?;
     fs::write(script, format!("#!/bin/sh\nexec valgrind {options} \"$0.node\" \"$@\"\n"))?;
     fs::set_permissions(script, Permissions::from_mode(0o700))?;
-    Ok(Cluster::start_program(script, 1, &["--fsync", "never"]))
+    Ok(Cluster::start_program(script, 1, &[&["--fsync", "never"], flags].concat()))
 }
 
 /// The number in a line such as `==7== Total:     8,192 bytes in 2 blocks`.

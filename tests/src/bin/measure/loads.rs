@@ -1,9 +1,13 @@
-//! The loads of `beside-redis` and `instructions`, as arguments of `redis-benchmark`.
+//! The loads of `beside-redis` and `instructions`.
 
 use driftless_tests::info::connect;
 
 use crate::Failure;
 
+/// The number of different keys or members.
+pub(crate) const KEYS: u64 = 100_000;
+/// Stands for a random number of 12 digits below [`KEYS`].
+pub(crate) const RANDOM: &str = "__rand_int__";
 const KEY: &str = "key:__rand_int__";
 
 /// A fixed window, as rate limiters use it.
@@ -50,24 +54,37 @@ impl Load {
         }
     }
 
-    /// Prepares the server at a port, and returns the arguments for it.
+    /// Prepares the server at a port, and returns the arguments of `redis-benchmark` for it.
     pub(crate) fn arguments(self, port: u16) -> Result<Vec<String>, Failure> {
         let mut client = connect(&format!("redis://127.0.0.1:{port}/"))?;
         if !self.is_read() {
             redis::cmd("FLUSHALL").exec(&mut client)?;
         }
-        let mut sha =
-            |text| redis::cmd("SCRIPT").arg("LOAD").arg(text).query::<String>(&mut client);
-        let value = "x".repeat(self.value_bytes as usize);
         let command = match self.name {
+            "limit" | "job" | "loop" | "xadd" | "mget" => self.command(&mut client)?,
+            test => format!("-t {test} -d {}", self.value_bytes),
+        };
+        let all = format!("-r {KEYS} -P {} {command}", self.pipeline);
+        Ok(all.split(' ').map(str::to_owned).collect())
+    }
+
+    /// Loads its script, if any, and returns its command. A word may end with [`RANDOM`].
+    pub(crate) fn command(self, client: &mut redis::Connection) -> Result<String, Failure> {
+        let mut sha = |text| redis::cmd("SCRIPT").arg("LOAD").arg(text).query::<String>(client);
+        let value = "x".repeat(self.value_bytes as usize);
+        Ok(match self.name {
+            "set" => format!("SET {KEY} {value}"),
+            "get" => format!("GET {KEY}"),
+            "incr" => format!("INCR counter:{RANDOM}"),
+            "hset" => format!("HSET myhash element:{RANDOM} {value}"),
+            "lpush" => format!("LPUSH mylist {value}"),
+            "zadd" => format!("ZADD myzset {RANDOM} element:{RANDOM}"),
             "limit" => format!("EVALSHA {} 1 {KEY} 60000", sha(LIMIT)?),
             "job" => format!("EVALSHA {} 4 id {KEY} waiting events {value}", sha(JOB)?),
             "loop" => format!("EVALSHA {} 0", sha(LOOP)?),
             "xadd" => format!("XADD events MAXLEN ~ 10000 * data {value}"),
             "mget" => format!("MGET {}", [KEY; 10].join(" ")),
-            test => format!("-t {test} -d {}", self.value_bytes),
-        };
-        let all = format!("-r 100000 -P {} {command}", self.pipeline);
-        Ok(all.split(' ').map(str::to_owned).collect())
+            other => return Err(format!("the load {other} has no command").into()),
+        })
     }
 }

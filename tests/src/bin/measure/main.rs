@@ -182,6 +182,7 @@ impl Command {
             | Self::Regions(regions::Regions { program, .. })
             | Self::VersusSentinel(versus::VersusSentinel { program, .. })
             | Self::BesideRedis(beside_redis::BesideRedis { program, .. })
+            | Self::Instructions(instructions::Instructions { program, .. })
             | Self::KeyRange(key_range::KeyRange { program, .. })
             | Self::Undo(undo::Undo { program, .. })
             | Self::Drift(drift::Drift { program, .. })
