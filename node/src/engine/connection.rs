@@ -240,7 +240,10 @@ impl Connection {
         Buffered {
             input: self.unused.len() + self.ahead.len(),
             input_free: self.unused.capacity() - self.unused.len(),
-            output: unsent.bytes,
+            output: match &self.transport {
+                Transport::Direct(_) => unsent.bytes,
+                Transport::Relayed(relay) => relay.unread(unsent.bytes),
+            },
             output_capacity: unsent.own_bytes + self.in_socket,
             drained: self.outgoing.sent.bytes,
         }

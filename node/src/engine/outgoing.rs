@@ -7,7 +7,7 @@ use super::pieces::{Piece, Pieces};
 use super::stream::Stream;
 
 /// Bytes that a connection sends at once, so that others are served too.
-const SENT_AT_ONCE: usize = 1 << 20;
+pub(super) const SENT_AT_ONCE: usize = 1 << 20;
 /// Another thread frees more bytes than these.
 const FREED_AT_ONCE: usize = 32 << 20;
 /// Unsent bytes lie in pieces of this size.

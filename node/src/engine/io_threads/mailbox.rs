@@ -32,6 +32,8 @@ pub(super) struct Mailbox {
     /// Bytes to send that the thread has not taken yet, and the size of those that it has.
     pub(super) queued: Outgoing,
     pub(super) taken: Unsent,
+    /// Whether the thread's last write has left bytes unsent.
+    pub(super) is_congested: bool,
     /// What the thread has sent since the engine last looked.
     pub(super) sent: Sent,
     /// Whether the engine wants to learn of each write. It forgets a few short replies at once, as
@@ -65,6 +67,7 @@ impl Shared {
             received: Received { bytes, claim, expected: 0, is_full: false, end: None },
             queued: Outgoing::default(),
             taken: Unsent::default(),
+            is_congested: false,
             sent: Sent::default(),
             is_watched: false,
             is_broken: false,

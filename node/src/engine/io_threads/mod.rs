@@ -13,7 +13,7 @@
 //!
 //! **Invariant: beyond 4 KB in each direction, the memory budget knows all bytes between a socket
 //! and its engine.** Received bytes have a claim on the share for input. Unsent ones count as
-//! output of their client until the socket has taken them.
+//! memory of their client until the socket has taken them.
 
 mod mailbox;
 mod pace;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use super::mailbox::Shared;
-use crate::engine::outgoing::{Outgoing, Unsent};
+use crate::engine::outgoing::{Outgoing, SENT_AT_ONCE, Unsent};
 use crate::engine::stream::Ending;
 use crate::memory::MODEST_BYTES;
 use crate::net;
@@ -18,11 +18,13 @@ pub(in crate::engine) struct Relay {
     /// See [`super::mailbox::Received::expected`].
     expected: usize,
     is_blocked: bool,
+    /// See [`super::mailbox::Mailbox::is_congested`].
+    is_congested: bool,
 }
 
 impl Relay {
     pub(super) fn new(shared: Arc<Shared>, addresses: (String, String)) -> Self {
-        Self { shared, addresses, expected: 0, is_blocked: false }
+        Self { shared, addresses, expected: 0, is_blocked: false, is_congested: false }
     }
 
     /// Remote and local address.
@@ -70,7 +72,11 @@ impl Relay {
     }
 
     /// Sends a copy of `bytes`. Unless few bytes wait, `outgoing` counts them from now on.
-    pub(in crate::engine) fn send(&self, bytes: &[u8], outgoing: &mut Outgoing) -> io::Result<()> {
+    pub(in crate::engine) fn send(
+        &mut self,
+        bytes: &[u8],
+        outgoing: &mut Outgoing,
+    ) -> io::Result<()> {
         let mut mailbox = self.shared.mailbox();
         let is_modest = mailbox.unsent().bytes + bytes.len() <= MODEST_BYTES;
         if !is_modest || mailbox.is_watched || mailbox.is_broken {
@@ -86,7 +92,7 @@ impl Relay {
 
     /// Passes the bytes of `outgoing` on without a copy, and notes there how far the thread has
     /// come. The connection becomes ready after each write, until all bytes are sent.
-    pub(in crate::engine) fn flush(&self, outgoing: &mut Outgoing) -> io::Result<()> {
+    pub(in crate::engine) fn flush(&mut self, outgoing: &mut Outgoing) -> io::Result<()> {
         let mut mailbox = self.shared.mailbox();
         if mailbox.is_broken {
             return Err(io::ErrorKind::BrokenPipe.into());
@@ -94,12 +100,19 @@ impl Relay {
         let has_news = mailbox.queued.append(outgoing);
         let unsent = mailbox.unsent();
         mailbox.is_watched = unsent != Unsent::default();
+        self.is_congested = mailbox.is_congested;
         outgoing.note_relayed(unsent, std::mem::take(&mut mailbox.sent));
         drop(mailbox);
         if has_news {
             self.shared.mark_for_thread();
         }
         Ok(())
+    }
+
+    /// How many of the `unsent` bytes wait for the client. Those that wait only for the thread's
+    /// next write do not: the engine would take the client for one that does not read.
+    pub(in crate::engine) fn unread(&self, unsent: usize) -> usize {
+        if self.is_congested || unsent > SENT_AT_ONCE { unsent } else { 0 }
     }
 
     /// Lets the thread write once more, and then drop all bytes to send.

@@ -65,6 +65,7 @@ impl Socket {
         let before = std::mem::replace(&mut mailbox.taken, unsent(outgoing, stream));
         let sent = std::mem::take(&mut outgoing.sent);
         let has_written = before != mailbox.taken || sent != Sent::default();
+        let was_congested = std::mem::replace(&mut mailbox.is_congested, mailbox.taken.bytes > 0);
         mailbox.sent = mailbox.sent.plus(sent);
         mailbox.is_broken |= is_broken;
         let received = &mut mailbox.received;
@@ -76,7 +77,8 @@ impl Socket {
             ready.mark();
         }
         let has_failed = is_broken && !was_broken;
-        if count > 0 || end.is_some() || (mailbox.is_watched && (has_written || has_failed)) {
+        let has_news = has_written || has_failed || was_congested != mailbox.is_congested;
+        if count > 0 || end.is_some() || (mailbox.is_watched && has_news) {
             shared.engine.mark();
         }
         ControlFlow::Continue(())

@@ -103,6 +103,34 @@ async fn all_but_short_replies_count_until_they_are_written() {
     assert!(reading.await.unwrap() == [b"short", &long[..], b"last"].concat());
 }
 
+/// The core sends `UNKNOWN` to an evicted client only if it has no unread output.
+#[tokio::test]
+async fn replies_that_wait_for_the_thread_are_not_unread_and_precede_a_close() {
+    let (mut engine, reply) = (Engine::new(), pattern(2 * MODEST_BYTES));
+    let (mut connection, client) = engine.accept(b"GET k\r\nINCR n\r\n").await;
+    engine.wait(&connection).await;
+    connection.send(&reply).unwrap();
+    let buffered = connection.buffered();
+    assert_eq!([buffered.output, buffered.output_capacity], [0, reply.len()]);
+
+    connection.send(b"-UNKNOWN\r\n").unwrap();
+    connection.close();
+    engine.threads.wake();
+    assert!(read_all(client).await == [&reply[..], b"-UNKNOWN\r\n"].concat());
+}
+
+#[tokio::test]
+async fn replies_are_unread_once_the_socket_refuses_them() {
+    let (mut engine, reply) = (Engine::new(), pattern(2 * MODEST_BYTES));
+    let (mut connection, _client) = engine.accept(b"GET k\r\n").await;
+    engine.wait(&connection).await;
+    while connection.has_sent_all() {
+        connection.send(&reply).unwrap();
+        engine.wait(&connection).await;
+    }
+    assert_eq!(connection.buffered().output, connection.unsent_len());
+}
+
 #[tokio::test]
 async fn the_engine_learns_of_a_failed_write() {
     let mut engine = Engine::new();
