@@ -103,8 +103,12 @@ impl DisconnectQueue {
         _ = epoll::add(&self.0, socket, epoll::EventData::new_u64(key), flags);
     }
 
-    /// The key of such a socket. It never waits.
-    pub(crate) fn pop(&self) -> Option<u64> {
+    /// The keys of the sockets that have ended since the last call. It never waits.
+    pub(crate) fn take(&mut self) -> Vec<u64> {
+        std::iter::from_fn(|| self.pop()).collect()
+    }
+
+    fn pop(&self) -> Option<u64> {
         let mut room = [MaybeUninit::uninit()];
         let (events, _) = epoll::wait(&self.0, &mut room, Some(&Timespec::default())).ok()?;
         events.first().map(|event: &epoll::Event| event.data.u64())

@@ -18,6 +18,7 @@ use driftless_core::Span;
 use driftless_core::command::connection::Process;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+pub(crate) use super::disconnects::DisconnectQueue;
 use super::{Bound, Buffered, Counted, Held, Memory, Volume};
 
 pub(crate) const OPEN_FILES: &str = "/dev/fd";
@@ -74,24 +75,6 @@ pub(crate) fn usage() -> Option<Process> {
         system: span(used.ru_stime),
         system_memory: sysctl(c"hw.memsize").unwrap_or(0),
     })
-}
-
-/// There is none, so an engine learns of disconnects only from its I/O threads.
-#[derive(Debug)]
-pub(crate) enum DisconnectQueue {}
-
-impl DisconnectQueue {
-    pub(crate) fn new() -> Option<Self> {
-        None
-    }
-
-    pub(crate) fn watch(&self, _socket: BorrowedFd<'_>, _key: u64) {
-        match *self {}
-    }
-
-    pub(crate) fn pop(&self) -> Option<u64> {
-        match *self {}
-    }
 }
 
 /// Not measured, so all cores that this process does not use count as idle.

@@ -5,6 +5,8 @@
 //! `File::sync_data` and `File::sync_all` already ask for `F_FULLFSYNC` instead.
 #![cfg_attr(madsim, allow(unused, reason = "the simulation has its own clock and network"))]
 
+#[cfg(any(target_os = "macos", test))]
+mod disconnects;
 #[cfg(target_os = "linux")]
 mod linux;
 #[cfg(target_os = "macos")]

@@ -15,7 +15,7 @@ pub(super) struct Disconnects {
 }
 
 impl Disconnects {
-    /// `None` if the system has no such queue.
+    /// `None` if the system refuses a queue.
     pub(super) fn new() -> Option<Self> {
         Some(Self { queue: DisconnectQueue::new()?, generations: Vec::new() })
     }
@@ -35,10 +35,11 @@ impl Disconnects {
     }
 
     /// The clients that have stopped sending since the last call.
-    pub(super) fn take(&self) -> impl Iterator<Item = u32> {
-        std::iter::from_fn(|| self.queue.pop()).filter_map(|key| {
+    pub(super) fn take(&mut self) -> impl Iterator<Item = u32> {
+        let generations = &self.generations;
+        self.queue.take().into_iter().filter_map(move |key| {
             let (generation, id) = ((key >> 32) as u32, key as u32);
-            (self.generations[id as usize] == generation).then_some(id)
+            (generations[id as usize] == generation).then_some(id)
         })
     }
 }

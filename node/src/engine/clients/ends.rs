@@ -14,7 +14,7 @@ use crate::log::Eviction;
 impl Clients {
     /// Tells the engine of the clients that send no more, and of those that are gone.
     pub(super) fn submit_ends(&mut self, turn: &mut RecordedTurn<'_>) {
-        if let Some(disconnects) = &self.disconnects {
+        if let Some(disconnects) = &mut self.disconnects {
             for id in disconnects.take() {
                 let sends = |client: &Client| client.connection.is_some() && !client.ended;
                 if turn.ask().standing(ClientId(id)) == Standing::Waiting

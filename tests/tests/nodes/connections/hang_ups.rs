@@ -86,7 +86,6 @@ fn a_client_that_is_gone_takes_no_element_and_leaves_no_session() {
     }
 }
 
-#[cfg(target_os = "linux")]
 #[test]
 fn a_push_does_not_overtake_a_disconnect_on_another_thread() {
     let cluster = Cluster::start(1, &["--io-threads=4", "--fsync=never"]);
