@@ -41,7 +41,7 @@ pub struct ClusterFacts {
     pub cluster: ClusterId,
     /// This node.
     pub own: NodeId,
-    /// The highest term of any partition here.
+    /// The epoch of the ring. The highest term would fall when a partition leaves this node.
     pub epoch: u64,
     /// Whether each slot has a leader, as far as this node knows.
     pub whole: bool,

@@ -145,8 +145,7 @@ impl Clients {
         let mut extra = ExtraFacts { memory: self.reported.shown.as_ref(), ..<_>::default() };
         extra.is_defragmenting = context.books.is_defragmenting();
         if connection.in_cluster_mode && spec.name.starts_with("cluster|") {
-            let epoch = partitions.replicas().map(|replica| replica.raft().term()).max();
-            facts.cluster = Some(topology.cluster(connection, epoch.unwrap_or_default()));
+            facts.cluster = Some(topology.cluster(connection));
         }
         if spec.name.starts_with("sentinel|") {
             facts.sentinel = Some(topology.sentinel(connection));

@@ -25,7 +25,7 @@ use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::engine::Engine;
 use crate::engine::clients::router::Router;
-use crate::ids::{Keyspace, NodeId, PartitionId, Term};
+use crate::ids::{Keyspace, NodeId, PartitionId};
 use crate::peers::Peers;
 use crate::ring::{Level, Ring, State};
 use crate::time::Instant;
@@ -122,8 +122,8 @@ impl<'a> Topology<'a> {
 
 /// Clients in cluster mode.
 impl Topology<'_> {
-    /// The facts that CLUSTER shows. `epoch` is the highest term here.
-    pub(super) fn cluster(self, connection: &Connection, epoch: Term) -> ClusterFacts {
+    /// The facts that CLUSTER shows.
+    pub(super) fn cluster(self, connection: &Connection) -> ClusterFacts {
         let partitioning = self.ring.partitioning();
         let mut slots: Vec<(u16, u16, NodeId)> = Vec::new();
         for id in partitioning.each_partition() {
@@ -144,7 +144,7 @@ impl Topology<'_> {
             || partitioning.each_partition().all(|id| self.is_served(id));
         let (cluster, own) = (self.config.cluster, self.config.node);
         let nodes = self.nodes(connection, is_shown);
-        ClusterFacts { cluster, own, epoch: epoch.0, whole, nodes, slots }
+        ClusterFacts { cluster, own, epoch: self.ring.epoch().0, whole, nodes, slots }
     }
 
     /// The master of this node's shard, whatever slots the node stands in for.

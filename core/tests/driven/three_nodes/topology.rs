@@ -3,7 +3,7 @@
 use driftless_core::command::connection::NodeAddress;
 use driftless_core::config::Limits;
 use driftless_core::room::{Capacity, Policy, Usage};
-use driftless_core::{Liveness, NodeId, PartitionId, Role};
+use driftless_core::{ClientId, Liveness, NodeId, PartitionId, Role};
 
 use crate::three_nodes::channels::leader;
 use crate::three_nodes::cluster_mode::in_cluster_mode;
@@ -220,4 +220,21 @@ fn a_leader_evicts_by_no_old_report_if_the_next_one_is_lost() {
     assert!((1..500).contains(&before), "{before}");
     three.run(2_000 * MS);
     assert_eq!(evicted(&three), before);
+}
+
+#[test]
+fn nodes_with_and_without_replicas_show_the_epoch_of_the_ring() {
+    let mut three = introduced(5, 1, Limits::default().mesh_nodes);
+    let before = three.nodes[0].engine.ring().epoch().0;
+    three.ask(0, &["RING", "SET", "partitions", "2"]);
+    three.run(30_000 * MS);
+    let epoch = three.nodes[0].engine.ring().epoch().0;
+    assert!(epoch > before);
+    for at in running(&three) {
+        three.turn(at, |turn| turn.client_in_cluster_mode(ClientId(0)));
+        let nodes = three.ask(at, &["CLUSTER", "NODES"]);
+        assert!(nodes.contains(&format!(" 0 0 {epoch} connected")), "{nodes}");
+        let info = three.ask(at, &["CLUSTER", "INFO"]);
+        assert!(info.contains(&format!("cluster_current_epoch:{epoch}\r\n")), "{info}");
+    }
 }
