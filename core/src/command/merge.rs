@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::command::connection::{NO_SUCH_CLIENT, merge_info, spikes};
+use crate::command::connection::{NO_SUCH_CLIENT, merge_info, merge_roles, spikes};
 use crate::command::scope::Merge;
 use crate::resp::{Items, Reply, Value, decode};
 
@@ -60,6 +60,10 @@ pub fn merge(
         Merge::Killed => killed(&values, reply),
         Merge::Lines => {
             lines(&texts(&values)?, reply);
+            Ok(())
+        }
+        Merge::Info if matches!(values.first(), Some(Value::Array(_))) => {
+            merge_roles(&arrays(values)?, reply);
             Ok(())
         }
         Merge::Info => {

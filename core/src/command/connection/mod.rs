@@ -49,7 +49,7 @@ pub(crate) use hello::WRONG_LOGIN;
 pub use hello::{Login, selected};
 pub(crate) use info::shows_keyspace;
 pub use multi::{MOST_BYTES, Other, TOO_LONG, Transaction};
-pub(crate) use role::Role;
+pub(crate) use role::{Role, merge_roles};
 pub use sentinel::SentinelFacts;
 pub(crate) use sentinel::is_of_sentinel;
 pub(crate) use shown::{monitor_line, monitor_line_of, put_shortened};

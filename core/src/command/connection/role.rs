@@ -1,10 +1,12 @@
 //! The role of a node, as ROLE, HELLO and INFO show it.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::fmt::{self, Write as _};
 
 use crate::command::connection::{Caller, ReplicaFacts};
-use crate::resp::{Args, Reply, put_decimal};
+use crate::command::numbers::parse_integer;
+use crate::resp::{Args, Items, Reply, Value, put_decimal};
 
 /// What a node is to one client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,12 +47,66 @@ pub(super) fn role(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<
     reply.count(facts.log_offset);
     reply.array(replicas.clone().count());
     for ReplicaFacts { host, port, offset, .. } in replicas {
-        reply.array(3);
-        reply.bulk(host.as_bytes());
-        for number in [u64::from(*port), *offset] {
-            reply.bulk_with(|out| put_decimal(out, number));
+        put_replica((host.as_bytes(), u64::from(*port)), *offset, reply);
+    }
+}
+
+/// Merges the answers of all engines to ROLE. Offsets are added, as in INFO. All else comes from
+/// the first engine, which has the client: the others may see another role for a moment.
+pub(crate) fn merge_roles(parts: &[Items<'_>], reply: &mut Reply<'_>) {
+    let mut own = parts[0].clone();
+    reply.array(own.len());
+    let Some((place, _)) = offset_in(&own) else { return reply.raw(own.encoded()) };
+    for field in core::iter::from_fn(|| own.next_encoded()).take(place) {
+        reply.raw(field);
+    }
+    reply.count(parts.iter().filter_map(offset_in).map(|(_, offset)| offset).sum());
+    if is_master(&parts[0]) {
+        let replicas = replicas_in(&parts[0]);
+        reply.array(replicas.len());
+        for (address, _) in replicas {
+            let same = parts.iter().flat_map(replicas_in).filter(|it| it.0 == address);
+            put_replica(address, same.map(|(_, offset)| offset).sum(), reply);
         }
     }
+}
+
+/// The host and the port of a replica.
+type Address<'a> = (&'a [u8], u64);
+
+fn put_replica((host, port): Address<'_>, offset: u64, reply: &mut Reply<'_>) {
+    reply.array(3);
+    reply.bulk(host);
+    for number in [port, offset] {
+        reply.bulk_with(|out| put_decimal(out, number));
+    }
+}
+
+fn is_master(role: &Items<'_>) -> bool {
+    role.clone().next() == Some(Value::Bulk(b"master"))
+}
+
+/// The place and the value of the offset. A Sentinel and a replica without a link have none.
+fn offset_in(role: &Items<'_>) -> Option<(usize, u64)> {
+    let place = if is_master(role) { 1 } else { 4 };
+    let Value::Integer(offset) = role.clone().nth(place)? else { return None };
+    Some((place, u64::try_from(offset).ok()?))
+}
+
+/// The replicas of a master, each with its offset.
+fn replicas_in<'a>(role: &Items<'a>) -> Vec<(Address<'a>, u64)> {
+    let Some(Value::Array(replicas)) = role.clone().nth(2) else { return Vec::new() };
+    let number = |text: &[u8]| parse_integer(text).map(i64::cast_unsigned);
+    let parse = |replica: Value<'a>| {
+        let Value::Array(mut fields) = replica else { return None };
+        match (fields.next()?, fields.next()?, fields.next()?) {
+            (Value::Bulk(host), Value::Bulk(port), Value::Bulk(offset)) => {
+                Some(((host, number(port)?), number(offset)?))
+            }
+            _ => None,
+        }
+    };
+    replicas.filter_map(parse).collect()
 }
 
 /// The first fields of INFO replication.
@@ -62,4 +118,36 @@ pub(super) fn put_fields(caller: &Caller<'_, '_>, out: &mut String) -> fmt::Resu
     write!(out, "role:slave\r\nmaster_host:{host}\r\nmaster_port:{port}\r\n")?;
     write!(out, "master_link_status:{status}\r\nmaster_last_io_seconds_ago:{silence}\r\n")?;
     write!(out, "master_sync_in_progress:0\r\nslave_repl_offset:{}\r\n", caller.facts.log_offset)
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+
+    use super::*;
+    use crate::command::{Merge, merge};
+    use crate::resp::Proto;
+
+    #[test]
+    fn offsets_are_added_and_the_first_engine_decides_the_role() {
+        let master =
+            |own: u8, other: u8| format!("*3 $6 master :{own} *1 *3 $1 h $1 9 $1 {other} ");
+        let replica = |offset: u8| format!("*5 $5 slave $1 h :9 $9 connected :{offset} ");
+        let cut_off = || String::from("*5 $5 slave $1 h :9 $7 connect :-1 ");
+        let sentinel = || String::from("*2 $8 sentinel *1 $1 m ");
+        for row in [
+            [master(3, 2), master(4, 4), master(7, 6)],
+            [replica(3), replica(4), replica(7)],
+            [replica(3), master(4, 4), replica(7)],
+            [master(3, 2), cut_off(), master(3, 2)],
+            [cut_off(), master(4, 4), cut_off()],
+            [sentinel(), master(4, 4), sentinel()],
+        ] {
+            let [own, other, wanted] = row.map(|text| text.replace(' ', "\r\n"));
+            let (parts, mut out) = ([own.as_bytes(), other.as_bytes()], Vec::new());
+            let mut reply = Reply::new(&mut out, Proto::Resp2);
+            merge(Merge::Info, &parts, core::iter::empty(), &mut reply).expect("both are roles");
+            assert_eq!(String::from_utf8_lossy(&out), wanted);
+        }
+    }
 }

@@ -262,7 +262,7 @@ impl Clients {
 /// How to merge the answers of all engines; `None` if this one answers alone.
 fn merge_of(spec: &Spec, effect: &Effect) -> Option<Merge> {
     match effect {
-        Effect::None if spec.name == "info" => Some(Merge::Info),
+        Effect::None if matches!(spec.name, "info" | "role") => Some(Merge::Info),
         Effect::None if spec.name == "latency|histogram" => Some(Merge::Histograms),
         Effect::None
         | Effect::ResetSlowLog

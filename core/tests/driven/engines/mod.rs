@@ -213,6 +213,19 @@ fn info_covers_all_engines_of_the_node() {
 }
 
 #[test]
+fn role_has_the_offset_of_info_at_each_engine() {
+    let mut node = Node::new();
+    for number in 0..20 {
+        assert_eq!(node.ask(0, &format!("SET key{number} v")), "+OK\r\n");
+    }
+    for at in 0..2 {
+        let info = node.ask(at, "INFO replication");
+        let offset = figure(&info, "master_repl_offset");
+        assert_eq!(node.ask(at, "ROLE"), format!("*3\r\n$6\r\nmaster\r\n:{offset}\r\n*0\r\n"));
+    }
+}
+
+#[test]
 fn the_time_of_a_command_is_that_of_its_turn() {
     let mut node = Node::new();
     assert_eq!(node.request(0, 0, "PING"), Admission::Taken);
