@@ -243,10 +243,18 @@ impl Engine {
     }
 
     /// The first node of an eventual partition that this engine hears. It counts the keys, as the
-    /// leader of a consensus partition does.
+    /// leader of a consensus partition does. So replicas pass over a node that is being filled.
     pub fn first_of(&self, partition: PartitionId) -> Option<NodeId> {
         let Shared { ring, config, peers, now, .. } = &self.shared;
-        first_of(ring.row(partition), config.node, peers, now.mono)
+        let row = ring.row(partition);
+        let heard = first_of(row, config.node, peers, now.mono)?;
+        let serving = || {
+            self.partitions
+                .eventual(partition)?
+                .replica()?
+                .first_serving(row, config, peers, now.mono)
+        };
+        Some(serving().unwrap_or(heard))
     }
 
     /// The wall clock of its last turn. If that was far ahead, the clocks of other nodes limit it.

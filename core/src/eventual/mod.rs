@@ -49,8 +49,7 @@ pub(crate) fn uses_keys(spec: &Spec) -> bool {
     command::may_join(spec) && !spec.has(ADMIN)
 }
 
-/// Whether this node is the first one of a target that it hears. That node sweeps the partition,
-/// and counts its keys in the status of the node.
+/// Whether this node is the first one of a target that it hears. That node sweeps the partition.
 pub(crate) fn is_first(id: PartitionId, context: &Context<'_>) -> bool {
     let me = context.config.node;
     first_of(context.ring.row(id), me, context.peers, context.now.mono) == Some(me)

@@ -104,6 +104,11 @@ impl RowPeer {
         self.said.is_some_and(|said| said.leaving)
     }
 
+    /// Whether it answers for all keys. A voter is presumed to, until it says otherwise.
+    pub(super) fn seems_to_serve(&self, row: Row<'_>) -> bool {
+        self.said.map_or(row.voters().contains(&self.node), |said| said.filled && !said.leaving)
+    }
+
     /// Whether it has reported the dots of the actor here, up to this one.
     pub(super) fn has(&self, sequence: u64) -> bool {
         self.has >= sequence

@@ -33,7 +33,8 @@ use crate::eventual::sweep::Sweeper;
 use crate::eventual::waiters::Waiters;
 use crate::ids::{Key, NodeId, PartitionId};
 use crate::message::{Eventual, Receipt, Summary, SummaryHead};
-use crate::ring::Ack;
+use crate::peers::Peers;
+use crate::ring::{Ack, Row};
 use crate::time::{Instant, Span};
 use crate::wal::Durable;
 
@@ -121,6 +122,23 @@ impl EventualReplica {
     /// Whether it answers for all keys of the partition.
     pub(super) fn serves(&self, config: &EngineConfig) -> bool {
         self.standing.serves(config)
+    }
+
+    /// The first node of its row that does so and is heard. Those of the target come first.
+    pub(crate) fn first_serving(
+        &self,
+        row: Row<'_>,
+        config: &EngineConfig,
+        peers: &Peers,
+        now: Instant,
+    ) -> Option<NodeId> {
+        row.target.iter().copied().chain(row.leavers()).find(|&node| {
+            if node == config.node {
+                return self.serves(config);
+            }
+            peers.seems_fit(node, now)
+                && self.peers.iter().any(|peer| peer.node() == node && peer.seems_to_serve(row))
+        })
     }
 
     /// Its records, unless they are corrupt.

@@ -11,7 +11,7 @@ use super::{EngineFacts, KeyCounts};
 pub struct EventualPartitionFacts {
     /// Its id.
     pub partition: PartitionId,
-    /// The first node of its target that this node hears.
+    /// The first of its nodes that this node hears, and if possible a filled one.
     pub first: Option<NodeId>,
     /// The replica on this node, if there is one.
     pub replica: Option<EventualReplicaFacts>,

@@ -396,3 +396,21 @@ fn a_deep_pipeline_of_costly_writes_takes_turns_with_other_clients() {
         assert_eq!(early + &three.answers(at), ":20000\r\n".repeat(200));
     }
 }
+
+#[test]
+fn a_filled_replica_counts_the_keys_while_the_first_one_is_refilled() {
+    let mut three = start(1, 3, Limits::default());
+    assert_eq!(ask(&mut three, 0, "MSET a 1 b 2"), "+OK");
+    let id = digests(&three, 0)[0].0;
+    let target = three.nodes[0].engine.ring().row(id).target.to_vec();
+    let firsts = |three: &Three| [0, 1, 2].map(|at| three.nodes[at].engine.first_of(id));
+    let wiped = target[0].0 as usize - 1;
+    three.start_from(wiped, <_>::default());
+    three.nodes[wiped].misses = Some("Eventual");
+    three.run(5_000 * MS);
+    assert!(!three.nodes[wiped].engine.eventual_view(id).unwrap().filled);
+    assert_eq!(firsts(&three), [Some(target[1]); 3]);
+    three.nodes[wiped].misses = None;
+    three.run(20_000 * MS);
+    assert_eq!(firsts(&three), [Some(target[0]); 3]);
+}
