@@ -8,6 +8,40 @@ use crate::command::connection::{NO_SUCH_CLIENT, merge_info, merge_roles, spikes
 use crate::command::scope::Merge;
 use crate::resp::{Items, Reply, Value, decode};
 
+/// The open successor of [`Merge`], which programs may match in full.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MergeRule {
+    Basic(Merge),
+    /// The offsets of all engines are added (ROLE).
+    Roles,
+}
+
+impl From<Merge> for MergeRule {
+    fn from(merge: Merge) -> Self {
+        Self::Basic(merge)
+    }
+}
+
+impl MergeRule {
+    /// See [`merge`].
+    pub(crate) fn apply(
+        self,
+        parts: &[&[u8]],
+        order: impl Iterator<Item = usize>,
+        reply: &mut Reply<'_>,
+    ) -> Result<(), Malformed> {
+        match self {
+            Self::Basic(how) => merge(how, parts, order, reply),
+            Self::Roles => {
+                if let Some(values) = values_of(parts, reply)? {
+                    merge_roles(&arrays(values)?, reply);
+                }
+                Ok(())
+            }
+        }
+    }
+}
+
 /// Merges `parts`: the encoded answers of the partitions, in the protocol version of `reply`.
 /// `order` has the part of each key (only [`Merge::ByKey`] needs it). If a part failed, its error
 /// is the answer. `Err`: the parts are no answers to the command, and nothing is written.
@@ -21,17 +55,7 @@ pub fn merge(
         let rank = |part: &&&[u8]| (part.starts_with(b"-"), part.starts_with(b"-NOTBUSY"));
         return parts.iter().min_by_key(rank).map(|part| reply.raw(part)).ok_or(Malformed);
     }
-    let mut values = Vec::with_capacity(parts.len());
-    for part in parts {
-        match decode(part)? {
-            Some((Value::Error(_), used)) if used == part.len() => {
-                reply.raw(part);
-                return Ok(());
-            }
-            Some((value, used)) if used == part.len() => values.push(value),
-            _ => return Err(Malformed),
-        }
-    }
+    let Some(values) = values_of(parts, reply)? else { return Ok(()) };
     match how {
         Merge::Sum => sum(&values, reply),
         Merge::AllOk => {
@@ -62,10 +86,6 @@ pub fn merge(
             lines(&texts(&values)?, reply);
             Ok(())
         }
-        Merge::Info if matches!(values.first(), Some(Value::Array(_))) => {
-            merge_roles(&arrays(values)?, reply);
-            Ok(())
-        }
         Merge::Info => {
             reply.verbatim(&merge_info(&texts(&values)?));
             Ok(())
@@ -80,6 +100,25 @@ pub fn merge(
             Ok(())
         }
     }
+}
+
+/// Decodes the parts. `None` if one is an error, which is then the reply.
+fn values_of<'a>(
+    parts: &[&'a [u8]],
+    reply: &mut Reply<'_>,
+) -> Result<Option<Vec<Value<'a>>>, Malformed> {
+    let mut values = Vec::with_capacity(parts.len());
+    for part in parts {
+        match decode(part)? {
+            Some((Value::Error(_), used)) if used == part.len() => {
+                reply.raw(part);
+                return Ok(None);
+            }
+            Some((value, used)) if used == part.len() => values.push(value),
+            _ => return Err(Malformed),
+        }
+    }
+    Ok(Some(values))
 }
 
 fn sum(values: &[Value<'_>], reply: &mut Reply<'_>) -> Result<(), Malformed> {

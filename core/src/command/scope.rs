@@ -60,7 +60,7 @@ pub enum Merge {
     Lines,
     /// Integers are added: OK, unless the sum is 0 (CLIENT KILL by address).
     Killed,
-    /// The sections of INFO or the arrays of ROLE, from all engines of a node.
+    /// The sections of INFO, from all engines of a node.
     Info,
     /// Pairs of a name and an integer: the integers of each name are added (PUBSUB NUMSUB).
     Counts,

@@ -125,7 +125,7 @@ mod tests {
     use alloc::format;
 
     use super::*;
-    use crate::command::{Merge, merge};
+    use crate::command::MergeRule;
     use crate::resp::Proto;
 
     #[test]
@@ -146,7 +146,9 @@ mod tests {
             let [own, other, wanted] = row.map(|text| text.replace(' ', "\r\n"));
             let (parts, mut out) = ([own.as_bytes(), other.as_bytes()], Vec::new());
             let mut reply = Reply::new(&mut out, Proto::Resp2);
-            merge(Merge::Info, &parts, core::iter::empty(), &mut reply).expect("both are roles");
+            MergeRule::Roles
+                .apply(&parts, core::iter::empty(), &mut reply)
+                .expect("both are roles");
             assert_eq!(String::from_utf8_lossy(&out), wanted);
         }
     }

@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use crate::command::connection::{self, Connection, Effect, ExtraFacts, KillFilter, put_list};
-use crate::command::{Merge, Spec};
+use crate::command::{Merge, MergeRule, Spec};
 use crate::context::Context;
 use crate::engine::clients::delays::{KEEPER, needs_keeper};
 use crate::engine::clients::idle::Idle;
@@ -176,7 +176,7 @@ impl Clients {
         &mut self,
         effect: Effect,
         own: Option<ClientId>,
-        merge: Option<Merge>,
+        merge: Option<MergeRule>,
         proto: Proto,
         bytes: &mut Vec<u8>,
         context: &mut Context<'_>,
@@ -260,10 +260,11 @@ impl Clients {
 }
 
 /// How to merge the answers of all engines; `None` if this one answers alone.
-fn merge_of(spec: &Spec, effect: &Effect) -> Option<Merge> {
+fn merge_of(spec: &Spec, effect: &Effect) -> Option<MergeRule> {
     match effect {
-        Effect::None if matches!(spec.name, "info" | "role") => Some(Merge::Info),
-        Effect::None if spec.name == "latency|histogram" => Some(Merge::Histograms),
+        Effect::None if spec.name == "role" => Some(MergeRule::Roles),
+        Effect::None if spec.name == "info" => Some(Merge::Info.into()),
+        Effect::None if spec.name == "latency|histogram" => Some(Merge::Histograms.into()),
         Effect::None
         | Effect::ResetSlowLog
         | Effect::ForgetSpikes(_)
@@ -275,16 +276,16 @@ fn merge_of(spec: &Spec, effect: &Effect) -> Option<Merge> {
         | Effect::LoginFailed(_)
         | Effect::GeneratePassword { .. }
         | Effect::Shutdown { .. } => None,
-        Effect::ShowRefusals => Some(Merge::Concat),
-        Effect::List(_) => Some(Merge::Lines),
-        Effect::Kill(filter) if filter.by_address() => Some(Merge::Killed),
-        Effect::Kill(_) | Effect::Unblock { .. } => Some(Merge::Sum),
+        Effect::ShowRefusals => Some(Merge::Concat.into()),
+        Effect::List(_) => Some(Merge::Lines.into()),
+        Effect::Kill(filter) if filter.by_address() => Some(Merge::Killed.into()),
+        Effect::Kill(_) | Effect::Unblock { .. } => Some(Merge::Sum.into()),
         Effect::Pause { .. }
         | Effect::Unpause
         | Effect::Monitor
         | Effect::SetConfig(_)
         | Effect::ForgetRefusals
-        | Effect::ResetCounters => Some(Merge::AllOk),
+        | Effect::ResetCounters => Some(Merge::AllOk.into()),
     }
 }
 
@@ -310,7 +311,7 @@ fn ask_engines(
 fn kill(
     filter: &KillFilter,
     own: Option<ClientId>,
-    merge: Option<Merge>,
+    merge: Option<MergeRule>,
     reply: &mut Reply<'_>,
     context: &mut Context<'_>,
 ) {
