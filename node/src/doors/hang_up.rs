@@ -1,4 +1,4 @@
-//! Lets the requests that have arrived run, even if their client no longer takes replies.
+//! Lets the writes that have arrived run, even if their client no longer takes replies.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -8,6 +8,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::local_client::CommandError;
 use crate::net::Stream;
 
 /// Whether a client has hung up. An endless reply has to ask, because its writes never fail.
@@ -17,6 +18,15 @@ pub(super) struct HangUp(Arc<AtomicBool>);
 impl HangUp {
     pub(super) fn has_happened(&self) -> bool {
         self.0.load(Ordering::Relaxed)
+    }
+
+    /// Refuses a read whose reply would be dropped. A few kilobytes of requests can ask for
+    /// gigabytes of replies, which would take the room of other clients for minutes.
+    pub(super) fn check_read(&self) -> Result<(), CommandError> {
+        if self.has_happened() {
+            return Err(CommandError::Unavailable("the client has hung up".to_owned()));
+        }
+        Ok(())
     }
 }
 

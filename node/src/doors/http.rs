@@ -28,12 +28,15 @@ mod ring;
 mod room;
 mod status;
 
+use std::future::ready;
 use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
+use axum::response::IntoResponse as _;
 use axum::routing::{delete, get, post};
 use axum::{Router, middleware};
+use futures_util::future::Either;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -122,7 +125,11 @@ pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Con
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(sessions.clone());
         request.extensions_mut().insert(hang_up.clone());
-        routes.call(request)
+        let checked = if request.method().is_safe() { hang_up.check_read() } else { Ok(()) };
+        match checked {
+            Ok(()) => Either::Left(routes.call(request)),
+            Err(why) => Either::Right(ready(Ok(Problem::from(why).into_response()))),
+        }
     });
     let mut builder = http1::Builder::new();
     // Without `half_close`, the end of the connection would cancel a request that has arrived.

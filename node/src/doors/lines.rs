@@ -15,7 +15,7 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWriteExt as _, BufReade
 use tokio::time::timeout;
 
 use super::context::{Connection, Context};
-use super::hang_up::Draining;
+use super::hang_up::{Draining, HangUp};
 use crate::local_client::{CommandError, Session};
 use crate::memory::{Meter, Metered};
 use crate::settings::Followers;
@@ -33,6 +33,7 @@ struct Client {
     context: Arc<Context>,
     session: Session,
     peer: SocketAddr,
+    hang_up: HangUp,
     /// Whether it has sent READONLY, and so accepts reads from a replica.
     reads_replicas: bool,
 }
@@ -64,7 +65,8 @@ pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
     let session = context.local_clients.open(peer.to_string(), local.to_string());
     let mut stream = Draining::new(stream);
     let meter = Meter::new(&context.runtime_settings.memory, peer);
-    let client = Client { context, session, peer, reads_replicas: false };
+    let client =
+        Client { context, session, peer, hang_up: stream.hang_up(), reads_replicas: false };
     if meter.unless_evicted(answer_lines(client, &mut stream, &meter)).await.is_some() {
         drop((meter, place));
         net::linger(stream).await;
@@ -170,8 +172,12 @@ impl Client {
     }
 
     /// Fails with the name of the leader if this node neither leads a key nor forwards commands.
-    /// Every node takes eventual keys, and reads after READONLY.
+    /// Every node takes eventual keys, and reads after READONLY. None reads for a client that has
+    /// hung up.
     fn check_serves(&self, key: &[u8], access: Access) -> Result<(), String> {
+        if access == Access::Read {
+            self.hang_up.check_read().map_err(|why| explain(&why))?;
+        }
         let server = self.context.status.server_of(key);
         let own = &self.context.settings.own;
         // A primary that has just started is about to lead, so it sends no client away.

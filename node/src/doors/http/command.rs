@@ -6,17 +6,21 @@ use axum::Extension;
 use axum::extract::Request;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
+use driftless_core::command::lookup;
+use driftless_core::command::spec::flag::READONLY;
 use driftless_core::resp::MOST_ARGUMENTS;
 
 use super::body;
 use super::problem::Problem;
 use crate::doors::command::{JsonAnswer, Words};
+use crate::doors::hang_up::HangUp;
 use crate::doors::session::{Sessions, with_ack};
 use crate::local_client::check_fits;
 
 /// Runs the command in the body, such as `["HSET", "user:1", "age", 7]`.
 pub(super) async fn run(
     Extension(sessions): Extension<Arc<Sessions>>,
+    Extension(hang_up): Extension<HangUp>,
     headers: HeaderMap,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -27,6 +31,9 @@ pub(super) async fn run(
     }
     let words: Vec<_> = words.each().collect();
     check_fits(&words)?;
+    if words.first().and_then(|name| lookup(name)).is_some_and(|spec| spec.has(READONLY)) {
+        hang_up.check_read()?;
+    }
     let answer = sessions.session(&headers).await?.run(&words).await?;
     let answer = JsonAnswer::within(bounds, &words, &answer)?;
     let mut json = Vec::with_capacity(answer.text_bytes() + 64);

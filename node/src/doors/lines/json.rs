@@ -267,6 +267,7 @@ async fn keys(client: &mut Client) -> String {
 }
 
 async fn led_keys(client: &mut Client) -> Result<(Vec<Vec<u8>>, bool), CommandError> {
+    client.hang_up.check_read()?;
     let status = client.context.status.clone();
     let node = client.context.node;
     let (mut keys, mut cursor, mut escaped) = (Vec::new(), 0, 0);

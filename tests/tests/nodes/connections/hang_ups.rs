@@ -28,8 +28,11 @@ fn line(key: &str) -> Vec<u8> {
 }
 
 fn http(key: &str) -> Vec<u8> {
-    let body = format!(r#"{{"key":"{key}","value":1}}"#);
-    let head = "POST /put HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json";
+    post("/put", &format!(r#"{{"key":"{key}","value":1}}"#))
+}
+
+fn post(path: &str, body: &str) -> Vec<u8> {
+    let head = format!("POST {path} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json");
     format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).into_bytes()
 }
 
@@ -117,6 +120,28 @@ fn the_reads_of_a_client_that_is_gone_are_dropped() {
     let hits = |at| Info::ask(&cluster.url(at)).expect("the node serves").number("keyspace_hits");
     let hits: u64 = (0..3).map(hits).sum();
     assert!(hits < READS / 4, "{hits} of its reads have run");
+}
+
+#[test]
+fn the_other_ports_drop_such_reads_too() {
+    let cluster = Cluster::start(1, &[]);
+    let mut operator = Client::connect(cluster.address(0));
+    let page = format!("SET page {}", "x".repeat(500_000));
+    until("the node serves", || (operator.ask(&page) == "OK").then_some(()));
+    let hits = || Info::ask(&cluster.url(0)).expect("the node serves").number("keyspace_hits");
+    let (lines, web) = (cluster.lines_address(0), cluster.http_address(0));
+    for (address, set, read) in [
+        (lines, line as fn(&str) -> Vec<u8>, &b"GET page\n"[..]),
+        (lines, line, br#"{"command":"MGET","keys":["page"]}"#),
+        (web, http, b"GET /get/page HTTP/1.1\r\nhost: localhost\r\n\r\n"),
+        (web, http, &post("/command", r#"["GET","page"]"#)),
+    ] {
+        let before = hits();
+        send_and_reset(address, &set("first"), &[read.repeat(200), set("last")].concat());
+        until("its write has run", || (operator.ask("DEL last") == "1").then_some(()));
+        let hits = hits() - before;
+        assert!(hits < 50, "{hits} of its reads have run: {}", read.escape_ascii());
+    }
 }
 
 fn await_alone(operator: &mut Client) {
