@@ -18,7 +18,7 @@ use crate::context::{Context, Origin, Request};
 use crate::ids::{ClientId, EngineId, NodeId, PartitionId, Term};
 use crate::message::Fate;
 use crate::resp::Reply;
-use crate::session::{ENGINE, Holding, LOST};
+use crate::session::{Client, ENGINE, Holding, LOST};
 use crate::store::Store;
 use crate::time::{Instant, Span};
 
@@ -191,11 +191,30 @@ fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> us
         return usize::MAX;
     }
     if spec.is_plain || can_run_later(spec, args) {
+        if room.is_full() && is_modest(*origin, found, context) {
+            return room.small();
+        }
         return room.for_reply(window(Way::of(*origin), context).saturating_sub(found));
     }
     // Watchers and the engine itself ask for one page at a time.
     let is_paged = spec.scope == Scope::Changes || matches!(origin.client(), Some((_, ENGINE, _)));
     if room.used() > room.most() && !is_paged { room.for_reply(0) } else { usize::MAX }
+}
+
+/// Whether a read may build a small reply although the share is full. Such replies cannot pile up:
+/// they leave this engine, or their client has read all earlier ones.
+#[cold]
+fn is_modest(origin: Origin, found: usize, context: &Context<'_>) -> bool {
+    let (sessions, room) = (&*context.sessions, &context.sessions.room);
+    let holds_little = |it: &Client| it.holding(&context.out.replies).total() <= room.small();
+    let is_taken_soon = match origin {
+        Origin::Client(it) => {
+            sessions.is_first(it) && sessions.client(it.client).is_some_and(holds_little)
+        }
+        Origin::Engine(..) | Origin::Peer { .. } => window(Way::of(origin), context) > found,
+        Origin::None => false,
+    };
+    is_taken_soon && room.used() + found + room.small() <= room.most()
 }
 
 /// The size of a reply that a receiver may get now. Behind a reply that waits here, a large one
@@ -379,10 +398,12 @@ fn is_wanted(read: &Read, context: &Context<'_>) -> bool {
         return read.cost <= sessions.room.small() || window(Way::of(read.origin), context) > 0;
     };
     let most = sessions.room.portion();
+    // A read that has got another reply must not hold up the later ones.
+    let has_room = |it: &Client| it.stashed_bytes() < most || it.has_answered(ticket.sequence);
     // The empty reply before a write of ack level `all` waits for that of the write.
     sessions.is_first(ticket)
         || read.is_twin && sessions.is_next(ticket)
-        || sessions.client(ticket.client).is_none_or(|it| it.stashed_bytes() < most)
+        || sessions.client(ticket.client).is_none_or(has_room)
 }
 
 fn has_room(read: &Read, held: Holding, context: &Context<'_>) -> bool {

@@ -103,6 +103,11 @@ impl ClientShare {
         self.is_tight() && self.used - self.lasting > self.portion()
     }
 
+    /// Whether it would be tight even if clients read all their replies.
+    pub(crate) fn is_tight_without_replies(&self) -> bool {
+        self.lasting >= self.share / 4 * 3
+    }
+
     /// Notes how much of the last count is neither replies nor output.
     pub(crate) fn note_lasting(&mut self, bytes: usize) {
         self.lasting = bytes;

@@ -268,7 +268,7 @@ impl Memory {
             && self.held.replies + self.held.output >= room.share() / 2
     }
 
-    /// Whether commands have waited too long, while clients have read too little.
+    /// Whether commands have waited too long, while clients have read too little to make room.
     fn has_lost_patience(&mut self, context: &Context<'_>) -> bool {
         let (room, now, unread) = (&context.sessions.room, context.now.mono, self.held.unread);
         let reads = || context.sessions.iter().any(|(_, client)| client.awaits_partition());
@@ -278,7 +278,7 @@ impl Memory {
             return false;
         }
         let (since, most) = self.waiting.get_or_insert((now, unread));
-        if unread + room.portion() / 2 < *most {
+        if unread + room.portion() / 2 < *most && !room.is_tight_without_replies() {
             (*since, *most) = (now, unread);
         }
         *most = unread.max(*most);

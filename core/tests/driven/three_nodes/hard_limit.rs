@@ -1,6 +1,7 @@
 //! Writes in flight, logs, snapshots and anti-entropy stay below the hard limit of memory.
 
 use driftless_core::budget::{Budget, Holder};
+use driftless_core::command::connection::Buffered;
 use driftless_core::config::Limits;
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::room::{Capacity, Policy, Usage};
@@ -198,6 +199,55 @@ fn an_evicted_client_learns_that_its_open_write_may_be_applied() {
     three.run(1_000 * MS);
     assert_eq!(three.nodes[0].closed, [ClientId(0)]);
     assert_eq!(three.answers_to(0, ClientId(0)).matches("-UNKNOWN").count(), 2);
+}
+
+/// Gives the clients of a node 1 MB, and opens two more of them.
+fn crowd(three: &mut Three, at: usize) -> [ClientId; 2] {
+    three.command(at, &["CONFIG", "SET", "maxmemory-clients", "1mb"]);
+    three.run(1_000 * MS);
+    three.answers(at);
+    [1, 2].map(|id| {
+        three.turn(at, |turn| turn.client_opened(ClientId(id)));
+        ClientId(id)
+    })
+}
+
+fn leave_unread(three: &mut Three, at: usize, client: ClientId, bytes: usize) {
+    let buffered = Buffered { output: bytes, output_capacity: bytes, ..Buffered::default() };
+    three.turn(at, |turn| turn.client_buffered(client, buffered));
+}
+
+#[test]
+fn a_modest_client_gets_a_small_reply_while_others_fill_the_share() {
+    let (mut three, value) = (start(1, 0), "x".repeat(2_000));
+    let full = leader(&three);
+    three.command(full, &["SET", "k", &value]);
+    let [slow, _] = crowd(&mut three, full);
+    leave_unread(&mut three, full, slow, MB + VALUE);
+    three.run(1_000 * MS);
+    for at in 0..3 {
+        three.command(at, &["GET", "k"]);
+        three.run(100 * MS);
+        assert_eq!(three.answers(at), format!("$2000\r\n{value}\r\n"));
+    }
+    assert_eq!(three.nodes[full].closed, []);
+}
+
+#[test]
+fn a_busy_reader_does_not_shield_a_transaction_that_fills_the_share() {
+    let mut three = start(1, 0);
+    let [reader, hoarder] = crowd(&mut three, 0);
+    three.request(0, hoarder, &["MULTI"]);
+    three.request(0, hoarder, &["SET", "k", &"x".repeat(MB / 5 * 4)]);
+    three.run(1_000 * MS);
+    assert_eq!(three.nodes[0].closed, []);
+    three.command(0, &["SET", "k", &"x".repeat(50_000)]);
+    for bytes in [MB / 8, 0].repeat(10) {
+        leave_unread(&mut three, 0, reader, bytes);
+        three.run(100 * MS);
+    }
+    assert_eq!(three.nodes[0].closed, [hoarder]);
+    assert_eq!(three.answers_to(0, ClientId(0)), "+OK\r\n");
 }
 
 #[test]
