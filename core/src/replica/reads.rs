@@ -55,6 +55,8 @@ pub(crate) struct WaitingRead {
     next_entry: Index,
     /// See [`Request::forwarded`].
     forwarded: Option<Forwarded>,
+    /// Its id and attempt, while it is only the copy of a read that is open in the outbox.
+    in_outbox: Option<(u64, u64)>,
     state: State,
     /// The round to confirm before it is answered; 0 if the lease held, or once it is confirmed.
     pub(super) round: u64,
@@ -88,6 +90,13 @@ pub(super) enum Found {
 impl WaitingRead {
     pub(super) fn memory(&self) -> usize {
         size_of::<Self>() + self.args.capacity()
+    }
+
+    fn found_bytes(&self) -> usize {
+        match &self.state {
+            State::Found(bytes, _) | State::Ran(bytes) => bytes.len(),
+            State::Waits | State::Runs(_) => 0,
+        }
     }
 
     /// Whether it has not read the store yet, or its round is not confirmed.
@@ -124,6 +133,7 @@ impl WaitingRead {
             arrived,
             next_entry,
             forwarded,
+            in_outbox: None,
             state,
             round,
         }
@@ -200,6 +210,14 @@ impl Reads {
         self.waiting.iter().filter(is_earlier).any(WaitingRead::needs_leader)
     }
 
+    /// Returns whether a new read waits at `place`, and needs this replica to lead. It then stays
+    /// open in the outbox, with this id and attempt.
+    pub(super) fn leave_open(&mut self, place: usize, name: (u64, u64)) -> bool {
+        let Some(read) = self.waiting.get_mut(place) else { return false };
+        read.in_outbox = self.unfinished.has_any(read.origin, read.spec).then_some(name);
+        read.in_outbox.is_some()
+    }
+
     /// Later reads need a round of their own.
     pub(super) fn end_turn(&mut self) {
         self.turn_round = 0;
@@ -262,11 +280,7 @@ impl Reads {
         let mut unfinished = LatestReads::default();
         let open = |read: &mut WaitingRead| all || read.is_unfinished(&mut unfinished);
         let taken: Vec<WaitingRead> = self.waiting.extract_if(.., open).collect();
-        for read in &taken {
-            if let State::Found(bytes, _) | State::Ran(bytes) = &read.state {
-                self.found_bytes -= bytes.len();
-            }
-        }
+        self.found_bytes -= taken.iter().map(WaitingRead::found_bytes).sum::<usize>();
         taken
     }
 }
@@ -450,6 +464,12 @@ impl Replica {
                 read.round = 0;
             }
             let is_final = !read.is_unfinished(&mut self.reads.unfinished);
+            if let Some(name) = read.in_outbox.take_if(|_| is_final)
+                && !outbox.hand_over(self.id, name, context)
+            {
+                self.reads.found_bytes -= read.found_bytes();
+                continue;
+            }
             match &mut read.state {
                 State::Found(found, lookups) if is_final => {
                     self.reads.found_bytes -= found.len();
@@ -511,7 +531,7 @@ impl Replica {
         let (term, leader) = (self.raft.term(), self.raft.leader());
         let mut buffer = ArgsBuffer::default();
         let sent = outbox.commands().sent_reads();
-        for read in waiting {
+        for read in waiting.into_iter().filter(|read| read.in_outbox.is_none()) {
             match read.origin {
                 Origin::Peer { .. } => {
                     context.not_taken(self.id, read.origin, Fate::Overwritten, term, leader);

@@ -53,10 +53,6 @@ struct EngineState {
     ends: BTreeMap<PartitionId, (Index, bool)>,
     /// When one of these logs was last deleted, or replaced before its end was known to count.
     log_lost: Moment,
-    /// Since when it has led each partition.
-    leads: BTreeMap<PartitionId, Moment>,
-    /// When the last leadership that it has lost began.
-    led: BTreeMap<PartitionId, Moment>,
 }
 
 impl Incidents {
@@ -82,11 +78,6 @@ impl Incidents {
                 own.ends.remove(&id).inspect(|_| own.log_lost = at);
                 continue;
             };
-            if view.role == Role::Leader {
-                own.leads.entry(id).or_insert(at);
-            } else {
-                own.led.extend(own.leads.remove_entry(&id));
-            }
             let before = own.ends.insert(id, (view.applied, view.applied < view.last));
             if before.is_some_and(|(applied, open)| open && view.before > applied)
                 && view.role != Role::Leader
@@ -131,11 +122,6 @@ impl Incidents {
     /// When a node has last lost entries that it had not applied.
     pub(crate) fn log_lost(&self, node: usize) -> Moment {
         self.latest(node, |it| it.log_lost)
-    }
-
-    /// Whether a node has won and then lost the leadership of a partition since some moment.
-    pub(crate) fn has_led_since(&self, node: usize, id: PartitionId, since: Moment) -> bool {
-        self.latest(node, |it| it.led.get(&id).copied()) >= Some(since)
     }
 
     fn latest<T: Default + Ord>(&self, node: usize, of: impl Fn(&EngineState) -> T) -> T {

@@ -97,7 +97,7 @@ impl Clients<'_> {
             Seen::Write => {
                 state.write_answered_at >= Some(sent.0) || state.pending.iter().any(writes)
             }
-            Seen::LaterWrite => later.any(|it| self.may_overtake(it, (node, sent), route)),
+            Seen::LaterWrite => later.any(|it| self.may_be_committed(it)),
             Seen::LaterCommandLost => {
                 let engine = machines.nodes[state.node].threads[state.thread].engine.as_ref();
                 let is_older = engine.is_some_and(|it| it.ring().level() < Level::RELEASE_0_4);
@@ -192,19 +192,11 @@ impl Clients<'_> {
         })
     }
 
-    /// Whether a command writes, and the logs do not show that it has yet to commit, or its node
-    /// has been elected and deposed since an earlier read was `sent`.
-    fn may_overtake(
-        &self,
-        pending: &Pending,
-        (node, sent): (usize, Moment),
-        route: &Route,
-    ) -> bool {
-        let incidents = &self.connections.incidents;
+    /// Whether a command writes, and the logs do not show that it has yet to commit.
+    fn may_be_committed(&self, pending: &Pending) -> bool {
         let (OperationId(first), count) = pending.operations;
         writes(pending)
             && (count == 0
-                || route.consensus.iter().any(|id| incidents.has_led_since(node, *id, sent))
                 || (first..first + count).any(|id| self.checkers.may_be_committed(OperationId(id))))
     }
 }

@@ -42,6 +42,8 @@ pub(super) struct Item {
     pub(super) number: Option<u64>,
     /// For a read that is sent again: the number of a later write that it must not see.
     pub(super) before: Option<u64>,
+    /// Whether it is such a read, and any later write of its client has a number.
+    pub(super) precedes_write: bool,
     /// See [`Request::local`].
     pub(super) local: bool,
     writes: bool,
@@ -200,6 +202,7 @@ impl Queue {
             args,
             number: None,
             before: None,
+            precedes_write: false,
             local: request.local,
             writes: writes(request.spec),
             attempt: 0,
@@ -292,10 +295,11 @@ impl Queue {
         self.item(id).filter(|it| !it.done).and_then(|it| read_order::reader(it.origin, it.spec))
     }
 
-    /// Whether a client waits for a write that has a number.
+    /// Whether a client waits for a write that has a number, or for a read before such a write.
     pub(super) fn has_numbered_write(&self) -> bool {
         let mut sent = self.items.range(..(self.reached - self.first) as usize);
-        sent.any(|it| !it.done && it.number.is_some() && !moves_element(it.origin, it.spec))
+        let is_numbered = |it: &Item| it.number.is_some() && !moves_element(it.origin, it.spec);
+        sent.any(|it| !it.done && (it.precedes_write || is_numbered(it)))
     }
 
     /// Offers the commands that no leader can have taken, and finishes those that `take` takes.
@@ -342,7 +346,11 @@ impl Queue {
 
     /// Finishes a command that the replica here has taken in `attempt`.
     pub(super) fn finish_here(&mut self, id: u64, attempt: u64) {
-        (self.newest_answer, self.newest_read) = (attempt, attempt);
+        self.newest_answer = attempt;
+        // Any other read follows the open reads of its client, and waits for them in the replica.
+        if self.item(id).is_some_and(|item| item.precedes_write) {
+            self.newest_read = attempt;
+        }
         self.finish(id);
     }
 
@@ -459,7 +467,7 @@ impl Queue {
                 assert_eq!(number, self.numbered, "numbers rise along the queue");
                 self.numbered -= 1;
             }
-            item.before = None;
+            (item.before, item.precedes_write) = (None, false);
             self.reached -= 1;
         }
     }

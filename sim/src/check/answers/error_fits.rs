@@ -66,8 +66,7 @@ pub(crate) enum Seen {
     NewLife,
     /// It is a write, or one of its connection was in flight with it.
     Write,
-    /// A later write of its connection may be committed, or its node has been elected and deposed
-    /// meanwhile, and cannot tell.
+    /// A later write of its connection may be committed.
     LaterWrite,
     /// Its connection has a later command, and an earlier release or a second fault is involved.
     LaterCommandLost,

@@ -3,11 +3,16 @@
 //! **Invariant: no client has writes with and without numbers in flight in one partition.** A new
 //! leader first finishes those that its predecessor may have taken. So it can pass the others on
 //! in their order if it is deposed in turn.
+//!
+//! **Invariant: a read before a write with a number stays open here while it needs its leader.** So
+//! it keeps its place before that write. The replica has a copy, and answers only once it has
+//! [taken the read over](Outbox::hand_over).
 
 use alloc::vec::Vec;
 
 use crate::context::{Context, Origin, Request, writes};
 use crate::entry::Forwarded;
+use crate::ids::PartitionId;
 use crate::message::Sequence;
 use crate::replica::Replica;
 use crate::replica::forwarding::{Outbox, moves_element};
@@ -69,10 +74,36 @@ impl Outbox {
             if writes(item.spec) {
                 replica.accept_write(&request, context);
             } else {
+                let place = replica.reads.len();
                 replica.accept_read(&request, context);
+                if item.precedes_write && replica.reads.leave_open(place, (id, self.attempt)) {
+                    continue;
+                }
             }
             self.queue.finish_here(id, self.attempt);
         }
+    }
+
+    /// Lets the replica here answer an open read. Returns false if that has got another reply, or
+    /// needs the one of a later attempt.
+    #[cold]
+    pub(in crate::replica) fn hand_over(
+        &mut self,
+        partition: PartitionId,
+        (id, attempt): (u64, u64),
+        context: &mut Context<'_>,
+    ) -> bool {
+        assert!(attempt <= self.attempt, "the replica has its copy from this outbox");
+        let counts = self.queue.admits(partition, (id, attempt), context);
+        if counts {
+            self.queue.note_answer(id, attempt);
+            self.queue.finish(id);
+        }
+        if self.awaits_own_log {
+            // The writes that have waited for this read need another turn.
+            self.pause_until = Some(Instant(context.now.mono.0 + 1));
+        }
+        counts
     }
 
     /// Whether further commands wait until the leader here has applied more entries.

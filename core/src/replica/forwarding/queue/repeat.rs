@@ -65,6 +65,7 @@ impl Queue {
                 answered.add(item.origin, item.spec);
             } else if !item.done && read_order::reader(item.origin, item.spec).is_some() {
                 item.before = written.by(client, item.spec, &args).then(|| next_writes[&client]);
+                item.precedes_write = next_writes.contains_key(&client);
                 is_awaited |= item.before.is_some() && item.attempt != 0;
                 if item.before.is_some() && !checks_reads {
                     error = Some(OVERTAKEN);
