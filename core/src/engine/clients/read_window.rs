@@ -2,7 +2,8 @@
 //!
 //! A pipeline takes a round trip to the leader for each full window. So the window is wider for
 //! reads whose values are small in the replica here. That is only a forecast: a value may have
-//! grown at the leader, which then holds a large reply back until this node has room.
+//! grown at the leader, which then holds a large reply back until this node has room. It holds
+//! no small reply back, so the share of clients must have room for a whole window of those.
 
 use crate::command::reply_bound;
 use crate::context::Context;
@@ -23,14 +24,15 @@ pub(super) fn admits(
     partitions: &Partitions,
     context: &Context<'_>,
 ) -> bool {
-    let window = context.config.limits.client_reads;
+    let (window, room) = (context.config.limits.client_reads, &context.sessions.room);
     client.reads < window
         || (client.reads / WIDENING < window
             && context.paces_replies()
+            && client.reads < room.left() / room.small()
             // The replica here does not show what open writes will store.
             && client.awaits_only_reads()
             && forecast(command, partitions, context)
-                .is_some_and(|bytes| bytes <= context.sessions.room.small() / WIDENING))
+                .is_some_and(|bytes| bytes <= room.small() / WIDENING))
 }
 
 /// The most bytes of the reply to a read, if a replica here is close enough to its leader to tell.
