@@ -10,7 +10,7 @@ use alloc::string::String;
 use super::incoming::Page;
 use super::is_all_eventual;
 use super::part::{Part, Stage};
-use crate::config::{Flaw, Size, planted};
+use crate::config::{EngineConfig, Flaw, Size, planted};
 use crate::context::Context;
 use crate::context::window::{self, Window};
 use crate::engine::partitions::Partitions;
@@ -142,7 +142,8 @@ impl Run {
         if let Some(Err(failure)) = part.map(|part| part.take(answer, window, context)) {
             self.is_disturbed |= matches!(failure, BackupFailure::Deposed | BackupFailure::Gone);
             self.has_lapsed |= failure == BackupFailure::Lapsed;
-            self.failure.get_or_insert_with(|| explain(failure, partition, answer.node));
+            self.failure
+                .get_or_insert_with(|| explain(failure, partition, answer.node, context.config));
         }
     }
 
@@ -200,6 +201,9 @@ impl Run {
             if !self.has_moment && !context.ring.has(part.partition) {
                 return Err(format!("other partitions have replaced partition {number}"));
             }
+            if part.is_overdue(context) && part.stage() == Stage::Holding {
+                return Err(explain_lapse(part.partition, context.config));
+            }
             if part.is_overdue(context) {
                 return Err(format!("partition {number} does not answer in time"));
             }
@@ -255,16 +259,26 @@ fn explain(
     failure: BackupFailure,
     PartitionId(partition): PartitionId,
     NodeId(node): NodeId,
+    config: &EngineConfig,
 ) -> String {
     match failure {
         BackupFailure::Deposed => format!("partition {partition} has changed its leader"),
-        BackupFailure::Lapsed => {
-            format!("partition {partition} could not hold its writes back for longer")
-        }
+        BackupFailure::Lapsed => explain_lapse(PartitionId(partition), config),
         BackupFailure::Gone => format!("node {node} has lost its copy of partition {partition}"),
         BackupFailure::Memory => {
             format!("node {node} has no memory for the values that changed meanwhile")
         }
         BackupFailure::Busy => format!("partition {partition} serves too many backups"),
     }
+}
+
+/// Over slow links no attempt can succeed, so this names the setting that limits the hold.
+fn explain_lapse(PartitionId(partition): PartitionId, config: &EngineConfig) -> String {
+    let hold = config.longest_hold();
+    let flag = if hold.0 < config.timing.patience.0 / 2 { "election-timeout" } else { "patience" };
+    format!(
+        "it needs to pause writes for more than {} ms in partition {partition}. \
+         If links or disks are that slow, raise --{flag}-ms",
+        hold.as_millis()
+    )
 }
