@@ -20,7 +20,7 @@ const ERRORS: &[(Request, &str, Rare)] = &[
     (Request::Script, "upgrade it", Rare::ScriptAboveLevel),
     (Request::Stream, "OOM", Rare::StreamAtFullNode),
     (Request::Backup, "does not answer in time", Rare::BackupTimedOut),
-    (Request::Backup, "needs to pause writes", Rare::BackupTimedOut),
+    (Request::Backup, "could not hold its writes", Rare::BackupTimedOut),
     (Request::Backup, "has lost its copy", Rare::BackupCopyLost),
     (Request::Backup, "has no memory", Rare::BackupOutOfMemory),
     (Request::Eventual, "No majority", Rare::EventualWithoutMajority),

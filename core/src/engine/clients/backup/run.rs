@@ -277,7 +277,7 @@ fn explain_lapse(PartitionId(partition): PartitionId, config: &EngineConfig) -> 
     let hold = config.longest_hold();
     let flag = if hold.0 < config.timing.patience.0 / 2 { "election-timeout" } else { "patience" };
     format!(
-        "it needs to pause writes for more than {} ms in partition {partition}. \
+        "partition {partition} could not hold its writes back for longer than {} ms. \
          If links or disks are that slow, raise --{flag}-ms",
         hold.as_millis()
     )

@@ -77,6 +77,8 @@ impl Outbox {
                 let place = replica.reads.len();
                 replica.accept_read(&request, context);
                 if item.precedes_write && replica.reads.leave_open(place, (id, self.attempt)) {
+                    // The election may have taken most of its patience, but now it has a leader.
+                    self.patient_until = context.now.mono.plus(context.config.timing.patience);
                     continue;
                 }
             }
