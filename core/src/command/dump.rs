@@ -90,7 +90,7 @@ pub(super) fn put_value(
         Kind::String => unreachable!("a string has no items"),
         Kind::Stream => put_stream(Stream::of(items), skew, takes, out),
         Kind::List => rdb::put_list(out, items.len(), items.iter()),
-        Kind::Set => rdb::put_set(out, items.len(), items.iter()),
+        Kind::Set => rdb::put_members(out, items.len(), items.read()),
         Kind::Hash => rdb::put_hash(out, || fields(items, now, skew)),
         Kind::SortedSet => {
             let members = items.iter().map(score_of).map(|(score, name)| (name, score.number()));

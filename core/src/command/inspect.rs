@@ -157,7 +157,9 @@ fn encoding_of(content: Content<'_>) -> &'static str {
         Content::Items(items) => items,
     };
     let short = |item: &[u8]| item.len() <= LISTED_ITEM;
-    let listed = |most, short: fn(&[u8]) -> bool| items.len() <= most && items.iter().all(short);
+    let listed = |most, short: fn(&[u8]) -> bool| {
+        items.len() <= most && items.read().all(|item| short(&item))
+    };
     let is_number = |item: &[u8]| parse_integer(item).is_some();
     match items.kind() {
         Kind::Set if listed(512, is_number) => "intset",

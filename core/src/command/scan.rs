@@ -285,7 +285,7 @@ pub(super) fn scan_items<'a>(
         }
     };
     let (found, next) =
-        reply.aside(|found| items.scan(cursor, filter.count, &mut |item| visit(item, found)));
+        reply.aside(|found| items.read_step(cursor, filter.count, &mut |item| visit(item, found)));
     if overdue {
         return Err(Stop::Overdue);
     }
@@ -340,7 +340,7 @@ pub(super) fn work_of_scan(
         && matches!(items.kind(), Kind::Set | Kind::Hash | Kind::SortedSet)
     {
         let is_hash = items.kind() == Kind::Hash;
-        items.scan(cursor, filter.count, &mut |item| {
+        items.read_step(cursor, filter.count, &mut |item| {
             visit(if is_hash { Field::of(item).name } else { item });
         });
     }

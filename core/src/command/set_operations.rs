@@ -12,7 +12,7 @@ use crate::command::spec::flag::{DENYOOM, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Items, Kind};
+use crate::store::{Item, Items, Kind};
 
 /// The sets to combine.
 const SOURCES: &[KeySpec] = &[KeySpec::rest(1, 1, RO | ACCESS)];
@@ -86,7 +86,7 @@ pub(super) const ROWS: &[Spec] = &[
 ];
 
 /// Combines sets, of which some may be missing, into different members.
-type Combine = for<'s> fn(Vec<Option<Items<'s>>>) -> Vec<&'s [u8]>;
+type Combine = for<'s> fn(Vec<Option<Items<'s>>>) -> Vec<Item<'s>>;
 
 /// The names of the sets from position `first` on. Behind the first set, a name counts once: its
 /// repeats change no result, but would cost time and memory.
@@ -100,19 +100,19 @@ fn steps_of(sets: &[Option<Items<'_>>]) -> usize {
     sets.iter().flatten().map(|set| set.len()).sum()
 }
 
-fn difference(sets: Vec<Option<Items<'_>>>) -> Vec<&[u8]> {
+fn difference(sets: Vec<Option<Items<'_>>>) -> Vec<Item<'_>> {
     let mut sets = sets.into_iter();
     let first = sets.next().flatten();
     let others: Vec<_> = sets.flatten().collect();
-    let alone = |member: &&[u8]| others.iter().all(|other| other.get(member).is_none());
-    first.into_iter().flat_map(Items::iter).filter(alone).collect()
+    let alone = |member: &Item<'_>| others.iter().all(|other| other.find(member).is_none());
+    first.into_iter().flat_map(Items::read).filter(alone).collect()
 }
 
-fn intersection(sets: Vec<Option<Items<'_>>>) -> Vec<&[u8]> {
+fn intersection(sets: Vec<Option<Items<'_>>>) -> Vec<Item<'_>> {
     common(sets).collect()
 }
 
-fn union(sets: Vec<Option<Items<'_>>>) -> Vec<&[u8]> {
+fn union(sets: Vec<Option<Items<'_>>>) -> Vec<Item<'_>> {
     let mut members = concatenation(sets);
     members.sort_unstable();
     members.dedup();
@@ -120,18 +120,18 @@ fn union(sets: Vec<Option<Items<'_>>>) -> Vec<&[u8]> {
 }
 
 /// The members of one set after those of the other, with repeats.
-fn concatenation(sets: Vec<Option<Items<'_>>>) -> Vec<&[u8]> {
-    sets.into_iter().flatten().flat_map(Items::iter).collect()
+fn concatenation(sets: Vec<Option<Items<'_>>>) -> Vec<Item<'_>> {
+    sets.into_iter().flatten().flat_map(Items::read).collect()
 }
 
 /// The members that all sets have. Looks for those of the smallest set in the others.
-fn common(sets: Vec<Option<Items<'_>>>) -> impl Iterator<Item = &[u8]> {
+fn common(sets: Vec<Option<Items<'_>>>) -> impl Iterator<Item = Item<'_>> {
     let all: Option<Vec<_>> = sets.into_iter().collect();
     let mut sets = all.unwrap_or_default();
     sets.sort_by_cached_key(|set| set.len());
     let others = sets.split_off(sets.len().min(1));
-    let shared = move |member: &&[u8]| others.iter().all(|other| other.get(member).is_some());
-    sets.into_iter().flat_map(Items::iter).filter(shared)
+    let shared = move |member: &Item<'_>| others.iter().all(|other| other.find(member).is_some());
+    sets.into_iter().flat_map(Items::read).filter(shared)
 }
 
 /// SDIFF key [key ...].
@@ -155,7 +155,7 @@ fn show<'a>(combine: Combine, args: &Args<'a>, view: &View<'_>, reply: &mut Repl
     view.afford(steps_of(&sets))?;
     let members = combine(sets);
     reply.set(members.len());
-    for member in members {
+    for member in &members {
         reply.bulk(member);
     }
     Ok(())

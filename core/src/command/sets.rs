@@ -15,7 +15,7 @@ use crate::command::spec::{Argument, KEY, KeySpec, ONLY_KEY, Spec, TAKE};
 use crate::command::texts;
 use crate::config::planted;
 use crate::resp::{Args, Reply};
-use crate::store::{Edit, EventClass, Items, Kind};
+use crate::store::{Edit, EventClass, Item, Items, Kind};
 
 /// A command on sets.
 pub(super) const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
@@ -139,7 +139,7 @@ fn scard<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a
 /// SISMEMBER key member.
 fn sismember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let set = view.look_items(args.at(1), Kind::Set)?;
-    reply.integer(set.is_some_and(|set| set.get(args.at(2)).is_some()).into());
+    reply.integer(set.is_some_and(|set| set.find(args.at(2)).is_some()).into());
     Ok(())
 }
 
@@ -151,7 +151,7 @@ fn smembers<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done
     };
     view.afford(set.len())?;
     reply.set(set.len());
-    set.iter().for_each(|member| reply.bulk(member));
+    set.read().for_each(|member| reply.bulk(&member));
     Ok(())
 }
 
@@ -160,7 +160,7 @@ fn smismember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Do
     let set = view.look_items(args.at(1), Kind::Set)?;
     reply.array(args.len() - 2);
     for member in args.iter().skip(2) {
-        reply.integer(set.is_some_and(|set| set.get(member).is_some()).into());
+        reply.integer(set.is_some_and(|set| set.find(member).is_some()).into());
     }
     Ok(())
 }
@@ -173,7 +173,7 @@ fn smove<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
         reply.integer(0);
         return Ok(());
     };
-    let moves = source.get(member).is_some();
+    let moves = source.find(member).is_some();
     keys.items(to, Kind::Set)?;
     if moves && from != to {
         keys.edit_as("srem", from, Kind::Set, |set| set.remove(member))?;
@@ -195,7 +195,7 @@ fn spop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     let pages = || set.map_or(0, Items::pages) as u64;
     let chance = planted!(keys.chance(), keys.applying.bug, PopsByPages => pages());
     let popped = set.map(|set| choose(set, count.unwrap_or(1), chance)).unwrap_or_default();
-    keys.budget.claim_each(|| popped.iter().copied())?;
+    keys.budget.claim_each(|| popped.iter().map(Item::as_ref))?;
     match count {
         Some(_) => reply.set(popped.len()),
         None if popped.is_empty() => reply.null(),
@@ -212,7 +212,7 @@ fn spop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         keys.remove(name);
         return Ok(());
     }
-    let popped: Vec<_> = popped.into_iter().map(<[u8]>::to_vec).collect();
+    let popped: Vec<_> = popped.iter().map(|member| member.to_vec()).collect();
     keys.edit(name, Kind::Set, |set| {
         for member in &popped {
             set.remove(member);
@@ -227,13 +227,13 @@ fn given_count<'a>(args: &Args<'a>) -> Result<Option<&'a [u8]>, &'static str> {
 }
 
 /// `count` different members, or all if there are no more.
-fn choose(set: Items<'_>, count: usize, chance: u64) -> Vec<&[u8]> {
+fn choose(set: Items<'_>, count: usize, chance: u64) -> Vec<Item<'_>> {
     let len = set.len();
     if count >= len {
-        return set.iter().collect();
+        return set.read().collect();
     }
     let ranks = choice::different(len, count, chance);
-    ranks.into_iter().filter_map(|rank| set.at(rank)).collect()
+    ranks.into_iter().filter_map(|rank| set.read_at(rank)).collect()
 }
 
 /// SRANDMEMBER key [count].
@@ -252,11 +252,13 @@ fn srandmember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> D
         Some(set) if count.is_some_and(|count| count < 0) => {
             choice::check_repeats(set, number)?;
             reply.array(number);
-            for member in choice::any(set.len(), number, chance).filter_map(|rank| set.at(rank)) {
+            for member in
+                choice::any(set.len(), number, chance).filter_map(|rank| set.read_at(rank))
+            {
                 if reply.is_full() {
                     break;
                 }
-                reply.bulk(member);
+                reply.bulk(&member);
             }
             return Ok(());
         }
@@ -267,7 +269,7 @@ fn srandmember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> D
         None if chosen.is_empty() => reply.null(),
         None => {}
     }
-    for member in chosen {
+    for member in &chosen {
         reply.bulk(member);
     }
     Ok(())

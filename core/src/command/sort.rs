@@ -19,7 +19,7 @@ use crate::ids::PartitionId;
 use crate::placement::{Partitioning, tag_of};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::{Content, Field, Kind, Score, Text, Value, score_of};
+use crate::store::{Content, Field, Item, Kind, Score, Text, Value};
 
 /// SORT and `SORT_RO`.
 const fn row(name: &'static str, run: Run, flags: u32) -> Spec {
@@ -134,7 +134,7 @@ impl<'a> Options<'a> {
         &self,
         name: &[u8],
         source: &'s dyn Source,
-    ) -> Result<Vec<&'s [u8]>, Stop<'static>> {
+    ) -> Result<Vec<Item<'s>>, Stop<'static>> {
         let Some(value) = source.value(name)? else { return Ok(Vec::new()) };
         let items = match value.content {
             Content::Items(items) if !matches!(items.kind(), Kind::Hash | Kind::Stream) => items,
@@ -144,10 +144,9 @@ impl<'a> Options<'a> {
             source.afford(items.len())?;
         }
         let kind = items.kind();
-        let member = |item| if kind == Kind::SortedSet { score_of(item).1 } else { item };
-        let mut elements: Vec<&[u8]> = items.iter().map(member).collect();
+        let mut elements: Vec<_> = items.read().map(|item| item.name(kind)).collect();
         if self.by.is_none_or(has_star) {
-            self.order(&mut elements, source)?;
+            elements = self.order(&elements, source)?;
         } else if kind == Kind::Set && source.edition() == Edition::Current {
             // Redis uses this order in scripts and for STORE, and leaves it open otherwise.
             elements.sort_unstable();
@@ -174,7 +173,7 @@ impl<'a> Options<'a> {
     /// value is `None`.
     fn values<'s>(
         &self,
-        elements: &[&'s [u8]],
+        elements: &'s [Item<'s>],
         source: &'s dyn Source,
     ) -> impl Iterator<Item = Result<Option<Text<'s>>, Stop<'static>>> {
         elements.iter().flat_map(move |element| {
@@ -204,11 +203,11 @@ impl<'a> Options<'a> {
     /// Sorts elements by their weights. Elements with equal numbers are sorted by their bytes.
     fn order<'s>(
         &self,
-        elements: &mut [&'s [u8]],
-        source: &'s dyn Source,
-    ) -> Result<(), Stop<'static>> {
+        elements: &[Item<'s>],
+        source: &dyn Source,
+    ) -> Result<Vec<Item<'s>>, Stop<'static>> {
         let mut weighed = Vec::with_capacity(elements.len());
-        for &element in &*elements {
+        for element in elements {
             let weight = match self.by {
                 Some(pattern) => follow(pattern, element, source)?,
                 None => Some(Text::Whole(element)),
@@ -227,10 +226,7 @@ impl<'a> Options<'a> {
         if self.descending {
             weighed.reverse();
         }
-        for (place, (_, element)) in elements.iter_mut().zip(weighed) {
-            *place = element;
-        }
-        Ok(())
+        Ok(weighed.iter().map(|(_, element)| **element).collect())
     }
 
     /// The ranks of the elements to return.
@@ -355,8 +351,9 @@ pub(super) fn formed_names<'s>(
     let of_pattern = move |(_, pattern)| {
         let Content::Items(items) = source()?.content else { return None };
         let has_scores = items.kind() == Kind::SortedSet;
-        let members = items.iter().map(move |it| if has_scores { score_of(it).1 } else { it });
-        Some(members.filter_map(move |member| Some(form(pattern, member)?.0)))
+        let members =
+            items.read().map(move |it| if has_scores { it.name(Kind::SortedSet) } else { it });
+        Some(members.filter_map(move |member| Some(form(pattern, &member)?.0)))
     };
     patterns(spec, args).into_iter().filter_map(of_pattern).flatten()
 }

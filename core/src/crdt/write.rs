@@ -325,7 +325,7 @@ fn amount_for(kind: Kind, result: &[u8], before: Shown<'_>, others: Shown<'_>) -
 
 /// The string or element that the view has in a cell.
 #[inline]
-fn value_in<'a>(view: &'a Store, cell: Cell<'_>) -> Option<Content<'a>> {
+fn value_in<'a>(view: &'a Store, cell: Cell<'a>) -> Option<Content<'a>> {
     let (Cell::Key(key) | Cell::Element(key, _)) = cell else { return None };
     let value = view.get(key)?;
     match (value.content, cell) {
@@ -333,7 +333,7 @@ fn value_in<'a>(view: &'a Store, cell: Cell<'_>) -> Option<Content<'a>> {
             Some(Content::Value(Kind::String, text, value.expires_at))
         }
         (store::Content::Items(items), Cell::Element(_, name)) => {
-            let item = items.get(name)?;
+            let item = items.find(name)?;
             let (bytes, deadline) = match items.kind() {
                 Kind::Hash => (Field::of(item).value, Field::of(item).expires_at),
                 // A score precedes the name, and a member of a set is only its name.

@@ -28,6 +28,7 @@ pub use stream::{
     Consumer, ConsumerGroup, EntryFields, Pending, StreamId, StreamState, StreamWriter,
 };
 pub use word::Word;
+pub(crate) use write::put_members;
 pub use write::{put_hash, put_length, put_list, put_set, put_sorted_set, put_string, put_text};
 
 use crate::bytes::Malformed;

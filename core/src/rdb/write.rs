@@ -43,7 +43,16 @@ pub fn put_list<'a>(out: &mut Vec<u8>, count: usize, all: impl Iterator<Item = &
 
 /// Appends a set of `count` members.
 pub fn put_set<'a>(out: &mut Vec<u8>, count: usize, all: impl Iterator<Item = &'a [u8]>) -> Form {
-    put_each(out, count, all, put_string);
+    put_members(out, count, all)
+}
+
+/// The same, for members that need not be borrowed.
+pub(crate) fn put_members(
+    out: &mut Vec<u8>,
+    count: usize,
+    all: impl Iterator<Item: AsRef<[u8]>>,
+) -> Form {
+    put_each(out, count, all, |out, member| put_string(out, member.as_ref()));
     Form::Set
 }
 

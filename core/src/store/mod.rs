@@ -53,6 +53,7 @@ use alloc::vec::Vec;
 
 pub use changes::{Change, ChangeKind, Changes};
 pub use closed::CLOSED;
+pub(crate) use collection::Item;
 pub use collection::{Collection, Edit, Field, Items, Layout, Score, score_of};
 use content::Body;
 pub use content::{Content, Kind, WrongType};

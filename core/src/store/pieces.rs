@@ -64,10 +64,10 @@ impl Body {
 
 fn read_items(items: Items<'_>, place: &mut Place, most: usize, out: &mut Vec<u8>) {
     let end = out.len() + most;
-    for item in items.range(place.rank..usize::MAX) {
+    for item in items.read_from(place.rank) {
         let length = (item.len() as u32).to_le_bytes();
         let mut skipped = place.offset;
-        for part in [&length[..], item] {
+        for part in [&length[..], &item] {
             let from = skipped.min(part.len());
             skipped -= from;
             let rest = &part[from..part.len().min(from + end - out.len())];

@@ -97,7 +97,7 @@ mod tests {
         store.scan(Keyspace(0), 0, usize::MAX, &mut |name, value| {
             let mut items: Vec<Vec<u8>> = match value.content {
                 Content::Text(text) => [text.to_vec()].into(),
-                Content::Items(items) => items.iter().map(<[u8]>::to_vec).collect(),
+                Content::Items(items) => items.read().map(|item| item.to_vec()).collect(),
             };
             items.sort();
             assert!(contents.insert(name.to_vec(), items).is_none(), "a key comes once");

@@ -124,8 +124,8 @@ impl Store {
                 (end, text.len())
             }
             Some(Content::Items(items)) => {
-                for item in items.range(from..usize::MAX) {
-                    put_short(out, item);
+                for item in items.read_from(from) {
+                    put_short(out, &item);
                     count += 1;
                     if out.len() - body_at + count * ITEM_COST >= most {
                         break;

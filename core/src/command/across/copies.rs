@@ -49,8 +49,12 @@ pub(super) fn make(
     let value = store.get(key).filter(|value| value.ends_at().is_none_or(|at| at > now));
     let Some(value) = value else { return Ok(()) };
     let is_whole = matches!(action, Action::CopyValue | Action::CopySmall);
-    // The zeros of a sparse bitmap use no memory, and do not travel.
-    let used = || value.content.bytes().min(store.memory_of(key).unwrap_or(usize::MAX));
+    let used = || match value.content {
+        // The zeros of a sparse bitmap use no memory, and do not travel.
+        Content::Text(text) => text.len().min(store.memory_of(key).unwrap_or(usize::MAX)),
+        // Integers travel as text, and their memory differs between replicas.
+        Content::Items(items) => items.bytes(),
+    };
     let bytes = if is_whole { used() } else { 0 };
     if action == Action::CopySmall && bytes > SMALL.min(most / 8) {
         put_u64(out, bytes as u64);
@@ -80,7 +84,7 @@ pub(super) fn make(
         }
         Content::Items(set) if set.kind() == Kind::Set => {
             let other: &[u8] = if member.is_empty() { b"-" } else { b"" };
-            let set = stub.collect(Kind::Set, |new| new.put(set.get(member).unwrap_or(other)));
+            let set = stub.collect(Kind::Set, |new| new.put(set.find(member).unwrap_or(other)));
             stub.set_items(key, &set, version);
         }
         // No command tells the remaining types apart without reading the value.
@@ -142,4 +146,29 @@ fn translate(
     let deadline =
         |at: WallTime| if at <= then { now } else { at.shifted(shift).max(now.shifted(1)) };
     retime(records, gap.map_or(0, |_| shift), deadline)
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::ToString as _;
+    use core::cell::Cell;
+
+    use super::*;
+    use crate::config::Bug;
+    use crate::ids::Keyspace;
+
+    #[test]
+    fn the_copy_of_a_set_does_not_depend_on_its_memory() {
+        let (key, version) = (Key { keyspace: Keyspace(0), name: b"s" }, Version(1));
+        let (now, visited) = (WallTime(1), &Cell::new(0));
+        let applying = Applying { now, version, steps: usize::MAX, visited, bug: Bug::None };
+        for page in [16, 4096] {
+            let (mut store, mut out) = (Store::with_layout(1, 0, page), Vec::new());
+            store.edit(key, Kind::Set, None, version, &mut |set| {
+                (100_000_000..100_000_500).for_each(|id: u32| set.put(id.to_string().as_bytes()));
+            });
+            let made = make((Action::CopySmall, key, b""), (&store, applying), 32_000, &mut out);
+            assert_eq!((made, size_in(&out)), (Ok(()), Some(4500)));
+        }
+    }
 }

@@ -14,7 +14,7 @@ use crate::command::spec::flag::{DENYOOM, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Items, Kind, Score, Value, WrongType, score_of};
+use crate::store::{Item, Items, Kind, Score, Value, WrongType, score_of};
 
 const NUMKEYS: Argument = Argument::integer("numkeys");
 const DESTINATION: Argument = Argument::key("destination", 0);
@@ -155,28 +155,26 @@ struct Input<'s> {
 
 impl<'s> Input<'s> {
     fn has(self, member: &[u8]) -> bool {
-        self.items.is_some_and(|items| items.get(member).is_some())
+        self.items.is_some_and(|items| items.find(member).is_some())
     }
 
     /// The weighted score of a member.
     fn score(self, member: &[u8]) -> Option<f64> {
-        self.items?.get(member).map(|item| self.member(item).1)
+        self.items?.find(member).map(|item| self.weigh(item))
     }
 
-    fn members(self) -> impl Iterator<Item = (&'s [u8], f64)> {
-        self.items.into_iter().flat_map(Items::iter).map(move |item| self.member(item))
+    fn members(self) -> impl Iterator<Item = (Item<'s>, f64)> {
+        self.items.into_iter().flat_map(move |items| {
+            items.read().map(move |item| (item.name(items.kind()), self.weigh(&item)))
+        })
     }
 
-    /// The member and the weighted score of an item. A plain set gives each member the score 1.
-    fn member(self, item: &[u8]) -> (&[u8], f64) {
-        if self.items.is_some_and(|items| items.kind() == Kind::Set) {
-            return (item, self.weight);
+    /// The weighted score of an item. A plain set gives each member the score 1.
+    fn weigh(self, item: &[u8]) -> f64 {
+        if self.only_counts || self.items.is_some_and(|items| items.kind() == Kind::Set) {
+            return self.weight;
         }
-        let (score, member) = score_of(item);
-        (
-            member,
-            if self.only_counts { self.weight } else { zero_if_nan(score.number() * self.weight) },
-        )
+        zero_if_nan(score_of(item).0.number() * self.weight)
     }
 }
 
@@ -243,7 +241,7 @@ impl Options {
 
 impl Operation {
     /// The members of the result, in order.
-    fn run(self, aggregate: Aggregate, inputs: Vec<Input<'_>>) -> Vec<(Score, &[u8])> {
+    fn run(self, aggregate: Aggregate, inputs: Vec<Input<'_>>) -> Vec<(Score, Item<'_>)> {
         let found = match self {
             Self::Union => union(&sorted(inputs), aggregate),
             Self::Intersection => intersection(&sorted(inputs), aggregate),
@@ -256,13 +254,13 @@ impl Operation {
     }
 }
 
-fn union<'s>(inputs: &[Input<'s>], aggregate: Aggregate) -> Vec<(&'s [u8], f64)> {
+fn union<'s>(inputs: &[Input<'s>], aggregate: Aggregate) -> Vec<(Item<'s>, f64)> {
     let (mut found, mut different) = (Vec::new(), 0);
     for (at, input) in inputs.iter().enumerate() {
         found.extend(input.members());
         // A command may name one set a thousand times, so repeats must not pile up.
         if found.len() > 4 * different || at + 1 == inputs.len() {
-            found.sort_by_key(|&(member, _)| member);
+            found.sort_by(|(one, _), (other, _)| one[..].cmp(other));
             found.dedup_by(|next, kept| {
                 let same = next.0 == kept.0;
                 if same {
@@ -276,19 +274,19 @@ fn union<'s>(inputs: &[Input<'s>], aggregate: Aggregate) -> Vec<(&'s [u8], f64)>
     found
 }
 
-fn intersection<'s>(inputs: &[Input<'s>], aggregate: Aggregate) -> Vec<(&'s [u8], f64)> {
+fn intersection<'s>(inputs: &[Input<'s>], aggregate: Aggregate) -> Vec<(Item<'s>, f64)> {
     let (first, others) = inputs.split_first().expect("there is at least one key");
     let common = first.members().filter_map(|(member, own)| {
-        let mut scores = others.iter().map(|other| other.score(member));
+        let mut scores = others.iter().map(|other| other.score(&member));
         let score = scores.try_fold(own, |sum, score| Some(aggregate.of(sum, score?)))?;
         Some((member, score))
     });
     common.collect()
 }
 
-fn difference<'s>(inputs: &[Input<'s>]) -> Vec<(&'s [u8], f64)> {
+fn difference<'s>(inputs: &[Input<'s>]) -> Vec<(Item<'s>, f64)> {
     let (first, others) = inputs.split_first().expect("there is at least one key");
-    let own = |(member, _): &(&[u8], f64)| !others.iter().any(|other| other.has(member));
+    let own = |(member, _): &(Item<'_>, f64)| !others.iter().any(|other| other.has(member));
     first.members().filter(own).collect()
 }
 
@@ -336,7 +334,7 @@ fn read<'a>(
     view.afford(steps_of(&inputs))?;
     let members = operation.run(options.aggregate, inputs);
     let form = if options.with_scores { Form::with_scores(reply) } else { Form::Members };
-    form.put(members.into_iter(), reply);
+    form.put(members.iter().map(|(score, member)| (*score, &**member)), reply);
     Ok(())
 }
 
@@ -352,7 +350,7 @@ fn store<'a>(
     let options = Options::parse(operation, args, behind, (true, keys.spec.edition), &mut inputs)?;
     keys.afford(steps_of(&inputs))?;
     let members = operation.run(options.aggregate, inputs);
-    let item = |(score, member): (Score, &[u8])| [&score.0.to_be_bytes(), member].concat();
+    let item = |(score, member): (Score, Item<'_>)| [&score.0.to_be_bytes(), &*member].concat();
     let result = keys.collect(Kind::SortedSet, members.into_iter().map(item))?;
     keys.replace(args.at(1), &result, reply);
     Ok(())

@@ -101,7 +101,7 @@ fn live(
     let value = store.get(key).filter(|value| value.ends_at().is_none_or(|at| at > now))?;
     let mut items: Vec<_> = match value.content {
         Content::Text(text) => alloc::vec![text.to_vec()],
-        Content::Items(items) => items.iter().map(<[u8]>::to_vec).collect(),
+        Content::Items(items) => items.read().map(|item| item.to_vec()).collect(),
     };
     items.sort_unstable();
     Some((value.content.kind(), value.expires_at, items))

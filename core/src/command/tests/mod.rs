@@ -14,6 +14,7 @@ mod geo;
 mod hash_model;
 mod hashes;
 mod hyperloglog;
+mod integer_sets;
 mod lists;
 mod model;
 mod operations;

@@ -59,7 +59,7 @@ fn keys_in(store: &Store, now: u64) -> Keys {
             let kind = value.content.kind();
             let mut items: Vec<_> = match value.content {
                 Content::Text(text) => alloc::vec![text.to_vec()],
-                Content::Items(items) => items.iter().map(<[u8]>::to_vec).collect(),
+                Content::Items(items) => items.read().map(|item| item.to_vec()).collect(),
             };
             items.retain(|item| kind != Kind::Hash || !Field::of(item).has_ended(now));
             items.sort();

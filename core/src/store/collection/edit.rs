@@ -144,6 +144,7 @@ impl<'c> Edit<'c> {
                 found.map(|(range, _)| range).map(|range| drop(bytes.drain(range))).is_some()
             }
             Form::Large(large) => match &mut **large {
+                Large::Integers(set) => set.remove(name),
                 Large::Medium(medium) => medium.remove(name),
                 Large::Named(named) => named.remove(name),
                 Large::Records(records) => records.remove(name),
@@ -242,6 +243,7 @@ impl<'c> Edit<'c> {
                 let removed = list.cut(ranks).into_items();
                 self.waste.trees.add(removed);
             }
+            Large::Integers(_) => unreachable!("the members of a set are removed by name"),
             Large::Medium(medium) => medium.remove_at(ranks),
             Large::Named(named) => {
                 let removed = named.cut(ranks);
@@ -307,7 +309,7 @@ impl<'c> Edit<'c> {
     fn list(&mut self) -> &mut List {
         match self.large() {
             Large::List(list) => list,
-            Large::Medium(_) | Large::Named(_) | Large::Records(_) => {
+            Large::Integers(_) | Large::Medium(_) | Large::Named(_) | Large::Records(_) => {
                 unreachable!("only a list has elements at places")
             }
         }

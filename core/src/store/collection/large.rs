@@ -8,6 +8,7 @@ use core::ops::Range;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use crate::store::Pass;
+use crate::store::collection::integers::Integers;
 use crate::store::collection::list::List;
 use crate::store::collection::medium::Medium;
 use crate::store::collection::records::Records;
@@ -33,6 +34,7 @@ pub(super) enum Large {
     Named(Named),
     List(List),
     Records(Records),
+    Integers(Integers),
 }
 
 impl Large {
@@ -40,6 +42,7 @@ impl Large {
         match kind {
             Kind::List => Self::List(List::new(layout.page)),
             Kind::Stream => Self::Records(Records::new(layout.page)),
+            Kind::Set => Self::Integers(Integers::new(layout)),
             _ => Self::Medium(Medium::new(kind, layout)),
         }
     }
@@ -59,10 +62,13 @@ impl Large {
         item: &[u8],
         wanted: impl FnOnce(Option<&[u8]>) -> bool,
     ) -> bool {
-        if matches!(self, Self::Medium(medium) if !medium.takes(item)) {
-            self.add_keys();
+        match self {
+            Self::Integers(set) if !set.takes(item) => self.store_as_text(item),
+            Self::Medium(medium) if !medium.takes(item) => self.add_keys(),
+            _ => {}
         }
         match self {
+            Self::Integers(set) => set.put_if(item, wanted),
             Self::Medium(medium) => medium.put_if(item, wanted),
             Self::Named(named) => named.put_if(item, wanted),
             Self::Records(records) => records.put_if(item, wanted),
@@ -72,11 +78,26 @@ impl Large {
 
     /// The same collection, with keys and index if it is medium.
     pub(super) fn with_keys(&self) -> Cow<'_, Self> {
-        let Self::Medium(medium) = self else { return Cow::Borrowed(self) };
+        let medium = match self {
+            Self::Integers(set) => &set.to_medium(),
+            Self::Medium(medium) => medium,
+            _ => return Cow::Borrowed(self),
+        };
         let mut named = Named::new(medium.kind, medium.layout);
         medium.items.few().for_each(|item| named.put(item));
         // A new sum would hide corrupt items from the next scrub.
         Cow::Owned(Self::Named(Named { sum: medium.sum, ..named }))
+    }
+
+    /// Gives a set of integers the smallest other form that takes this member.
+    #[cold]
+    fn store_as_text(&mut self, member: &[u8]) {
+        if let Self::Integers(set) = self {
+            *self = Self::Medium(set.to_medium());
+        }
+        if matches!(self, Self::Medium(medium) if !medium.takes(member)) {
+            self.add_keys();
+        }
     }
 
     #[cold]
@@ -86,6 +107,7 @@ impl Large {
 
     pub(super) fn len(&self) -> usize {
         match self {
+            Self::Integers(set) => set.numbers.len(),
             Self::Medium(medium) => medium.items.len(),
             Self::Named(named) => named.items.len(),
             Self::List(list) => list.items().len(),
@@ -95,6 +117,7 @@ impl Large {
 
     pub(super) fn defragment(&mut self, pass: &mut Pass) {
         match self {
+            Self::Integers(set) => set.numbers.defragment(pass),
             Self::Medium(medium) => medium.items.defragment(pass),
             Self::Named(Named { items, index: None, .. }) => items.defragment(pass),
             Self::Named(Named { items, index: Some(index), .. }) => {
@@ -111,6 +134,7 @@ impl Large {
     /// Whether two collections share all pages of their items, and so are equal.
     pub(super) fn is_clone_of(&self, other: &Self) -> bool {
         match (self, other) {
+            (Self::Integers(one), Self::Integers(other)) => one.numbers.is_clone_of(&other.numbers),
             (Self::Medium(one), Self::Medium(other)) => one.items.is_clone_of(&other.items),
             (Self::Named(one), Self::Named(other)) => one.items.is_clone_of(&other.items),
             (Self::List(one), Self::List(other)) => one.items().is_clone_of(other.items()),
@@ -122,6 +146,7 @@ impl Large {
     /// Bytes of all items.
     pub(super) fn bytes(&self) -> usize {
         match self {
+            Self::Integers(set) => set.bytes,
             Self::Medium(medium) => medium.items.bytes(),
             Self::Named(named) => named.items.bytes(),
             Self::List(list) => list.items().bytes(),
@@ -132,6 +157,7 @@ impl Large {
     /// The number of pages of its items.
     pub(super) fn pages(&self) -> usize {
         match self {
+            Self::Integers(set) => set.numbers.pages(),
             Self::Medium(medium) => medium.items.pages(),
             Self::Named(named) => named.items.pages(),
             Self::List(list) => list.items().pages(),
@@ -155,6 +181,7 @@ impl Large {
     /// A hash of the contents, kept up to date by each change.
     pub(super) fn sum(&self) -> u128 {
         match self {
+            Self::Integers(set) => set.sum,
             Self::Medium(medium) => medium.sum,
             Self::Named(named) => named.sum,
             Self::List(list) => list.sum(),
@@ -165,6 +192,7 @@ impl Large {
     /// The same hash, computed from the items.
     pub(super) fn recompute_sum(&self) -> u128 {
         match self {
+            Self::Integers(set) => set.members(0).fold(0, |sum, member| add(sum, &member)),
             Self::Medium(medium) => medium.items.items().fold(0, add),
             Self::Named(named) => named.items.items().fold(0, add),
             Self::List(list) => list.recompute_sum(),
@@ -182,6 +210,7 @@ impl Large {
             *budget > 0
         };
         let _ = match self {
+            Self::Integers(set) => set.members(from).all(|member| add(&member, 1)),
             Self::Named(named) => {
                 named.items.walk(from..named.items.len()).all(|(_, item)| add(item, 1))
             }
@@ -202,6 +231,7 @@ impl Large {
         self.add_keys();
         let last = self.len() - 1;
         match self {
+            Self::Integers(_) => unreachable!("the set has keys now"),
             Self::Named(Named { items, .. }) => items.replace(&items.place(last), item),
             Self::List(list) => list.spoil(last, item),
             Self::Medium(Medium { items, .. }) | Self::Records(Records { items, .. }) => {
@@ -211,6 +241,7 @@ impl Large {
         if rehash {
             let sum = self.recompute_sum();
             match self {
+                Self::Integers(set) => set.sum = sum,
                 Self::Medium(medium) => medium.sum = sum,
                 Self::Named(named) => named.sum = sum,
                 Self::List(list) => list.set_sum(sum),
@@ -221,6 +252,7 @@ impl Large {
 
     pub(super) fn memory(&self) -> usize {
         let trees = match self {
+            Self::Integers(set) => set.numbers.memory(),
             Self::Medium(medium) => medium.items.memory(),
             Self::Named(Named { items, index, .. }) => {
                 items.memory() + index.as_ref().map_or(0, Ordered::memory)
@@ -234,6 +266,7 @@ impl Large {
     /// Hands over the pages, to be freed little by little.
     pub(super) fn discard(self, waste: &mut Waste) {
         match self {
+            Self::Integers(set) => waste.trees.add(set.numbers),
             Self::Medium(medium) => waste.trees.add(medium.items),
             Self::Named(Named { items, index, .. }) => {
                 waste.trees.add(items);
@@ -250,6 +283,7 @@ impl Large {
     pub(super) fn check(&self) {
         assert_eq!(self.sum(), self.recompute_sum(), "a large collection has a wrong hash");
         match self {
+            Self::Integers(set) => set.check(),
             Self::Medium(medium) => medium.check(),
             Self::Named(named) => named.check(),
             Self::List(list) => list.items().check(),

@@ -13,7 +13,8 @@
 //! The items of a small collection are packed: they follow one another, each after its length. A
 //! collection that outgrows [`Layout::packed`] moves into trees of pages and stays there. Trees are
 //! shared by reference, so a copy or a snapshot of a large collection costs nothing. A set, hash or
-//! sorted set is [`medium`] at first, and gets keys and an index when it grows further.
+//! sorted set is [`medium`] at first, and gets keys and an index when it grows further. A
+//! medium set of [`integers`] holds numbers instead of their text.
 //!
 //! What a client can see must not depend on the pages. Items of a packed set or hash have the order
 //! of their arrival; in a tree they are sorted by the hash of their names. A sorted set is sorted
@@ -21,6 +22,8 @@
 
 mod edit;
 mod hash;
+mod integers;
+mod item;
 mod large;
 mod list;
 mod medium;
@@ -38,6 +41,7 @@ use alloc::vec::Vec;
 
 pub use edit::Edit;
 pub use hash::Field;
+pub(crate) use item::Item;
 pub(super) use packed::verify;
 pub(super) use patch::Comparison;
 pub use read::Items;
@@ -142,7 +146,7 @@ impl Collection {
     /// The members of sorted sets stay, because two trees hold them.
     pub(super) fn spoil(&mut self, rehash: bool) -> bool {
         let last = self.items().len() - 1;
-        let item = self.items().range(last..last + 1).next().map(<[u8]>::to_vec);
+        let item = self.items().read_at(last).map(|item| item.to_vec());
         let Some(mut item) = item.filter(|_| self.kind != Kind::SortedSet) else { return false };
         if self.kind == Kind::Stream && !stream::ends_with_value(&item) {
             return false;

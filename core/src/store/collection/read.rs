@@ -1,18 +1,25 @@
 //! Reading a collection.
+//!
+//! A set of [integers](super::integers) has no text to lend. So code of this crate that may meet a
+//! set calls `find` and the methods that begin with `read`.
 
 use alloc::vec::{self, Vec};
 use core::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::store::collection::integers::text_of;
 use crate::store::collection::large::{Large, key_of};
-use crate::store::collection::{Collection, Field, last_order, name_of, order_of, packed};
+use crate::store::collection::{Collection, Field, Item, last_order, name_of, order_of, packed};
 use crate::store::content::Kind;
 use crate::store::stream::is_entry;
 use crate::store::tree::{self, Hashed, Keyed, Sorted as _, Unkeyed};
 use crate::time::WallTime;
 
 /// The items of a collection.
+///
+/// A set of a few hundred integers holds no text. The first method that lends one of its items
+/// makes a copy as text, which lasts until the set changes and is not counted as its memory.
 #[derive(Clone, Copy, Debug)]
 pub struct Items<'a> {
     kind: Kind,
@@ -83,6 +90,7 @@ impl<'a> Items<'a> {
                 let mut items = packed::fields(bytes).map(|(_, item)| item);
                 items.find(|item| name_of(self.kind, item) == name)
             }
+            Form::Large(Large::Integers(set)) => set.lent().find(name).item,
             Form::Large(Large::Medium(medium)) => medium.find(name).item,
             Form::Large(Large::Named(named)) => named.get(name),
             Form::Large(Large::Records(records)) => records.find(name).item,
@@ -117,6 +125,9 @@ impl<'a> Items<'a> {
             Form::Large(Large::List(list)) => {
                 Walk(Source::Sequence(list.items().walk(clamp(list.items().len()))))
             }
+            Form::Large(Large::Integers(set)) => {
+                Walk(Source::Sequence(set.lent().items.walk(clamp(set.numbers.len()))))
+            }
             Form::Large(Large::Medium(medium)) => {
                 Walk(Source::Sequence(medium.items.walk(clamp(medium.items.len()))))
             }
@@ -132,6 +143,55 @@ impl<'a> Items<'a> {
         }
     }
 
+    /// As [`Items::get`], but copies no set.
+    #[inline]
+    pub(crate) fn find(self, name: &'a [u8]) -> Option<&'a [u8]> {
+        match self.form {
+            Form::Large(Large::Integers(set)) => set.contains(name).then_some(name),
+            _ => self.get(name),
+        }
+    }
+
+    /// As [`Items::at`], but copies no set.
+    pub(crate) fn read_at(self, rank: usize) -> Option<Item<'a>> {
+        match self.form {
+            Form::Large(Large::Integers(set)) => set.members(rank).next(),
+            _ => self.at(rank).map(Item::Stored),
+        }
+    }
+
+    /// As [`Items::iter`], but copies no set.
+    pub(crate) fn read(self) -> impl Iterator<Item = Item<'a>> {
+        self.read_from(0)
+    }
+
+    /// The same, from a rank on.
+    pub(crate) fn read_from(self, rank: usize) -> impl Iterator<Item = Item<'a>> {
+        let (walk, has_numbers) = match self.form {
+            Form::Large(Large::Integers(set)) => {
+                let len = set.numbers.len();
+                (Walk(Source::Sequence(set.numbers.walk(rank.min(len)..len))), true)
+            }
+            _ => (self.range(rank..usize::MAX), false),
+        };
+        walk.map(move |stored| if has_numbers { text_of(stored) } else { Item::Stored(stored) })
+    }
+
+    /// As [`Items::scan`], but copies no set.
+    pub(crate) fn read_step(
+        self,
+        cursor: u64,
+        count: usize,
+        visit: &mut dyn FnMut(&[u8]),
+    ) -> Option<u64> {
+        match self.form {
+            Form::Large(Large::Integers(set)) => {
+                scan(set.by_hash(cursor), count, &mut |member| visit(&member))
+            }
+            _ => self.scan(cursor, count, visit),
+        }
+    }
+
     /// The number of items of a sorted set that come before this score and member.
     pub fn rank_of(self, order: u64, name: &[u8]) -> usize {
         match self.form {
@@ -140,6 +200,7 @@ impl<'a> Items<'a> {
                     .map(|(_, item)| (order_of(self.kind, item), name_of(self.kind, item)));
                 orders.take_while(|other| *other < (Some(order), name)).count()
             }
+            Form::Large(Large::Integers(_)) => 0,
             Form::Large(Large::Medium(medium)) => medium.rank_of(order, name),
             Form::Large(Large::Named(named)) => named.rank_of(order, name),
             Form::Large(_) => unreachable!("only a sorted set has scores"),
@@ -171,6 +232,7 @@ impl<'a> Items<'a> {
     /// a packed collection are visited together.
     pub fn scan(self, cursor: u64, count: usize, visit: &mut dyn FnMut(&'a [u8])) -> Option<u64> {
         match self.form {
+            Form::Large(Large::Integers(set)) => scan(set.lent().by_hash(cursor), count, visit),
             Form::Large(Large::Medium(medium)) => scan(medium.by_hash(cursor), count, visit),
             Form::Large(Large::Named(named)) => {
                 let items = named.items();
@@ -196,6 +258,7 @@ impl<'a> Items<'a> {
                 sorted.extend(packed::fields(bytes).map(hashed).filter(|(hash, _)| *hash >= from));
                 sorted.sort_unstable();
             }
+            Form::Large(Large::Integers(set)) => of_medium = Some(set.lent().by_hash(from)),
             Form::Large(Large::Medium(medium)) => of_medium = Some(medium.by_hash(from)),
             Form::Large(Large::Named(named)) if from >> Hashed::KEY_BITS == 0 => {
                 let items = named.items();
@@ -240,7 +303,7 @@ impl<'a> Items<'a> {
     pub fn len_ended(self, now: WallTime) -> usize {
         match self.form {
             Form::Packed(bytes) => deadlines(bytes).flatten().filter(|at| *at <= now).count(),
-            Form::Large(Large::Medium(_)) => 0,
+            Form::Large(Large::Integers(_) | Large::Medium(_)) => 0,
             Form::Large(Large::Named(named)) => named.rank_of(last_order(now), b""),
             Form::Large(_) => unreachable!("only a hash has fields"),
         }
@@ -285,10 +348,10 @@ impl<'a> Items<'a> {
 }
 
 /// Visits at least `count` items, which are sorted by their keys. Returns the next key.
-fn scan<'a>(
-    items: impl Iterator<Item = (u64, &'a [u8])>,
+fn scan<T>(
+    items: impl Iterator<Item = (u64, T)>,
     count: usize,
-    visit: &mut dyn FnMut(&'a [u8]),
+    visit: &mut dyn FnMut(T),
 ) -> Option<u64> {
     let mut last = None;
     for (visited, (key, item)) in items.enumerate() {
@@ -309,7 +372,7 @@ fn deadlines(bytes: &[u8]) -> impl Iterator<Item = Option<WallTime>> {
 
 impl PartialEq for Items<'_> {
     fn eq(&self, other: &Self) -> bool {
-        self.kind == other.kind && self.iter().eq(other.iter())
+        self.kind == other.kind && self.read().eq(other.read())
     }
 }
 

@@ -91,7 +91,7 @@ impl<'c> Undo<'c> {
 
     /// Notes that the item with this name is about to go. Returns false if it cannot.
     pub(super) fn note_removal(&mut self, items: Items<'_>, name: &[u8]) -> bool {
-        let Some(old) = items.get(name) else { return true };
+        let Some(old) = items.find(name) else { return true };
         let fits = self.has_room_for([old]);
         if fits {
             self.note(1, |patch| put_change(patch, true, old));

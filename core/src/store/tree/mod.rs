@@ -40,7 +40,7 @@ use core::ops::Range;
 
 pub(super) use bin::Bin;
 pub(super) use leaf::{Hashed, Keyed, Slot, Sorted, Unkeyed};
-pub(super) use search::Found;
+pub(super) use search::{Found, expected};
 pub(super) use walk::Walk;
 
 use crate::store::Pass;

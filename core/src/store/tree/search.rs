@@ -123,7 +123,7 @@ fn partition_keys<S: Sorted, P>(
 }
 
 /// Where a key is expected among `len` places, if `keys` are spread evenly over them.
-fn expected(key: u64, keys: &Range<u64>, len: usize) -> usize {
+pub(in crate::store) fn expected(key: u64, keys: &Range<u64>, len: usize) -> usize {
     let (below, all) = (key.saturating_sub(keys.start), keys.end.saturating_sub(keys.start));
     (below.min(all) * len as u64 / all.max(1)) as usize
 }

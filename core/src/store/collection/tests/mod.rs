@@ -1,5 +1,7 @@
 //! Compares collections in a store with simple models, under random edits.
 
+mod integers;
+
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use alloc::{format, vec};
@@ -482,7 +484,7 @@ fn medium_collections_give_the_results_of_large_ones() {
         let (mut stores, mut model) = ([store(16), store(page)], BTreeMap::new());
         let mut forms = Vec::new();
         for step in 1..=1000 {
-            let name = format!("{}", 100_000 + chance.up_to(70) - step / 500 * 5);
+            let name = format!("m{}", 100_000 + chance.up_to(70) - step / 500 * 5);
             let item = item_with(kind, &name, chance.up_to(12) as u32);
             let is_put = model.len() < 15 || step / 250 % 2 == 0;
             for store in &mut stores {
@@ -509,7 +511,7 @@ fn medium_collections_give_the_results_of_large_ones() {
                 assert!(other.by_hash(42, from).eq(large.by_hash(42, from)));
             }
             let five = Score::new(5.0).0;
-            assert_eq!(other.rank_of(five, b"100030"), large.rank_of(five, b"100030"));
+            assert_eq!(other.rank_of(five, b"m100030"), large.rank_of(five, b"m100030"));
             if let Form::Large(form) = other.to_collection().form {
                 forms.push(matches!(*form, Large::Medium(_)));
             }
@@ -530,7 +532,7 @@ fn medium_collections_take_little_more_than_their_items() {
             store.edit(key(&0), kind, None, Version(1), &mut |edit| {
                 let add = if kind == Kind::List { Edit::push } else { Edit::put };
                 (first..first + count)
-                    .for_each(|id| add(edit, &item_with(kind, &format!("{id}"), 7)));
+                    .for_each(|id| add(edit, &item_with(kind, &format!("m{id}"), 7)));
             });
             let items = items_of(&store, kind);
             let added = items.to_collection().memory() - items.bytes();
