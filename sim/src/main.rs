@@ -157,6 +157,10 @@ impl Changes {
         }
         for &fault in &self.faults {
             options.faults.weights[fault as usize] = FREQUENT;
+            // A calm cluster may give no error, because it has no faults.
+            if let Some(elastic) = options.elastic.as_mut().filter(|it| it.calm) {
+                (elastic.calm, options.faults.gap) = (false, SECOND);
+            }
         }
         options
     }

@@ -45,3 +45,13 @@ fn each_report_is_printed_and_belongs_to_one_cause() {
     let again = simulator(causes[0]["reproduce"].as_str().unwrap().split_once(" -- ").unwrap().1);
     assert!(String::from_utf8_lossy(&again.stdout).contains(causes[0]["what"].as_str().unwrap()));
 }
+
+#[test]
+fn a_fault_that_is_asked_for_is_no_violation_in_a_calm_seed() {
+    let seed = (0..1_000).find(|seed| driftless_sim::draw::draw(*seed).is_calm()).unwrap();
+    let line = format!("swarm --seeds {seed}..{} --seconds 5 --fault crash --json", seed + 1);
+    let swarm =
+        Command::new(env!("CARGO_BIN_EXE_driftless-sim")).args(line.split(' ')).output().unwrap();
+    let sum: Value = serde_json::from_slice(&swarm.stdout).unwrap();
+    assert!(swarm.status.success() && sum["faults"].as_u64() > Some(0), "{line}: {sum}");
+}
