@@ -132,7 +132,7 @@ fn the_other_ports_drop_such_reads_too() {
     let (lines, web) = (cluster.lines_address(0), cluster.http_address(0));
     for (address, set, read) in [
         (lines, line as fn(&str) -> Vec<u8>, &b"GET page\n"[..]),
-        (lines, line, br#"{"command":"MGET","keys":["page"]}"#),
+        (lines, line, b"{\"command\":\"MGET\",\"keys\":[\"page\"]}\n"),
         (web, http, b"GET /get/page HTTP/1.1\r\nhost: localhost\r\n\r\n"),
         (web, http, &post("/command", r#"["GET","page"]"#)),
     ] {
