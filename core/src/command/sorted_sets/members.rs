@@ -251,6 +251,11 @@ fn zadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         return Err(texts::SYNTAX.into());
     }
     options.check(count / 2)?;
+    if count == 2 {
+        // The usual command needs no allocation.
+        let member = (parse_score(args.at(start))?, args.at(start + 1));
+        return add_and_reply(args.at(1), options, &[member], apply, reply);
+    }
     let mut members = Vec::with_capacity(count / 2);
     for at in (start..args.len()).step_by(2) {
         members.push((parse_score(args.at(at))?, args.at(at + 1)));

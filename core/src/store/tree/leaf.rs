@@ -300,7 +300,7 @@ impl<S: Slot> Leaf<S> {
     /// Moves some items to a leaf of their own.
     pub(super) fn cut(&mut self, items: Range<usize>) -> Self {
         let range = self.range(items.clone());
-        let moved = self.slots.iter().take(items.end).skip(items.start);
+        let moved = self.slots.get(items.clone()).unwrap_or_default().iter();
         let slots = moved.map(|slot| S::new(slot.key(), slot.start() - range.start)).collect();
         let uniform = self.uniform.map(|all| Uniform { count: items.len() as u16, ..all });
         let part = Self { slots, bytes: self.bytes[range].to_vec(), uniform };
@@ -342,7 +342,7 @@ impl<S: Slot> Leaf<S> {
 
     #[inline(always)]
     fn insert_slot(&mut self, at: usize, slot: S) {
-        if let Some(uniform) = &mut self.uniform {
+        if let Some(uniform) = self.uniform.as_mut().filter(|_| !S::HAS_KEY) {
             uniform.count += 1;
         } else {
             grow(&mut self.slots, 1);
