@@ -16,9 +16,9 @@ use crate::time::Instant;
 /// When the next probe of an outbox is due.
 #[derive(Debug, Default)]
 pub(crate) struct Probes {
-    /// The oldest command, and the number of probes for it. Each one doubles the next wait, since a
-    /// probe that overtakes a late piece ends the attempt for nothing.
-    oldest: u64,
+    /// The oldest command with its receiver, and the number of probes for them. Each one doubles
+    /// the next wait, since a probe that overtakes a late piece ends the attempt for nothing.
+    oldest: Option<(u64, NodeId)>,
     sent: u32,
     /// When a command or a piece last left.
     since: Instant,
@@ -56,8 +56,9 @@ impl Probes {
         if !is_long || now.since(sent.quiet_since) < silence || Flaw::NoProbe.active(context.flaw) {
             return None;
         }
-        if self.oldest != sent.oldest {
-            (self.oldest, self.sent) = (sent.oldest, 0);
+        let oldest = Some((sent.oldest, sent.node));
+        if self.oldest != oldest {
+            (self.oldest, self.sent) = (oldest, 0);
         }
         if now.since(self.since).0 >> self.sent < silence.0.max(1) {
             return None;

@@ -123,6 +123,7 @@ impl Turn<'_> {
         heartbeats.doubt(node, context);
         // Without a connection, this heartbeat makes the driver try a new one.
         context.peers.heartbeat_now(node);
+        context.lines.drop_arriving(node);
         partitions.lose_sent(node, context);
     }
 

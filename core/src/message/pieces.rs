@@ -347,9 +347,21 @@ impl Lines {
 
     /// Forgets all frames to and from a node, because their connection is gone.
     pub(crate) fn reset(&mut self, node: NodeId) {
-        self.waiting -= self.line(node).frames.len();
-        let number = self.line(node).number + 1;
-        *self.line(node) = Line { number, ..Line::default() };
+        self.drop_leaving(node);
+        self.drop_arriving(node);
+    }
+
+    /// Forgets the frames to a node.
+    pub(crate) fn drop_leaving(&mut self, node: NodeId) {
+        let Line { frames, number, arriving, .. } = core::mem::take(self.line(node));
+        self.waiting -= frames.len();
+        *self.line(node) = Line { number: number + 1, arriving, ..Line::default() };
+    }
+
+    /// Forgets the frames from a node. A new relay is no reason: the node may not notice it, and
+    /// would not send them again.
+    pub(crate) fn drop_arriving(&mut self, node: NodeId) {
+        self.line(node).arriving.clear();
     }
 }
 
@@ -373,5 +385,23 @@ impl Lines {
 
     pub(crate) fn arrive_local(&mut self, from: EngineId, piece: &Piece<'_>) -> Option<Vec<u8>> {
         self.by_engine.entry(from).or_default().arrive(piece, &mut self.pool)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_arriving_frame_outlasts_the_leaving_ones() {
+        let (mut lines, node, mut frame) = (Lines::default(), NodeId(1), Vec::new());
+        put(&mut frame, &Message::Leading(&[0; 24]));
+        lines.push_frame(node, frame.clone());
+        let first = Piece { number: 0, from: 0, last: false, bytes: &frame[..20] };
+        assert_eq!(lines.arrive(node, &first), None);
+        lines.drop_leaving(node);
+        assert!(!lines.is_busy());
+        let rest = Piece { number: 0, from: 20, last: true, bytes: &frame[20..] };
+        assert_eq!(lines.arrive(node, &rest).as_ref(), Some(&frame));
     }
 }

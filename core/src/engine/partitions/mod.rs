@@ -425,7 +425,7 @@ impl Partitions {
 
     /// Sends again what was in flight to a node and may be lost.
     pub(super) fn lose_sent(&mut self, node: NodeId, context: &mut Context<'_>) {
-        context.lines.reset(node);
+        context.lines.drop_leaving(node);
         self.each(context, |partition, context| partition.link_reset(node, context));
     }
 
