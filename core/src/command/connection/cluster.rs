@@ -161,7 +161,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     .docs("cluster", "3.0.0", "Not supported: keys are not counted by slot.", "O(1)")
     .arguments(&[Argument::integer("slot")]),
     help("cluster|help", "cluster", "5.0.0"),
-    row("cluster|info", 2, Run::Answer(|_, caller, reply| told(caller, reply, info)), 0)
+    row("cluster|info", 2, Run::Answer(|_, caller, reply| info(caller, reply)), 0)
         .tips(&["nondeterministic_output"])
         .docs("cluster", "3.0.0", "Describes the state of the cluster.", "O(1)"),
     row(
@@ -351,15 +351,19 @@ fn nodes(facts: &ClusterFacts, reply: &mut Reply<'_>) {
 }
 
 /// CLUSTER INFO.
-fn info(facts: &ClusterFacts, reply: &mut Reply<'_>) {
+fn info(caller: &Caller<'_, '_>, reply: &mut Reply<'_>) {
+    told(caller, reply, |facts, reply| put_info(facts, caller.extra.failed_slots, reply));
+}
+
+fn put_info(facts: &ClusterFacts, failed_slots: u64, reply: &mut Reply<'_>) {
     let state = if facts.whole { "ok" } else { "fail" };
     let leading =
         facts.nodes.iter().filter(|node| facts.slots_of(node.address.node).next().is_some());
     let rows = [
         ("cluster_slots_assigned", u64::from(SLOTS)),
-        ("cluster_slots_ok", u64::from(SLOTS)),
+        ("cluster_slots_ok", u64::from(SLOTS) - failed_slots),
         ("cluster_slots_pfail", 0),
-        ("cluster_slots_fail", 0),
+        ("cluster_slots_fail", failed_slots),
         ("cluster_known_nodes", facts.nodes.len() as u64),
         ("cluster_size", leading.count() as u64),
         ("cluster_current_epoch", facts.epoch),

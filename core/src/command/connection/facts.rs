@@ -182,6 +182,8 @@ pub(crate) struct ExtraFacts<'a> {
     pub(crate) memory: Option<&'a Report>,
     pub(crate) is_defragmenting: bool,
     pub(crate) role: Role,
+    /// The slots without a leader, for CLUSTER INFO.
+    pub(crate) failed_slots: u64,
     pub(crate) sentinel_ports: &'a [(NodeId, u16)],
 }
 

@@ -146,6 +146,7 @@ impl Clients {
         extra.is_defragmenting = context.books.is_defragmenting();
         if connection.in_cluster_mode && spec.name.starts_with("cluster|") {
             facts.cluster = Some(topology.cluster(connection));
+            extra.failed_slots = topology.failed_slots();
         }
         if spec.name.starts_with("sentinel|") {
             facts.sentinel = Some(topology.sentinel(connection));

@@ -139,12 +139,24 @@ impl Topology<'_> {
             |node| !matches!(self.ring.member(node), Some((_, State::Draining | State::Out)));
         let is_shown =
             |it: &NodeAddress| masters.contains(&it.node) || it.port > 0 && stays(it.node);
-        // Clients in cluster mode use the first keyspace.
-        let whole = self.ring.eventual_keyspaces().has(Keyspace(0))
-            || partitioning.each_partition().all(|id| self.is_served(id));
+        let whole = self.failed_slots() == 0;
         let (cluster, own) = (self.config.cluster, self.config.node);
         let nodes = self.nodes(connection, is_shown);
         ClusterFacts { cluster, own, epoch: self.ring.epoch().0, whole, nodes, slots }
+    }
+
+    /// The number of slots that nobody serves, as far as this node knows.
+    pub(super) fn failed_slots(self) -> u64 {
+        // Clients in cluster mode use the first keyspace.
+        if self.ring.eventual_keyspaces().has(Keyspace(0)) {
+            return 0;
+        }
+        let partitioning = self.ring.partitioning();
+        let failed = partitioning.each_partition().filter(|id| !self.is_served(*id));
+        failed
+            .map(|id| partitioning.slots_of(id))
+            .map(|(first, last)| u64::from(last - first) + 1)
+            .sum()
     }
 
     /// The master of this node's shard, whatever slots the node stands in for.

@@ -267,5 +267,8 @@ fn a_node_without_a_replica_reports_a_lost_majority() {
     assert!(three.ask(other, &["CLUSTER", "INFO"]).contains("cluster_state:ok"));
     three.stop(holder);
     three.run(3_000 * MS);
-    assert!(three.ask(other, &["CLUSTER", "INFO"]).contains("cluster_state:fail"));
+    let info = three.ask(other, &["CLUSTER", "INFO"]);
+    for line in ["cluster_state:fail", "cluster_slots_ok:0", "cluster_slots_fail:16384"] {
+        assert!(info.contains(line), "{info}");
+    }
 }
