@@ -114,7 +114,7 @@ fn lent_members_follow_each_change() {
             }
         });
         let set = items_of(&store, Kind::Set);
-        assert!(set.iter().eq(Vec::from_iter(set.read()).iter().map(AsRef::as_ref)));
+        assert!(set.iter().eq(set.read().collect::<Vec<_>>().iter().map(AsRef::as_ref)));
         assert!(set.iter().eq(scan_steps(set).into_iter().flat_map(|(_, items)| items)));
         assert_eq!(set.get(&member), set.find(&member));
         assert_eq!(set.at(3), set.read_at(3).as_deref());
