@@ -72,7 +72,7 @@ enum State {
     /// This is its answer, with its hits and misses.
     Found(Vec<u8>, command::Found),
     /// The same, as [`Context::answer_long`] takes it.
-    Ran(Vec<u8>),
+    Ran(Vec<u8>, command::Found),
 }
 
 /// The result of a read in the store.
@@ -94,7 +94,7 @@ impl WaitingRead {
 
     fn found_bytes(&self) -> usize {
         match &self.state {
-            State::Found(bytes, _) | State::Ran(bytes) => bytes.len(),
+            State::Found(bytes, _) | State::Ran(bytes, _) => bytes.len(),
             State::Waits | State::Runs(_) => 0,
         }
     }
@@ -241,10 +241,9 @@ impl Reads {
         // The replica may have lost its leadership since, and returned its reads.
         let read = reads.find(|read| matches!(read.state, State::Runs(run) if run == number));
         let Some(read) = read else { return };
-        context.count_lookups(read.origin, (result.found.hits, result.found.misses));
         self.found_bytes += result.reply.as_ref().map_or(0, Vec::len);
         context.sessions.room.take(result.reply.as_ref().map_or(0, Vec::len));
-        read.state = result.reply.map_or(State::Waits, State::Ran);
+        read.state = result.reply.map_or(State::Waits, |reply| State::Ran(reply, result.found));
     }
 
     /// The read that runs under a number, unless the replica has returned it.
@@ -475,8 +474,9 @@ impl Replica {
                     self.reads.found_bytes -= found.len();
                     context.answer_read(self.id, read.origin, found, *lookups);
                 }
-                State::Ran(found) if is_final => {
+                State::Ran(found, lookups) if is_final => {
                     self.reads.found_bytes -= found.len();
+                    context.count_lookups(read.origin, (lookups.hits, lookups.misses));
                     context.answer_long(read.origin, core::mem::take(found));
                 }
                 State::Waits if is_last && read.position <= Position::after(self.applied) => {
@@ -484,7 +484,7 @@ impl Replica {
                     self.batch.awaited |= read.position == Position::after(self.batch_index());
                     self.reads.waiting.push(read);
                 }
-                State::Found(..) | State::Ran(_) | State::Runs(_) | State::Waits => {
+                State::Found(..) | State::Ran(..) | State::Runs(_) | State::Waits => {
                     self.reads.waiting.push(read);
                 }
             }
