@@ -81,6 +81,8 @@ impl Instructions {
             cmd("DEL").arg("none").exec(&mut client).ok().map(|()| client)
         });
         client.set_read_timeout(Some(PATIENCE))?;
+        // Under Valgrind, a busy machine makes every command slow.
+        cmd("CONFIG").arg(&["SET", "slowlog-log-slower-than", "60000000"]).exec(&mut client)?;
         let chance = &mut Chance::new(Seed::from_number(1), 0);
         if load.is_read() {
             let fill = Load { name: "set", ..load }.command(&mut client)?;

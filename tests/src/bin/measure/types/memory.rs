@@ -102,7 +102,7 @@ const LOADS: [Load; 10] = [
         piece: "set of 500: an id of 9 digits",
         copies: 160,
         fill: |filler, copy| medium(filler, "SADD", copy, 500, |at| FIRST_ID + at),
-        most_bytes: 13.0,
+        most_bytes: 8.0,
         most_ratio: 1.2,
     },
     Load {
@@ -123,14 +123,18 @@ const LOADS: [Load; 10] = [
     },
 ];
 
-/// Prints a table. Returns the results above their limits.
-pub(super) fn run() -> Result<Vec<String>, Failure> {
+/// Prints a table of the rows that contain `text`. Returns the results above their limits.
+pub(super) fn run(text: &str) -> Result<Vec<String>, Failure> {
+    let loads: Vec<_> = LOADS.into_iter().filter(|load| load.piece.contains(text)).collect();
+    if loads.is_empty() {
+        return Err(format!("no row contains `{text}`").into());
+    }
     println!("\nbytes of memory; the sorted sets have had ten changes of each score");
     let headings =
         ["                                    ", "redis", "driftless", "limit", "ratio", "goal"];
-    let table = Table::new(&headings, 2 * LOADS.len() as u64);
+    let table = Table::new(&headings, 2 * loads.len() as u64);
     let mut over = Vec::new();
-    for load in LOADS {
+    for load in loads {
         table.doing(load.piece);
         let both = Both::start()?;
         let mut bytes = [0.0; 2];

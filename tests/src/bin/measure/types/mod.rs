@@ -20,14 +20,19 @@ pub(crate) struct Types {
     /// Number of commands in a measurement; a tenth of it for ZRANGE
     #[arg(long, default_value_t = 250_000)]
     requests: u64,
+    /// Measures only the memory, of the rows that contain this text
+    #[arg(long, value_name = "TEXT")]
+    memory: Option<String>,
 }
 
 pub(crate) fn run(arguments: &Types) -> Result<(), Failure> {
     let version = version_of("redis-server")?;
     version_of("redis-benchmark")?;
     println!("one node with --fsync never beside {version}");
-    let over = memory::run()?;
-    time::run(arguments)?;
+    let over = memory::run(arguments.memory.as_deref().unwrap_or_default())?;
+    if arguments.memory.is_none() {
+        time::run(arguments)?;
+    }
     if over.is_empty() {
         Ok(())
     } else {
