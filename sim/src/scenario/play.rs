@@ -13,6 +13,7 @@ use crate::network::Links;
 use crate::options::Options;
 use crate::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party, Trace};
+use crate::workload::padded;
 use crate::world::{self, Stock, World};
 
 /// The longest wait for the answer to a `client` line. After it the scenario goes on.
@@ -282,7 +283,7 @@ impl Runner<'_> {
 
     fn many_commands(&mut self, action: &Action) -> Result<Failed, String> {
         let key = |number: u64| format!("fill{number}");
-        let pair = |number: u64, bytes: usize| [key(number), format!("{number:0>bytes$}")];
+        let pair = |number: u64, bytes: usize| [key(number), padded(number, bytes)];
         let (client, commands, pace) = match action {
             Action::Fill { client, count, bytes, at_once } => {
                 let words: Vec<_> = (0..*count).flat_map(|number| pair(number, *bytes)).collect();

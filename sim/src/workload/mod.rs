@@ -165,3 +165,9 @@ impl Workloads {
 fn empty<W: Default>(_: &Options) -> W {
     W::default()
 }
+
+/// A value of at least `bytes` that ends with a number. A format string pads only up to 64 KB.
+pub(crate) fn padded(number: u64, bytes: usize) -> String {
+    let digits = number.to_string();
+    "0".repeat(bytes.saturating_sub(digits.len())) + &digits
+}

@@ -11,6 +11,7 @@ use crate::network::Links;
 use crate::queue::{MS, SECOND, Time};
 use crate::rare::Rare;
 use crate::trace::{Kind, Party, tell};
+use crate::workload::padded;
 use crate::world::World;
 use crate::world::process::Stop;
 
@@ -164,7 +165,7 @@ impl Trial {
             let key = format!("steady{}", self.written % self.keys);
             self.written += 1;
             world.take_answer(self.client);
-            world.send_words(self.client, &["SET", &key, &format!("{:0>width$}", self.written)]);
+            world.send_words(self.client, &["SET", &key, &padded(self.written, width)]);
             let patience = 2 * world.options.timing.patience.0;
             world.run_while(sent + patience, |world| !world.waits(self.client));
             let answer = world.last_answer(self.client);
