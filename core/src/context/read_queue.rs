@@ -359,8 +359,9 @@ pub(crate) fn refuse_where(
     }
 }
 
-/// Starts the reads that have room. `held` is the last count of all that clients hold.
-pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
+/// Starts the reads that have room. `held` is the last count of all that clients hold. No reply
+/// that is known to exceed `largest` begins.
+pub(crate) fn start_reads(held: Holding, largest: usize, context: &mut Context<'_>) {
     let flows = context.read_queue.flows.iter();
     let mut turns: BTreeSet<(usize, FlowId)> = flows.map(|(id, flow)| (flow.turn, *id)).collect();
     let mut lacks_room = false;
@@ -368,7 +369,7 @@ pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
         let read = &context.read_queue.flows[&id].reads[0];
         if context.has_left(read.origin) {
             refuse(id, 0, context);
-        } else if !is_wanted(read, context) {
+        } else if !is_wanted(read, context) || read.reply > Some(largest) {
             continue;
         } else if has_room(read, held, context) {
             let queue = &mut *context.read_queue;

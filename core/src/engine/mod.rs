@@ -15,6 +15,7 @@ mod handoffs;
 mod health;
 mod heap;
 mod holdings;
+mod intake;
 mod loading;
 mod meter;
 mod partitions;
@@ -83,6 +84,7 @@ pub struct Engine {
     disk: disk::Disk,
     meter: meter::Meter,
     defrag: defrag::Defrag,
+    intake: intake::Intake,
     clients: clients::Clients,
     untaken: extra::Untaken,
     /// Reused memory for [`Turn::prefetch`].

@@ -17,6 +17,7 @@ use crate::engine::clients::Clients;
 use crate::engine::clients::users_copy::UsersCopy;
 use crate::engine::defrag::Defrag;
 use crate::engine::disk::Disk;
+use crate::engine::intake::Intake;
 use crate::engine::loading::{Loaded, Loading};
 use crate::engine::meter::Meter;
 use crate::engine::partitions::rebalance::Strays;
@@ -336,6 +337,7 @@ fn assemble(
         disk: Disk::default(),
         meter: Meter::default(),
         defrag: Defrag::default(),
+        intake: Intake::default(),
         ahead: crate::resp::ArgsBuffer::default(),
         clients: Clients::new(&config, settings, users, now.mono),
         untaken: <_>::default(),

@@ -228,6 +228,11 @@ impl EventualPartition {
         command: &Command<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
+        if command.args.is_empty() {
+            // The engine had no room for them.
+            self.inbox.admits((from, self.id), command, (Fate::Busy, false), context);
+            return Ok(());
+        }
         let (config, mut buffer) = (context.config, ArgsBuffer::default());
         let request = inbox::open(from, command, &mut buffer)?;
         let takes = |replica: &&mut EventualReplica| replica.serves(config) && !self.is_retiring;

@@ -52,7 +52,7 @@ pub(crate) fn is_too_long(frame: &[u8], limits: &Limits) -> bool {
 }
 
 /// The length of a frame, by its first bytes; 0 if they are malformed.
-pub(super) fn length_of(frame: &[u8]) -> usize {
+pub(crate) fn length_of(frame: &[u8]) -> usize {
     let mut reader = Reader::new(frame);
     match (reader.u32(), reader.u32()) {
         (Ok(length), Ok(inverted)) if length == !inverted && length as usize <= MOST => {
@@ -61,6 +61,21 @@ pub(super) fn length_of(frame: &[u8]) -> usize {
         _ => 0,
     }
 }
+
+/// The forwarded command in a frame that begins with these bytes, without its arguments.
+pub(crate) fn head_of_command(start: &[u8]) -> Option<Message<'_>> {
+    let (mut reader, no_args): (_, TakeArgs<'_>) = (Reader::new(start.get(HEADER..)?), |_| Ok(&[]));
+    match reader.u8().ok()? {
+        FORWARD => take_forward(&mut reader, no_args).ok().map(Message::Forward),
+        EVENTUAL => eventual::take(&mut reader, no_args)
+            .ok()
+            .filter(|it| matches!(it, Message::Eventual(_, eventual::Eventual::Command(_)))),
+        _ => None,
+    }
+}
+
+/// Reads the arguments of a forwarded command, which are its last field.
+pub(super) type TakeArgs<'a> = fn(&mut Reader<'a>) -> Result<&'a [u8], Malformed>;
 
 /// Whether a frame is an [`Answer`].
 pub(crate) fn is_answer(frame: &[u8]) -> bool {
@@ -91,7 +106,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         DEPARTED => Message::Departed(reader.u32()?),
         ASK_USERS => Message::AskUsers,
         STORED_USERS => Message::StoredUsers(reader.bytes()?),
-        EVENTUAL => eventual::take(&mut reader)?,
+        EVENTUAL => eventual::take(&mut reader, Reader::bytes)?,
         ASK_RING => Message::AskRing,
         RING => Message::Ring(reader.bytes()?),
         RING_CHANGES => Message::RingChanges(reader.bytes()?),
@@ -121,7 +136,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
             corrupt: flag(reader.u8()?)?,
         },
         BLANK => Message::Blank { partition: PartitionId(reader.u32()?), ask: flag(reader.u8()?)? },
-        FORWARD => Message::Forward(take_forward(&mut reader)?),
+        FORWARD => Message::Forward(take_forward(&mut reader, Reader::bytes)?),
         ANSWER => Message::Answer(take_answer(&mut reader)?),
         PIECE => Message::Piece(take_piece(&mut reader)?),
         HANDOFF => Message::Handoff(take_handoff(&mut reader)?),
@@ -319,7 +334,11 @@ fn take_relay<'a>(reader: &mut Reader<'a>) -> Result<Relay<'a>, Malformed> {
     Ok(Relay { from, to, life: Life(reader.u64()?), frame: reader.bytes()? })
 }
 
-fn take_forward<'a>(reader: &mut Reader<'a>) -> Result<Forward<'a>, Malformed> {
+#[inline]
+fn take_forward<'a>(
+    reader: &mut Reader<'a>,
+    take_args: TakeArgs<'a>,
+) -> Result<Forward<'a>, Malformed> {
     let partition = PartitionId(reader.u32()?);
     let term = Term(reader.u64()?);
     let (life, attempt) = (Life(reader.u64()?), reader.u64()?);
@@ -328,7 +347,7 @@ fn take_forward<'a>(reader: &mut Reader<'a>) -> Result<Forward<'a>, Malformed> {
     let local = flag(reader.u8()?)?;
     let proto = take_proto(reader)?;
     let keyspace = take_keyspace(reader)?;
-    let args = reader.bytes()?;
+    let args = take_args(reader)?;
     Ok(Forward { partition, term, life, attempt, place, id, write, local, proto, keyspace, args })
 }
 

@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use super::decode::{flag, take_keyspace, take_proto};
+use super::decode::{TakeArgs, flag, take_keyspace, take_proto};
 use super::encode::{begin, put_proto};
 use super::{EVENTUAL, Message};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
@@ -203,13 +203,16 @@ fn put_numbers(buffer: &mut Vec<u8>, kind: u8, numbers: &[u64]) {
     }
 }
 
-pub(super) fn take<'a>(reader: &mut Reader<'a>) -> Result<Message<'a>, Malformed> {
+pub(super) fn take<'a>(
+    reader: &mut Reader<'a>,
+    take_args: TakeArgs<'a>,
+) -> Result<Message<'a>, Malformed> {
     if reader.u8()? != VERSION {
         return Err(Malformed);
     }
     let partition = PartitionId(reader.u32()?);
     let message = match reader.u8()? {
-        COMMAND => Eventual::Command(take_command(reader)?),
+        COMMAND => Eventual::Command(take_command(reader, take_args)?),
         BATCH => Eventual::Batch(reader.bytes()?),
         BATCH_REPLY => Eventual::BatchReply { actor: Actor(reader.u64()?), through: reader.u64()? },
         SUMMARY => Eventual::Summary(Summary { head: take_head(reader)?, seen: reader.bytes()? }),
@@ -241,7 +244,10 @@ pub(super) fn take<'a>(reader: &mut Reader<'a>) -> Result<Message<'a>, Malformed
     Ok(Message::Eventual(partition, message))
 }
 
-fn take_command<'a>(reader: &mut Reader<'a>) -> Result<Command<'a>, Malformed> {
+fn take_command<'a>(
+    reader: &mut Reader<'a>,
+    take_args: TakeArgs<'a>,
+) -> Result<Command<'a>, Malformed> {
     Ok(Command {
         receiver: Life(reader.u64()?),
         life: Life(reader.u64()?),
@@ -252,7 +258,7 @@ fn take_command<'a>(reader: &mut Reader<'a>) -> Result<Command<'a>, Malformed> {
         level: level_of(reader.u8()?)?,
         proto: take_proto(reader)?,
         keyspace: take_keyspace(reader)?,
-        args: reader.bytes()?,
+        args: take_args(reader)?,
     })
 }
 

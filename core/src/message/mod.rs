@@ -37,7 +37,8 @@ pub(crate) use backup::{
     BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead, PageRange,
 };
 pub(crate) use decode::{
-    decode, is_answer, is_too_long, open_answer, take_entry, take_proto, take_sequence,
+    decode, head_of_command, is_answer, is_too_long, length_of, open_answer, take_entry,
+    take_proto, take_sequence,
 };
 pub(crate) use encode::{
     begin_append, finish, frame_answer, push_entry, put, put_proto, put_sequence, send,

@@ -137,6 +137,10 @@ impl Leaving {
 }
 
 impl Arriving {
+    fn memory(&self) -> usize {
+        self.bytes.capacity() + self.ahead.values().map(Vec::len).sum::<usize>()
+    }
+
     /// Takes a piece. Returns whether the frame is complete.
     fn take(&mut self, piece: &Piece<'_>, pool: &mut BufferPool) -> bool {
         if piece.last {
@@ -261,6 +265,11 @@ impl Lines {
         self.by_node.get(node.0 as usize).map_or(0, |line| line.unsent + line.sent)
     }
 
+    /// The memory of the frames that are arriving from other nodes.
+    pub(crate) fn arriving(&self) -> usize {
+        self.by_node.iter().flat_map(|line| &line.arriving).map(Arriving::memory).sum()
+    }
+
     /// Whether anything waits to be sent.
     pub(crate) fn is_busy(&self) -> bool {
         self.waiting > 0
@@ -340,9 +349,7 @@ impl Lines {
     /// A node begins a frame. Forgets its earlier ones of more than `most` bytes: they have lost a
     /// piece, unless the network reorders messages.
     pub(crate) fn drop_large_unfinished(&mut self, from: NodeId, number: u64, most: usize) {
-        let memory =
-            |it: &Arriving| it.bytes.capacity() + it.ahead.values().map(Vec::len).sum::<usize>();
-        self.line(from).arriving.retain(|it| it.number >= number || memory(it) <= most);
+        self.line(from).arriving.retain(|it| it.number >= number || it.memory() <= most);
     }
 
     /// Forgets all frames to and from a node, because their connection is gone.

@@ -257,13 +257,10 @@ impl Replica {
     /// large batch.
     pub(crate) fn busy(&self, from: NodeId, writes: bool, context: &Context<'_>) -> bool {
         let (config, open) = (context.config, self.raft.log.bytes_after(self.raft.commit()));
-        let unsettled = self.applying.open_batch().map_or(open, |it| self.raft.log.bytes_after(it));
-        let takes_no_write = self.batch.is_cut()
-            || unsettled as usize + self.batch.bytes() > self.memory.portion.open_log;
         // A read adds nothing to the log, but it may be held.
         let uncommitted = open as usize + self.batch.bytes() + self.submissions.bytes;
         let queued = self.held.bytes() + if writes { uncommitted } else { 0 };
-        (writes && !self.memory.write_order.admits(from, !takes_no_write, context))
+        (writes && !self.memory.write_order.admits(from, self.has_log_room(), context))
             || queued > config.limits.uncommitted_bytes
             || self.recalled.bytes() > config.limits.outbox_bytes
             || self.reads.len() + self.channels.len() + self.held.len()

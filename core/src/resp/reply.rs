@@ -4,6 +4,9 @@ use alloc::vec::Vec;
 use core::fmt::{self, Write as _};
 use core::ops::{Deref, DerefMut};
 
+/// Spare bytes behind a long string. Its reply then becomes a frame for another node without a copy.
+const FRAME_ROOM: usize = 128;
+
 /// The protocol version of a client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Proto {
@@ -294,7 +297,7 @@ impl<'a> Reply<'a> {
         self.takes(length);
         self.unsigned(b'$', length as u64);
         let Some(out) = &mut self.out else { return };
-        out.reserve(length + 2);
+        out.reserve(length + 2 + FRAME_ROOM);
         let start = out.len();
         pieces.for_each(|piece| out.extend_from_slice(piece));
         assert_eq!(out.len() - start, length, "the pieces have the given length");

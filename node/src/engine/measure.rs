@@ -110,7 +110,8 @@ impl Driver {
     fn memory_report(&mut self, max_memory: u64) -> Option<Box<Report>> {
         let (memory, engine) = (&self.runtime_settings.memory, &self.engine);
         let held = engine.books().all_held().with(Holder::Keys, engine.usage().memory as usize);
-        let held = held.with(Holder::Links, self.peers.bytes() + engine.unsent_bytes());
+        let links = self.peers.bytes() + engine.unsent_bytes() + engine.arriving_bytes();
+        let held = held.with(Holder::Links, links);
         memory.note_engine(self.id, held, engine.evicted_clients());
         let report = memory.report(max_memory);
         (std::mem::replace(&mut self.memory, report) != report).then(|| Box::new(report))

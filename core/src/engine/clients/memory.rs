@@ -132,7 +132,7 @@ impl Clients {
             self.count_memory(partitions, context);
         }
         let memory = &mut self.memory;
-        start_reads(memory.held, context);
+        start_reads(memory.held, largest_reply(partitions, context), context);
         memory.announce(context);
         let waits = core::mem::take(&mut memory.has_refused) || context.read_queue.has_waiting();
         let may_go_on = has_closed || context.out.replies.filled().next().is_some();
@@ -202,6 +202,18 @@ impl Clients {
         let mark = if room.used() < share / 2 { room.used() + share / 8 } else { 0 };
         (self.memory.held, self.memory.counted_at) = (held, now);
         self.memory.due = (now.plus(COUNT_EVERY), mark);
+    }
+}
+
+/// The largest reply that may begin now. A large write in the log cannot be refused any more, so the
+/// last half of the reserve is kept for it.
+fn largest_reply(partitions: &Partitions, context: &Context<'_>) -> usize {
+    let heap = context.books.heap();
+    let mut replicas = partitions.iter().filter_map(|partition| partition.replica.as_ref());
+    if heap.room() == 0 && replicas.any(Replica::has_large_batch) {
+        heap.headroom().max(context.sessions.room.portion())
+    } else {
+        usize::MAX
     }
 }
 

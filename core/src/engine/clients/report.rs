@@ -26,6 +26,11 @@ impl Engine {
         self.shared.peers.peers().iter().map(|peer| self.shared.lines.unsent(peer.node)).sum()
     }
 
+    /// The memory of the long messages from other nodes that are not complete yet.
+    pub fn arriving_bytes(&self) -> usize {
+        self.shared.lines.arriving()
+    }
+
     /// The clients that this engine has ever closed for their memory.
     pub fn evicted_clients(&self) -> u64 {
         self.clients.memory.evicted + self.shared.sessions.channels.evicted

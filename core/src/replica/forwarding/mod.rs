@@ -117,11 +117,7 @@ pub(crate) fn receive(
     context: &mut Context<'_>,
 ) -> Result<bool, Malformed> {
     let mut buffer = ArgsBuffer::default();
-    let args: Args<'_> = buffer.decode(forward.args)?;
-    let spec = command::resolve_sent(&args).map_err(|_| Malformed)?;
-    if writes(spec) && forward.write.is_none() || spec.id == command::RING_APPLY {
-        return Err(Malformed);
-    }
+    let command = open(forward, &mut buffer)?;
     let Forward { partition, life, attempt, id, proto, keyspace, .. } = *forward;
     let origin = Origin::Peer { node: from, life, attempt, id };
     let Some(replica) = replica else {
@@ -130,14 +126,9 @@ pub(crate) fn receive(
     };
     let fate = if !replica.accepts() || replica.raft.term() != forward.term {
         Fate::NotLeader
-    } else if replica.busy(from, writes(spec), context) && !replica.awaits(from, spec)
-        || !replica.backlog.has_room(from, spec, context)
-        || is_swamped(from, context)
-        || replica.is_held() && writes(spec)
-        || !replica.serves()
-        // Its node has waited for the level, and this one has not heard of it yet.
-        || context.is_early_watch(spec)
-        || command::may_multiply(spec) && writes(spec) && context.may_rise_to(Level::BOUNDED) && command::multiplies(spec, &args)
+    } else if command
+        .as_ref()
+        .is_none_or(|(spec, args)| is_busy(from, spec, args, replica, context))
     {
         Fate::Busy
     } else {
@@ -161,6 +152,7 @@ pub(crate) fn receive(
         }
         Arrival::Late => return Ok(false),
     }
+    let (spec, args) = command.expect("a command without arguments is refused");
     let write = forward.write.filter(|_| writes(spec));
     let local = write.is_some_and(|write| receiver.is_unbroken(write)) && forward.local;
     let local = local && context.forwards_local_writes();
@@ -177,4 +169,46 @@ pub(crate) fn receive(
         replica.accept_read(&request, context);
     }
     Ok(true)
+}
+
+/// Decodes a forwarded command. `None` if the engine had no room for its arguments.
+#[inline]
+fn open<'a>(
+    forward: &Forward<'a>,
+    buffer: &'a mut ArgsBuffer,
+) -> Result<Option<(&'static Spec, Args<'a>)>, Malformed> {
+    if forward.args.is_empty() {
+        return Ok(None);
+    }
+    let args = buffer.decode(forward.args)?;
+    let spec = command::resolve_sent(&args).map_err(|_| Malformed)?;
+    if writes(spec) && forward.write.is_none() || spec.id == command::RING_APPLY {
+        return Err(Malformed);
+    }
+    Ok(Some((spec, args)))
+}
+
+/// Whether a leader cannot take a command of another node now.
+#[inline]
+fn is_busy(
+    from: NodeId,
+    spec: &Spec,
+    args: &Args<'_>,
+    replica: &Replica,
+    context: &Context<'_>,
+) -> bool {
+    // Its node has waited for a level, and this one has not heard of it yet.
+    let is_early = || {
+        context.is_early_watch(spec)
+            || command::may_multiply(spec)
+                && writes(spec)
+                && context.may_rise_to(Level::BOUNDED)
+                && command::multiplies(spec, args)
+    };
+    replica.busy(from, writes(spec), context) && !replica.awaits(from, spec)
+        || !replica.backlog.has_room(from, spec, context)
+        || is_swamped(from, context)
+        || replica.is_held() && writes(spec)
+        || !replica.serves()
+        || is_early()
 }

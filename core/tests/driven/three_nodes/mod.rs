@@ -9,6 +9,7 @@ mod eventual;
 mod hard_limit;
 mod histories;
 mod large;
+mod largest_items;
 mod leaders;
 mod long;
 mod malformed;

@@ -31,7 +31,9 @@ pub(crate) fn of_process(limits: &Limits) -> Budget {
     if limits.waiting_bytes != WITH_PROCESS {
         return Budget::default();
     }
-    Budget::of_process(8 << 30).with_share(Holder::Log, 1 << 20)
+    // Where pieces are small, long commands exceed the share of links.
+    let budget = Budget::of_process(8 << 30).with_share(Holder::Links, 4 * limits.chunk_bytes);
+    budget.with_share(Holder::Log, 1 << 20)
 }
 
 /// Whether a run has a share for clients, and greedy ones among them.

@@ -52,6 +52,12 @@ impl Outbox {
                 }
                 return self.awaits_own_log = true;
             }
+            if writes(next.spec)
+                && next.args.len() > context.config.limits.entry_bytes
+                && !replica.has_log_room()
+            {
+                return self.awaits_own_log = true;
+            }
             let needs_number = next.number.is_some() || moves_element(next.origin, next.spec);
             if writes(next.spec)
                 && !needs_number

@@ -1,0 +1,128 @@
+//! Commands and replies that exceed a share of the memory pass one at a time.
+
+use std::cell::Cell;
+
+use driftless_core::budget::{Budget, Heap, Held, Holder};
+use driftless_core::config::Limits;
+use driftless_core::placement::KeyspaceSet;
+use driftless_core::room::{Capacity, Policy, Usage};
+use driftless_core::{ClientId, PartitionId, Role};
+
+use crate::three_nodes::three::{MS, Three};
+
+const MB: usize = 1 << 20;
+const PROCESS: usize = 256 * MB;
+const SHARE: usize = MB / 4;
+const VALUE: usize = MB;
+
+fn limited(mut three: Three) -> Three {
+    let budget = Budget::of_process(PROCESS as u64);
+    three.budget = budget.with_share(Holder::Links, SHARE).with_share(Holder::Log, SHARE);
+    let (memory, policy, elsewhere) = (96 * MB as u64, Policy::NoEviction, Usage::default());
+    three.run(3_000 * MS);
+    for at in 0..three.nodes.len() {
+        three.start(at);
+        three
+            .turn(at, |turn| turn.capacity(Capacity { memory, policy, disk: u64::MAX, elsewhere }));
+    }
+    three.run(20_000 * MS);
+    three
+}
+
+fn leader(three: &Three) -> usize {
+    let mut views = three.nodes.iter().map(|node| node.engine.view(PartitionId(1)));
+    views.position(|view| view.is_some_and(|it| it.role == Role::Leader)).expect("one leads")
+}
+
+/// A heap that has used this much of its 256 MB, all of it in the books.
+fn set_heap(three: &mut Three, at: usize, held: usize) {
+    let heap = Heap::new(PROCESS, held, Held::default().with(Holder::Input, held));
+    three.turn(at, |turn| turn.heap(heap));
+}
+
+/// Runs the cluster, and returns the most bytes that were arriving at one node.
+fn most_arriving(three: &mut Three, span: u64) -> usize {
+    let most = Cell::new(0);
+    three.run_while(span, |three| {
+        let all = three.nodes.iter().map(|node| node.engine.arriving_bytes());
+        most.set(all.fold(most.get(), usize::max));
+        true
+    });
+    most.get()
+}
+
+#[test]
+fn large_commands_of_many_nodes_arrive_one_at_a_time_and_run_once() {
+    let consensus = Three::with_founders(7, 1, Limits::default(), 3);
+    let eventual = Three::with_eventual(1, Limits::default(), 1, KeyspaceSet(1));
+    for mut three in [consensus, eventual].map(limited) {
+        let count = three.nodes.len();
+        (0..count).for_each(|at| three.command(at, &["APPEND", "k", &"x".repeat(VALUE)]));
+        let most = most_arriving(&mut three, 3_000 * MS);
+        assert!((VALUE..VALUE + SHARE).contains(&most), "{most} bytes");
+        let mut replies: Vec<_> = (0..count).map(|at| three.answers(at)).collect();
+        replies.sort();
+        assert_eq!(replies, Vec::from_iter((1..=count).map(|it| format!(":{}\r\n", it * VALUE))));
+    }
+}
+
+#[test]
+fn a_sender_that_dies_within_a_large_command_keeps_no_other_out() {
+    let mut three = limited(Three::new(1));
+    let first = leader(&three);
+    let [dying, other] = [1, 2].map(|step| (first + step) % 3);
+    three.command(dying, &["SET", "k", &"x".repeat(VALUE)]);
+    three.stop(dying);
+    assert!(most_arriving(&mut three, MS) >= VALUE);
+    assert_eq!(three.ask(other, &["SET", "k", &"y".repeat(VALUE)]), "+OK\r\n");
+}
+
+#[test]
+fn a_node_that_is_nearly_out_of_memory_receives_no_large_command() {
+    let mut three = limited(Three::new(1));
+    let (first, other) = (leader(&three), (leader(&three) + 1) % 3);
+    three.command(other, &["SET", "k", &"x".repeat(VALUE)]);
+    set_heap(&mut three, first, 230 * MB);
+    assert_eq!(most_arriving(&mut three, 300 * MS), 0);
+    set_heap(&mut three, first, 100 * MB);
+    three.run(300 * MS);
+    assert_eq!(three.answers(other), "+OK\r\n");
+}
+
+#[test]
+fn large_writes_that_have_waited_for_a_lock_enter_the_log_one_at_a_time() {
+    let mut three = limited(Three::founded(2, 3));
+    three.sync_takes = 100 * MS;
+    three.turn(0, |turn| turn.client_opened(ClientId(1)));
+    for words in [&["MULTI"][..], &["INCR", "a"], &["INCR", "b"], &["EXEC"]] {
+        three.request(0, ClientId(1), words);
+    }
+    three.run(50 * MS);
+    (0..3).for_each(|at| three.command(at, &["SET", "a", &"x".repeat(VALUE)]));
+    three.run(4_000 * MS);
+    assert!(three.answers_to(0, ClientId(1)).ends_with("*2\r\n:1\r\n:1\r\n"));
+    for at in 0..3 {
+        assert_eq!(three.answers(at), "+OK\r\n");
+        // The batch, and its parts.
+        let most = three.nodes[at].engine.books().most_held(Holder::Log);
+        assert!(most < 2 * VALUE + SHARE, "{most} bytes");
+    }
+}
+
+#[test]
+fn a_large_reply_leaves_the_last_memory_to_a_large_write() {
+    let mut three = limited(Three::new(1));
+    let first = leader(&three);
+    assert_eq!(three.ask(first, &["SET", "read", &"x".repeat(4 * MB)]), "+OK\r\n");
+    three.sync_takes = 200 * MS;
+    three.command(first, &["SET", "written", &"x".repeat(8 * MB)]);
+    three.run(10 * MS);
+    set_heap(&mut three, first, 222 * MB);
+    three.turn(first, |turn| turn.client_opened(ClientId(1)));
+    three.request(first, ClientId(1), &["GET", "read"]);
+    three.run(100 * MS);
+    assert_eq!(three.answers_to(first, ClientId(1)).len(), 0);
+    three.run(2_000 * MS);
+    assert_eq!(three.answers_to(first, ClientId(1)).len(), "$4194304\r\n\r\n".len() + 4 * MB);
+    assert_eq!(three.answers(first), "+OK\r\n");
+}
