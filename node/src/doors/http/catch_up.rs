@@ -95,13 +95,13 @@ impl Reports {
     }
 }
 
+/// There is no total, because an engine that has sent its part reports no feed any more.
 fn progress(feed: &FeedFacts) -> String {
-    let all = DecimalBytes(feed.sent_bytes.saturating_add(feed.left_bytes));
     let time = match feed.seconds_left.map(Duration::from_secs) {
         Some(left) => format!("about {} left", HumanDuration(left)),
         None => "time left unknown".to_owned(),
     };
-    format!("{} of {all} done, {time}", DecimalBytes(feed.sent_bytes))
+    format!("{} to go, {time}", DecimalBytes(feed.left_bytes))
 }
 
 #[cfg(test)]
@@ -129,7 +129,7 @@ mod tests {
     fn a_node_that_is_behind_is_named_with_its_progress() {
         let (sent_bytes, left_bytes, seconds_left) = (500_000_000, 1_500_000_000, Some(12));
         let feed = FeedFacts { sent_bytes, left_bytes, seconds_left, ..FeedFacts::default() };
-        let rest = "(500.00 MB of 2.00 GB done, about 12 seconds left): stop no other node yet";
+        let rest = "(1.50 GB to go, about 12 seconds left): stop no other node yet";
         let refilled = CatchUpFacts { refilling: 2, ..CatchUpFacts::default() };
         let named = |reason: &str| [format!("node 2 {reason} {rest}")];
         assert_eq!(problems(Some(refilled), feed, &[]), named("is being refilled in 2 partitions"));
