@@ -89,9 +89,10 @@ impl Gather {
         write(&mut self.bytes);
         self.outgrown |= self.bytes.len() > self.most;
         if self.outgrown {
-            self.bytes.truncate(start);
+            // The answer is an error, and the missing parts may wait for this memory.
+            self.bytes = Vec::new();
         }
-        *part = start..self.bytes.len();
+        *part = start..start.max(self.bytes.len());
         self.missing -= 1;
         part.len()
     }

@@ -434,9 +434,9 @@ impl Sessions {
             return;
         }
         if let State::Split(gather) = &mut slot.state {
-            let bytes = gather.add(ticket.part, write);
-            client.gathered += bytes;
-            self.room.take(bytes);
+            client.gathered -= gather.bytes();
+            self.room.take(gather.add(ticket.part, write));
+            client.gathered += gather.bytes();
             if !gather.complete() {
                 return;
             }

@@ -248,6 +248,14 @@ impl Client {
         self.stash.len() + self.long_bytes + self.gathered
     }
 
+    /// Bytes of its next reply that wait for their other parts.
+    pub(crate) fn incomplete_bytes(&self) -> usize {
+        match self.slots.front() {
+            Some(Slot { state: State::Split(gather), .. }) if !self.killed => gather.bytes(),
+            _ => 0,
+        }
+    }
+
     /// The number of its connection among all that this engine has had.
     pub(crate) fn generation(&self) -> u32 {
         self.generation

@@ -132,7 +132,7 @@ impl Clients {
             self.count_memory(partitions, context);
         }
         let memory = &mut self.memory;
-        start_reads(memory.held, context);
+        start_reads(without_item(memory.held, context), context);
         memory.announce(context);
         let waits = core::mem::take(&mut memory.has_refused) || context.read_queue.has_waiting();
         let may_go_on = has_closed || context.out.replies.filled().next().is_some();
@@ -209,6 +209,16 @@ impl Clients {
 pub(super) fn holding(client: &Client, context: &Context<'_>) -> Holding {
     let own = client.holding(&context.out.replies);
     Holding { commands: own.commands * usize::from(counts_commands(context.flaw)), ..own }
+}
+
+/// Leaves the largest incomplete reply out of a full share: it is the item that may exceed that.
+/// Its client cannot read it, so its other parts would wait for room in vain.
+fn without_item(held: Holding, context: &Context<'_>) -> Holding {
+    if !context.sessions.room.is_full() || !context.read_queue.has_waiting() {
+        return held;
+    }
+    let item = context.sessions.iter().map(|(_, client)| client.incomplete_bytes()).max();
+    Holding { replies: held.replies.saturating_sub(item.unwrap_or(0)), ..held }
 }
 
 /// Whether a write of this size would wait only because keys have filled the heap. No client can

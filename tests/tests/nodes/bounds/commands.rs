@@ -118,6 +118,25 @@ fn repeat_in_transaction(client: &mut Client, request: &[String]) -> usize {
 }
 
 #[test]
+fn the_parts_of_a_reply_may_exceed_the_share_of_an_engine() {
+    let shape = ["--engines", "4", "--partitions", "16", "--fsync", "never"];
+    let cluster = Cluster::start_program(capped(), 1, &shape);
+    serves(&cluster, 0);
+    let (mut writer, value) = (Client::to(cluster.address(0)), "x".repeat(500_000));
+    let keys: Vec<String> = (0..40).map(|number| number.to_string()).collect();
+    for key in &keys {
+        writer.run(&["SET", key, &value]);
+    }
+    let command = [vec!["MGET".to_owned()], keys].concat();
+    // It matters which engine has the client, and whether its own parts come last.
+    for _ in 0..8 {
+        let mut client = Client::to(cluster.address(0));
+        assert_eq!(client.call(&command), error("ERR the answer would have more than 16 MB"));
+        assert!(matches!(client.call(&command[..=32]), Answer::Array(all) if all.len() == 32));
+    }
+}
+
+#[test]
 fn the_parts_of_a_command_share_the_bound() {
     let cluster = small_node(&["--partitions", "16", "--eventual", "1"]);
     let (mut client, large) = (Client::to(cluster.address(0)), "x".repeat(LARGE));
