@@ -4,11 +4,14 @@
 use alloc::vec::Vec;
 
 use crate::command::{self, Outcome, PLACE_BITS, Reading, ScanOptions, parse_integer, scan_cursor};
+use crate::context::Context;
 use crate::effort::{self, Task};
 use crate::ids::{Keyspace, PartitionId};
-use crate::placement::Partitioning;
 use crate::resp::{Args, Bounded, Reply, put_decimal};
 use crate::store::{Sampling, Store};
+
+/// The keys that a step may always visit, even while the heap is critical.
+const SMALL_STEP: usize = 100;
 
 /// The partition in a client's cursor; 0 stands for the first.
 pub(crate) fn partition_of_cursor(text: &[u8]) -> Option<PartitionId> {
@@ -36,6 +39,15 @@ pub(crate) fn sample_options<'a>(args: &Args<'a>) -> Option<(u64, &'a [u8])> {
     Some((count.cast_unsigned(), args.at(4)))
 }
 
+/// The most keys that a step visits, whatever its COUNT. Scripts and transactions have no such
+/// limit, because a log must replay the same on every node.
+pub(crate) fn longest_step(context: &Context<'_>) -> usize {
+    if context.books.heap().is_critical() {
+        return SMALL_STEP;
+    }
+    context.config.limits.steps.max(SMALL_STEP)
+}
+
 /// Answers one step of a scan from this partition's keys.
 pub(crate) fn scan(
     id: PartitionId,
@@ -43,10 +55,11 @@ pub(crate) fn scan(
     keyspace: Keyspace,
     args: &Args<'_>,
     reading: Reading<'_>,
-    partitioning: &Partitioning,
+    context: &Context<'_>,
     reply: &mut Bounded<'_>,
 ) -> Outcome {
     let _task = effort::begin(|| Task::Command { name: "scan", bytes: args.bytes_len() });
+    let partitioning = context.ring.partitioning_of(id);
     let next = |place| match place {
         Some(place) => u64::from(id.0) << PLACE_BITS | place,
         None if id.0 + 1 < partitioning.end().0 => u64::from(id.0 + 1) << PLACE_BITS,
@@ -59,6 +72,8 @@ pub(crate) fn scan(
             reply.bounded(|reply| put_sample(store, sampling, place, next, reply))
         }
         (Ok(place), None, Ok(options)) => reply.bounded(|reply| {
+            let options =
+                ScanOptions { count: options.count.min(longest_step(context)), ..options };
             command::put_step(store, keyspace, place, &options, reading, next, reply)
         }),
         (Err(text), ..) | (_, None, Err(text)) => {

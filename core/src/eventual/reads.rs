@@ -33,7 +33,7 @@ pub(super) fn read(
     let most = context.config.limits.result_bytes;
     let reply = &mut Bounded::new(&mut bytes, proto, room_for_reply(request, 0, context));
     let outcome = if spec.scope == Scope::Scan {
-        scan(id, view, keyspace, args, reading, context.ring.partitioning_of(id), reply)
+        scan(id, view, keyspace, args, reading, context, reply)
     } else if request.command().undeclared_items(view) > steps {
         Outcome::Long
     } else {

@@ -105,8 +105,7 @@ impl Replica {
     ) -> Outcome {
         let (&Request { spec, keyspace, ref args, .. }, store) = (request, &self.store);
         if spec.scope == Scope::Scan {
-            let partitioning = context.ring.partitioning_of(self.id);
-            return scan(self.id, store, keyspace, args, reading, partitioning, reply);
+            return scan(self.id, store, keyspace, args, reading, context, reply);
         }
         let command = &request.command();
         let outcome = if command.undeclared_items(store) > reading.steps {

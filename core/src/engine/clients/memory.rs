@@ -224,15 +224,41 @@ fn without_item(held: Holding, context: &Context<'_>) -> Holding {
 /// Whether a write of this size would wait only because keys have filled the heap. No client can
 /// make room then. So a deletion has to run, and a growing write has to get its error.
 fn would_wait_in_vain(spec: &Spec, bytes: usize, context: &Context<'_>) -> bool {
-    let (room, config) = (&context.sessions.room, context.config);
-    let lack = || context.peers.rooms.lack(config.node, context.now.mono, config.timing.patience);
+    let room = &context.sessions.room;
     let is_write = writes(spec) && spec.scope != Scope::Exec && !spec.runs_script();
-    let is_refused =
-        || spec.ceiling() == Some(Ceiling::Full) && matches!(lack(), Some(Lack::Full(_)));
+    let is_refused = || spec.ceiling() == Some(Ceiling::Full) && is_node_full(context);
     is_write
         && context.books.heap().is_critical()
         && !room.is_full()
         && (bytes <= room.share() / 2 || is_refused())
+}
+
+fn is_node_full(context: &Context<'_>) -> bool {
+    let (config, now) = (context.config, context.now.mono);
+    matches!(
+        context.peers.rooms.lack(config.node, now, config.timing.patience),
+        Some(Lack::Full(_))
+    )
+}
+
+/// Whether a command is a read whose reply cannot wait for room.
+fn is_unbounded(spec: &Spec, args: &Args<'_>) -> bool {
+    kind_of(spec) == Kind::Read && spec.name != "dbsize" && !can_run_later(spec, args)
+}
+
+/// Whether a critical heap stops a read. SCAN then takes small steps, to find the keys to delete.
+fn lacks_heap(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
+    context.books.heap().is_critical()
+        && is_unbounded(spec, args)
+        && !matches!(spec.name, "scan" | "randomkey" | "watch")
+}
+
+/// Whether such a read gets an error instead of waiting, which it does once growing writes do.
+pub(super) fn refuses_read(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
+    // A watcher waits anyway, and the commands of a transaction have passed this check.
+    !matches!(spec.scope, Scope::Changes | Scope::Exec)
+        && lacks_heap(spec, args, context)
+        && is_node_full(context)
 }
 
 fn counts_commands(flaw: Flaw) -> bool {
@@ -256,8 +282,9 @@ impl Memory {
             matches!(spec.scope, Scope::Exec | Scope::Unsubscribe(_))
                 || matches!(spec.name, "discard" | "unwatch" | "reset" | "quit")
         });
-        let is_unbounded = spec.is_some_and(|spec| {
-            kind_of(spec) == Kind::Read && spec.name != "dbsize" && !can_run_later(spec, args)
+        let lacks_room = spec.is_some_and(|spec| {
+            room.is_full() && is_unbounded(spec, args)
+                || lacks_heap(spec, args, context) && !refuses_read(spec, args, context)
         });
         let own = holding(client, context);
         let holds = if frees { own.unread } else { own.total() };
@@ -265,7 +292,7 @@ impl Memory {
         let is_stuck = || spec.is_some_and(|spec| would_wait_in_vain(spec, bytes, context));
         let is_modest = client.pending() == 0
             && (holds + bytes <= room.small() || holds <= room.small() && is_stuck())
-            && !(is_unbounded && (room.is_full() || context.books.heap().is_critical()))
+            && !lacks_room
             && (frees || !self.suspects.include(client, context));
         // Small commands can have large replies, so each turn takes only so much beyond the share.
         let has_room = !room.is_full() || room.used() < self.held.total() + room.portion();

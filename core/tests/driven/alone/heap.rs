@@ -30,8 +30,13 @@ fn a_critical_heap_stops_growing_writes_and_evicts_no_key() {
     assert!(node.ask(&["SET", "l", "v"]).starts_with("-OOM"));
     assert_eq!(node.ask(&["GET", "k"]), "$1\r\nv\r\n");
     assert_eq!(node.ask(&["DBSIZE"]), ":1\r\n");
+    assert_eq!(node.ask(&["SCAN", "0"]), "*2\r\n$1\r\n0\r\n*1\r\n$1\r\nk\r\n");
+    assert_eq!(node.ask(&["RANDOMKEY"]), "$1\r\nk\r\n");
+    assert_eq!(node.ask(&["WATCH", "k"]), "+OK\r\n");
+    assert_eq!(node.ask(&["KEYS", "*"]), "-TRYAGAIN The node has no memory for the reply now\r\n");
     node.turn(|turn| turn.heap(Heap::default()));
     node.run(200);
+    assert_eq!(node.ask(&["KEYS", "*"]), "*1\r\n$1\r\nk\r\n");
     assert_eq!(node.ask(&["SET", "l", "v"]), "+OK\r\n");
 }
 

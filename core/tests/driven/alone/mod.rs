@@ -4,3 +4,4 @@ mod heap;
 mod loss;
 mod node;
 mod room;
+mod scan;

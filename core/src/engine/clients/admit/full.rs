@@ -10,6 +10,7 @@ use crate::command::{self, Ceiling, Growth, Scope, Spec};
 use crate::config::Flaw;
 use crate::context::{Context, writes};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
+use crate::engine::clients::memory::refuses_read;
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
@@ -54,7 +55,7 @@ impl RoomCheck {
         }
         match self.judge(client, (spec, args), partitions, context) {
             // A script may only read or delete. So its envelope refuses the calls that need room.
-            Err(Stop::Refuse(_)) if spec.runs_script() => Ok(()),
+            Err(Stop::Refuse(Bar::Full(_))) if spec.runs_script() => Ok(()),
             verdict => verdict,
         }
     }
@@ -67,9 +68,11 @@ impl RoomCheck {
         partitions: &Partitions,
         context: &Context<'_>,
     ) -> Verdict {
-        let Some(state) = context.sessions.client(client).filter(|_| writes(spec)) else {
-            return Ok(());
-        };
+        let Some(state) = context.sessions.client(client) else { return Ok(()) };
+        if !writes(spec) {
+            let refuses = !state.connection.is_of_node && refuses_read(spec, args, context);
+            return if refuses { Err(Stop::Refuse(Bar::NoMemory)) } else { Ok(()) };
+        }
         let (now, timing) = (context.now.mono, &context.config.timing);
         let holders = holders(spec, args, &state.connection, partitions, context);
         if holders.is_empty() {

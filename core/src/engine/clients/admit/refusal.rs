@@ -28,6 +28,8 @@ pub(in crate::engine::clients) enum Bar {
     Unmergeable(Unmergeable),
     /// It would grow the keys of a node that is full.
     Full(FullNode),
+    /// Its reply may be large, and this node stays nearly out of memory.
+    NoMemory,
     /// It needs a level that the cluster does not reach.
     Level(Obstacle),
     /// Its client has subscribed in RESP2.
@@ -56,6 +58,7 @@ impl Bar {
             Self::Denied(denied) => put_denied(spec, denied, user, reply),
             Self::Unmergeable(refusal) => refusal.put(reply),
             Self::Full(node) => node.put(reply),
+            Self::NoMemory => reply.error("TRYAGAIN The node has no memory for the reply now"),
             Self::Level(obstacle) => obstacle.put(reply),
             Self::Subscribed => reply.error_format(format_args!(
                 "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / \

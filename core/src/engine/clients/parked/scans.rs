@@ -1,4 +1,4 @@
-//! Fills a page of SCAN: if its partition ends before the page is full, the next one goes on.
+//! Fills a page of SCAN in steps. Each ends with its partition, or with the work of one turn.
 //!
 //! **Invariant: a page has all names between the client's cursor and its own.** So it can end after
 //! any step, and does if the next one fails, is too large or would come too late.
@@ -8,7 +8,7 @@ use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use crate::command::ScanOptions;
-use crate::context::{Context, is_within_partition};
+use crate::context::{Context, is_within_partition, longest_step};
 use crate::engine::clients::parked::Parts;
 use crate::engine::clients::router::partitioning_for;
 use crate::engine::clients::{Asked, StoredCommand};
@@ -28,6 +28,7 @@ pub(in crate::engine) struct Scans(BTreeMap<ClientId, Page>);
 #[derive(Debug)]
 struct Page {
     command: StoredCommand,
+    /// The rest of its COUNT.
     wanted: usize,
     until: Instant,
     /// The cursor behind its names; empty before the first step.
@@ -47,10 +48,11 @@ impl Scans {
     ) {
         let ticket = asked.ticket;
         let client = context.sessions.client(ticket.client);
-        if partitioning_for(asked.agreed.eventual, context).partitions() > 1
-            && ticket.part != UNCOUNTED_READ
+        if ticket.part != UNCOUNTED_READ
             && client.is_some_and(|client| !client.connection.within)
             && let Ok(ScanOptions { count: wanted, .. }) = ScanOptions::parse(&asked.args)
+            && (partitioning_for(asked.agreed.eventual, context).partitions() > 1
+                || wanted > longest_step(context))
         {
             let (command, until) = (StoredCommand::new(asked), context.now.mono.plus(LONGEST));
             context.sessions.room.take(command.memory());
@@ -73,8 +75,9 @@ impl Scans {
         let mut page = self.0.remove(&client).expect("it was parked here");
         let (ticket, proto, now) = (page.command.ticket, page.command.proto, context.now.mono);
         let fits = page.names.len() + step.len() <= context.config.limits.result_bytes;
-        let is_added = fits && page.add(step).is_some();
-        if is_added && page.has_room() && now < page.until && !parts.resharding.is_paused(now) {
+        let is_added = fits && page.add(step, longest_step(context)).is_some();
+        let has_room = page.has_room() && !context.books.heap().is_critical();
+        if is_added && has_room && now < page.until && !parts.resharding.is_paused(now) {
             context.sessions.park(ticket, Parked::Scan);
             page.with_next_step(|asked| parts.router.route(asked, partitions, context));
             self.0.insert(client, page);
@@ -95,13 +98,14 @@ impl Scans {
 }
 
 impl Page {
-    /// Adds the names of a step. `None` if that has failed.
-    fn add(&mut self, step: &[u8]) -> Option<()> {
+    /// Adds the names of a step over at most `longest` keys. `None` if that has failed.
+    fn add(&mut self, step: &[u8], longest: usize) -> Option<()> {
         let (Value::Array(mut parts), _) = decode(step).ok()?? else { return None };
         let (Value::Bulk(cursor), Value::Array(names)) = (parts.next()?, parts.next()?) else {
             return None;
         };
         self.cursor = cursor.to_vec();
+        let before = self.count;
         let mut own = Reply::new(&mut self.names, self.command.proto);
         for name in names {
             if let Value::Bulk(name) = name {
@@ -109,16 +113,19 @@ impl Page {
                 self.count += 1;
             }
         }
+        let added = self.count - before;
+        // A step that ends within its partition has visited all that it may, matching or not.
+        let used = if is_within_partition(cursor) { longest.max(added) } else { added };
+        self.wanted = self.wanted.saturating_sub(used);
         Some(())
     }
 
-    /// Whether only the end of a partition has stopped the last step.
     fn has_room(&self) -> bool {
-        self.count < self.wanted && self.cursor != b"0" && !is_within_partition(&self.cursor)
+        self.wanted > 0 && self.cursor != b"0"
     }
 
     fn with_next_step(&self, ask: impl FnOnce(&Asked<'_>)) {
-        let (mut buffer, left) = (ArgsBuffer::default(), (self.wanted - self.count).to_string());
+        let (mut buffer, left) = (ArgsBuffer::default(), self.wanted.to_string());
         let asked = self.command.asked(&mut buffer);
         // The last COUNT holds.
         let mut words: Vec<&[u8]> = asked.args.iter().chain([b"COUNT", left.as_bytes()]).collect();
