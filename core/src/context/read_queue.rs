@@ -22,7 +22,7 @@ use crate::session::{Client, ENGINE, Holding, LOST};
 use crate::store::Store;
 use crate::time::{Instant, Span};
 
-const NO_ROOM: &str = "TRYAGAIN The node has no memory for the reply now";
+pub(crate) const NO_ROOM: &str = "TRYAGAIN The node has no memory for the reply now";
 
 /// How long a node's request for a pause holds, unless the node repeats it.
 pub(crate) const PAUSE_LASTS: Span = Span::millis(600);

@@ -6,6 +6,7 @@ use crate::command::access::Denied;
 use crate::command::connection::{Refusals, put_denied};
 use crate::command::{Counting, Scope, Spec, Unmergeable, Unresolved};
 use crate::context::Context;
+use crate::context::read_queue::NO_ROOM;
 use crate::engine::clients::admit::Offered;
 use crate::engine::clients::admit::full::FullNode;
 use crate::engine::clients::admit::raising::Obstacle;
@@ -28,6 +29,8 @@ pub(in crate::engine::clients) enum Bar {
     Unmergeable(Unmergeable),
     /// It would grow the keys of a node that is full.
     Full(FullNode),
+    /// Its reply may be large, and this node stays nearly out of memory.
+    NoMemory,
     /// It needs a level that the cluster does not reach.
     Level(Obstacle),
     /// Its client has subscribed in RESP2.
@@ -56,6 +59,7 @@ impl Bar {
             Self::Denied(denied) => put_denied(spec, denied, user, reply),
             Self::Unmergeable(refusal) => refusal.put(reply),
             Self::Full(node) => node.put(reply),
+            Self::NoMemory => reply.error(NO_ROOM),
             Self::Level(obstacle) => obstacle.put(reply),
             Self::Subscribed => reply.error_format(format_args!(
                 "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / \
