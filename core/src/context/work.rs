@@ -142,7 +142,13 @@ impl Context<'_> {
         if piece.from == 0 {
             self.lines.drop_large_unfinished(from, piece.number, self.link_share());
         }
-        self.lines.arrive(from, piece)
+        self.lines.arrive(from, piece, self.now.mono)
+    }
+
+    /// A heartbeat shows that a node could send pieces. Frees the large frames that get none.
+    pub(crate) fn drop_abandoned_frames(&mut self, from: NodeId) {
+        let since = Instant(self.now.mono.0.saturating_sub(self.config.timing.patience.0));
+        self.lines.drop_abandoned(from, since, self.link_share());
     }
 }
 

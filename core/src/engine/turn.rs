@@ -306,6 +306,7 @@ impl Turn<'_> {
             let Engine { shared, partitions, heartbeats, ring, .. } = &mut *self.engine;
             let context = &mut shared.context(self.out);
             heartbeats.on_heartbeat(from, heartbeat, partitions, context);
+            context.drop_abandoned_frames(from);
             // Until this life is on disk, the peer ignores the question.
             if context.begun {
                 ring.hear(from, heartbeat.epoch, context);

@@ -32,6 +32,8 @@ struct Line {
     sent: usize,
     /// Frames that are arriving, oldest first.
     arriving: VecDeque<Arriving>,
+    /// When the last piece came from another node.
+    heard_at: Instant,
 }
 
 /// A frame that waits to be sent.
@@ -58,6 +60,9 @@ struct Arriving {
 
 /// Frames that may arrive from one node at once. Earlier ones have lost a piece.
 const ARRIVING: usize = 4;
+
+/// No network lets more bytes overtake a piece, so that one is lost.
+const MOST_AHEAD: usize = 2 << 20;
 
 /// Bytes of a frame beside its long part: enough for all but few messages.
 const BESIDE: usize = 256;
@@ -148,6 +153,9 @@ impl Arriving {
         }
         if piece.from > self.bytes.len() as u64 {
             self.ahead.insert(piece.from, piece.bytes.to_vec());
+            if self.ahead.len() * piece.bytes.len() > MOST_AHEAD {
+                *self = Self { number: self.number, ..Self::default() };
+            }
         } else if piece.from == self.bytes.len() as u64 {
             if piece.from == 0 {
                 // A buffer that grows would be copied again and again.
@@ -322,7 +330,13 @@ impl Lines {
     }
 
     /// Takes a piece that has arrived. Returns the frame once it is complete.
-    pub(crate) fn arrive(&mut self, from: NodeId, piece: &Piece<'_>) -> Option<Vec<u8>> {
+    pub(crate) fn arrive(
+        &mut self,
+        from: NodeId,
+        piece: &Piece<'_>,
+        now: Instant,
+    ) -> Option<Vec<u8>> {
+        self.line(from).heard_at = now;
         let mut pool = core::mem::take(&mut self.pool);
         let frame = self.line(from).arrive(piece, &mut pool);
         self.pool = pool;
@@ -352,6 +366,14 @@ impl Lines {
         self.line(from).arriving.retain(|it| it.number >= number || it.memory() <= most);
     }
 
+    /// Forgets the frames of more than `most` bytes if a live node has sent no piece `since`. It
+    /// has given them up, and may not begin another for a long time.
+    pub(crate) fn drop_abandoned(&mut self, from: NodeId, since: Instant, most: usize) {
+        if self.by_node.get(from.0 as usize).is_some_and(|line| line.heard_at < since) {
+            self.drop_large_unfinished(from, u64::MAX, most);
+        }
+    }
+
     /// Forgets all frames to and from a node, because their connection is gone.
     pub(crate) fn reset(&mut self, node: NodeId) {
         self.drop_leaving(node);
@@ -360,9 +382,9 @@ impl Lines {
 
     /// Forgets the frames to a node.
     pub(crate) fn drop_leaving(&mut self, node: NodeId) {
-        let Line { frames, number, arriving, .. } = core::mem::take(self.line(node));
+        let Line { frames, number, arriving, heard_at, .. } = core::mem::take(self.line(node));
         self.waiting -= frames.len();
-        *self.line(node) = Line { number: number + 1, arriving, ..Line::default() };
+        *self.line(node) = Line { number: number + 1, arriving, heard_at, ..Line::default() };
     }
 
     /// Forgets the frames from a node. A new relay is no reason: the node may not notice it, and
@@ -405,10 +427,10 @@ mod tests {
         put(&mut frame, &Message::Leading(&[0; 24]));
         lines.push_frame(node, frame.clone());
         let first = Piece { number: 0, from: 0, last: false, bytes: &frame[..20] };
-        assert_eq!(lines.arrive(node, &first), None);
+        assert_eq!(lines.arrive(node, &first, Instant(0)), None);
         lines.drop_leaving(node);
         assert!(!lines.is_busy());
         let rest = Piece { number: 0, from: 20, last: true, bytes: &frame[20..] };
-        assert_eq!(lines.arrive(node, &rest).as_ref(), Some(&frame));
+        assert_eq!(lines.arrive(node, &rest, Instant(0)).as_ref(), Some(&frame));
     }
 }

@@ -351,7 +351,7 @@ fn a_long_message_comes_back_in_pieces_unless_one_is_lost() {
             }
             // They overtake each other.
             for piece in pieces.iter().rev().filter(|_| !lost) {
-                arrived.extend(there.arrive(a, piece));
+                arrived.extend(there.arrive(a, piece, <_>::default()));
             }
         });
         assert!(here.unsent(b) < 600, "it counts what is left");

@@ -6,7 +6,7 @@ use driftless_core::budget::{Budget, Heap, Held, Holder};
 use driftless_core::config::Limits;
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::room::{Capacity, Policy, Usage};
-use driftless_core::{ClientId, PartitionId, Role};
+use driftless_core::{ClientId, NodeId, PartitionId, Role};
 
 use crate::three_nodes::three::{MS, Three};
 
@@ -75,6 +75,28 @@ fn a_sender_that_dies_within_a_large_command_keeps_no_other_out() {
     three.stop(dying);
     assert!(most_arriving(&mut three, MS) >= VALUE);
     assert_eq!(three.ask(other, &["SET", "k", &"y".repeat(VALUE)]), "+OK\r\n");
+}
+
+#[test]
+fn a_command_whose_pieces_end_is_freed_although_its_sender_lives() {
+    let mut three = limited(Three::new(1));
+    let (first, other) = (leader(&three), (leader(&three) + 1) % 3);
+    three.command(other, &["SET", "k", &"x".repeat(VALUE)]);
+    three.run_while(MS, |three| three.nodes[first].engine.arriving_bytes() == 0);
+    three.nodes[first].misses = Some("Piece(");
+    assert!(most_arriving(&mut three, 6_000 * MS) >= VALUE);
+    assert_eq!(three.nodes[first].engine.arriving_bytes(), 0);
+}
+
+#[test]
+fn the_pieces_behind_a_lost_one_do_not_pile_up() {
+    let mut three = limited(Three::new(1));
+    let (first, other) = (leader(&three), (leader(&three) + 1) % 3);
+    three.command(other, &["SET", "k", &"x".repeat(8 * MB)]);
+    three.run_while(MS, |three| three.nodes[first].engine.arriving_bytes() == 0);
+    three.reset(first, NodeId(other as u32 + 1));
+    let most = most_arriving(&mut three, 50 * MS);
+    assert!((MB..=2 * MB).contains(&most), "{most} bytes");
 }
 
 #[test]
