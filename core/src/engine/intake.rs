@@ -2,19 +2,21 @@
 //!
 //! Each node may always send a command of its part of the links' share. For a larger one, the first
 //! piece decides. Without room, its partition refuses it at once, and its other pieces are skipped.
+//! Its sender tries again, and keeps its place in line.
 //!
-//! **Invariant: the larger commands take at most that share and one item, however many nodes send
-//! them.**
+//! **Invariant: the larger commands take at most that share and one command of the largest size,
+//! however many nodes send them.**
 
 use alloc::collections::BTreeMap;
 
 use crate::context::Context;
+use crate::engine::holdings::largest_new_item;
 use crate::engine::partitions::Partitions;
 use crate::ids::NodeId;
 use crate::message::{self, Message, Piece};
 use crate::time::Instant;
 
-/// The large commands on their way in, by sender.
+/// The large commands that are on their way in, or wait for room, by sender.
 #[derive(Debug, Default)]
 pub(super) struct Intake(BTreeMap<NodeId, Transfer>);
 
@@ -22,9 +24,10 @@ pub(super) struct Intake(BTreeMap<NodeId, Transfer>);
 struct Transfer {
     /// The number of its frame.
     number: u64,
-    /// Its memory, unless it is skipped.
-    bytes: Option<usize>,
+    bytes: usize,
     heard_at: Instant,
+    /// The first of its refusals; `None` once it has room.
+    refused_since: Option<Instant>,
 }
 
 /// What becomes of a piece.
@@ -47,24 +50,29 @@ impl Intake {
         if piece.from > 0 {
             return self.follow(from, piece, now);
         }
-        self.0.remove(&from);
         let bytes = message::length_of(piece.bytes);
-        if piece.last || bytes <= context.peer_bytes().min(context.link_share()) {
+        let is_large = !piece.last && bytes > context.peer_bytes().min(context.link_share());
+        let Some(command) = message::head_of_command(piece.bytes).filter(|_| is_large) else {
+            // A node that has restarted uses its numbers again.
+            self.0.retain(|node, it| *node != from || it.number != piece.number);
             return Verdict::Keep;
-        }
-        let Some(command) = message::head_of_command(piece.bytes) else { return Verdict::Keep };
-        // A sender that has fallen silent must not keep the others out.
-        let goes_on =
-            |it: &&Transfer| now.since(it.heard_at) < context.config.timing.usual_silence();
-        let held: usize = self.0.values().filter(goes_on).filter_map(|it| it.bytes).sum();
-        let is_untimely = || {
-            context.books.heap().is_critical()
-                || is_out_of_turn(from, &command, partitions, context)
         };
-        let fits = held < context.link_share() && !(bytes > context.link_share() && is_untimely());
-        let bytes = fits.then_some(bytes);
-        self.0.insert(from, Transfer { number: piece.number, bytes, heard_at: now });
+        let since = self.0.remove(&from).and_then(|it| it.refused_since).unwrap_or(now);
+        let ahead = self.bytes_ahead_of(since, context);
+        let most = context.link_share().saturating_add(context.config.limits.command_bytes);
+        let fits =
+            (ahead == 0 || ahead + bytes <= most) && bytes <= largest_new_item(partitions, context);
+        let refused_since = (!fits).then_some(since);
+        self.0.insert(from, Transfer { number: piece.number, bytes, heard_at: now, refused_since });
         if fits { Verdict::Keep } else { Verdict::Refuse(command) }
+    }
+
+    /// The commands that have room, or were refused before a time. A sender that has fallen silent
+    /// keeps nobody out.
+    fn bytes_ahead_of(&self, since: Instant, context: &Context<'_>) -> usize {
+        let silence = context.config.timing.usual_silence();
+        let live = self.0.values().filter(|it| context.now.mono.since(it.heard_at) < silence);
+        live.filter(|it| it.refused_since.is_none_or(|at| at < since)).map(|it| it.bytes).sum()
     }
 
     /// A later piece shares the fate of the first.
@@ -73,7 +81,7 @@ impl Intake {
             return Verdict::Keep;
         };
         transfer.heard_at = now;
-        if transfer.bytes.is_none() {
+        if transfer.refused_since.is_some() {
             return Verdict::Skip;
         }
         if piece.last {
@@ -81,16 +89,4 @@ impl Intake {
         }
         Verdict::Keep
     }
-}
-
-/// Whether the log will take a write of another node first. This one would only block its way.
-fn is_out_of_turn(
-    from: NodeId,
-    command: &Message<'_>,
-    partitions: &Partitions,
-    context: &Context<'_>,
-) -> bool {
-    let Message::Forward(forward) = command else { return false };
-    let replica = partitions.get(forward.partition).and_then(|it| it.replica.as_ref());
-    replica.and_then(|it| it.next_remote_writer(context)).is_some_and(|next| next != from)
 }

@@ -228,16 +228,18 @@ impl EventualPartition {
         command: &Command<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
+        let (config, mut buffer) = (context.config, ArgsBuffer::default());
+        let takes = |replica: &&mut EventualReplica| replica.serves(config) && !self.is_retiring;
+        let replica = self.replica.as_mut().filter(takes);
         if command.args.is_empty() {
             // The engine had no room for them.
-            self.inbox.admits((from, self.id), command, (Fate::Busy, false), context);
+            let fate = if replica.is_some() { Fate::Busy } else { Fate::NotLeader };
+            self.inbox.admits((from, self.id), command, (fate, false), context);
             return Ok(());
         }
-        let (config, mut buffer) = (context.config, ArgsBuffer::default());
         let request = inbox::open(from, command, &mut buffer)?;
-        let takes = |replica: &&mut EventualReplica| replica.serves(config) && !self.is_retiring;
         let mut is_held = false;
-        let fate = match self.replica.as_mut().filter(takes) {
+        let fate = match replica {
             None => Fate::NotLeader,
             Some(replica) if replica.takes_forwarded(config) && !is_swamped(from, context) => {
                 is_held = replica.holds(&request, context);

@@ -8,11 +8,12 @@ use crate::command::{self, Built, Ceiling, DraftLimits, Quota, Spec};
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::context::portion::{Footprint, Portion};
-use crate::ids::{Index, NodeId};
+use crate::ids::Index;
 use crate::replica::changes::{index_of, version_of};
 use crate::replica::forwarding::WriteOrder;
 use crate::replica::retention::Retention;
 use crate::replica::{Outbox, Replica};
+use crate::resp::Args;
 use crate::ring::Level;
 
 /// The size of a write predicts that of the next ones for this many entries and milliseconds.
@@ -42,23 +43,25 @@ impl Replica {
         }
     }
 
-    /// Whether the writes that it has taken leave room for another one. Held commands count,
-    /// because they enter the log together.
+    /// Whether the writes that it has taken leave room for another one.
     #[inline]
     pub(super) fn has_log_room(&self) -> bool {
         let settled = self.applying.open_batch().unwrap_or(self.raft.commit());
         let taken = self.raft.log.bytes_after(settled) as usize + self.batch.bytes();
-        !self.is_proposing() && taken + self.held.bytes() <= self.memory.portion.open_log
+        !self.is_proposing() && taken <= self.memory.portion.open_log
     }
 
-    /// Whether a batch in parts is under way. Applying it will take more memory, and then free some.
+    /// Whether a batch in parts is under way. Applying it takes more memory, and then frees some.
     pub(crate) fn has_large_batch(&self) -> bool {
         self.is_proposing() || self.applying.open_batch().is_some()
     }
 
-    /// The other node whose write is the next to get room in the log, if any waits.
-    pub(crate) fn next_remote_writer(&self, context: &Context<'_>) -> Option<NodeId> {
-        self.memory.write_order.next_remote(context)
+    /// Whether a large command has to stay out because of the held ones. Those enter the log
+    /// together, whatever room it has then.
+    #[inline]
+    pub(crate) fn holds_too_much_for(&self, args: &Args<'_>, context: &Context<'_>) -> bool {
+        self.held.bytes() > self.memory.portion.open_log
+            && args.bytes_len() > context.config.limits.entry_bytes
     }
 
     /// Takes new limits, and frees what exceeds them. Returns whether it has to finish this turn.

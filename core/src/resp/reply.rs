@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::fmt::{self, Write as _};
 use core::ops::{Deref, DerefMut};
 
-/// Spare bytes behind a long string. Its reply then becomes a frame for another node without a copy.
+/// Spare bytes behind a long string, so that its reply can become a frame without a copy.
 const FRAME_ROOM: usize = 128;
 
 /// The protocol version of a client.

@@ -15,6 +15,7 @@ use crate::context::{Context, writes};
 use crate::engine::clients::crowding::Crowding;
 use crate::engine::clients::suspects::Suspects;
 use crate::engine::clients::{Clients, kind_of};
+use crate::engine::holdings::largest_new_item;
 use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;
 use crate::message::{self, Message};
@@ -134,7 +135,7 @@ impl Clients {
         let memory = &mut self.memory;
         start_reads(
             without_item(memory.held, context),
-            largest_reply(partitions, context),
+            largest_new_item(partitions, context),
             context,
         );
         memory.announce(context);
@@ -206,18 +207,6 @@ impl Clients {
         let mark = if room.used() < share / 2 { room.used() + share / 8 } else { 0 };
         (self.memory.held, self.memory.counted_at) = (held, now);
         self.memory.due = (now.plus(COUNT_EVERY), mark);
-    }
-}
-
-/// The largest reply that may begin now. A large write in the log cannot be refused any more, so the
-/// last half of the reserve is kept for it.
-fn largest_reply(partitions: &Partitions, context: &Context<'_>) -> usize {
-    let heap = context.books.heap();
-    let mut replicas = partitions.iter().filter_map(|partition| partition.replica.as_ref());
-    if heap.room() == 0 && replicas.any(Replica::has_large_batch) {
-        heap.headroom().max(context.sessions.room.portion())
-    } else {
-        usize::MAX
     }
 }
 

@@ -500,7 +500,8 @@ fn is_full(
         || is_crowded(partition.outbox.commands().memory())
         || match &partition.replica {
             Some(replica) => {
-                replica.busy(config.node, writes(spec), context)
+                replica.holds_too_much_for(args, context)
+                    || replica.busy(config.node, writes(spec), context)
                     || writes(spec)
                         && spec.builds()
                         && replica.awaits_quota(&partition.outbox, context)

@@ -205,7 +205,8 @@ fn is_busy(
                 && context.may_rise_to(Level::BOUNDED)
                 && command::multiplies(spec, args)
     };
-    replica.busy(from, writes(spec), context) && !replica.awaits(from, spec)
+    (replica.holds_too_much_for(args, context) || replica.busy(from, writes(spec), context))
+        && !replica.awaits(from, spec)
         || !replica.backlog.has_room(from, spec, context)
         || is_swamped(from, context)
         || replica.is_held() && writes(spec)

@@ -35,12 +35,6 @@ impl WriteOrder {
         (has_room && self.0.borrow().is_empty()) || self.has_turn(node, has_room, context)
     }
 
-    /// The first other node in line.
-    pub(in crate::replica) fn next_remote(&self, context: &Context<'_>) -> Option<NodeId> {
-        let waits = |it: &&Refused| it.node != context.config.node && context.now.mono < it.until;
-        self.0.borrow().iter().find(waits).map(|it| it.node)
-    }
-
     #[cold]
     fn has_turn(&self, node: NodeId, has_room: bool, context: &Context<'_>) -> bool {
         let (now, patience) = (context.now.mono, context.config.timing.resend_every);

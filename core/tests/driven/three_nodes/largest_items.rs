@@ -15,6 +15,11 @@ const PROCESS: usize = 256 * MB;
 const SHARE: usize = MB / 4;
 const VALUE: usize = MB;
 
+/// Limits under which a command has room for one value.
+fn one_value() -> Limits {
+    Limits { command_bytes: VALUE + 1_000, ..Limits::default() }
+}
+
 fn limited(mut three: Three) -> Three {
     let budget = Budget::of_process(PROCESS as u64);
     three.budget = budget.with_share(Holder::Links, SHARE).with_share(Holder::Log, SHARE);
@@ -53,8 +58,8 @@ fn most_arriving(three: &mut Three, span: u64) -> usize {
 
 #[test]
 fn large_commands_of_many_nodes_arrive_one_at_a_time_and_run_once() {
-    let consensus = Three::with_founders(7, 1, Limits::default(), 3);
-    let eventual = Three::with_eventual(1, Limits::default(), 1, KeyspaceSet(1));
+    let consensus = Three::with_founders(7, 1, one_value(), 3);
+    let eventual = Three::with_eventual(1, one_value(), 1, KeyspaceSet(1));
     for mut three in [consensus, eventual].map(limited) {
         let count = three.nodes.len();
         (0..count).for_each(|at| three.command(at, &["APPEND", "k", &"x".repeat(VALUE)]));
@@ -68,7 +73,7 @@ fn large_commands_of_many_nodes_arrive_one_at_a_time_and_run_once() {
 
 #[test]
 fn a_sender_that_dies_within_a_large_command_keeps_no_other_out() {
-    let mut three = limited(Three::new(1));
+    let mut three = limited(Three::with(1, one_value()));
     let first = leader(&three);
     let [dying, other] = [1, 2].map(|step| (first + step) % 3);
     three.command(dying, &["SET", "k", &"x".repeat(VALUE)]);
@@ -100,15 +105,24 @@ fn the_pieces_behind_a_lost_one_do_not_pile_up() {
 }
 
 #[test]
-fn a_node_that_is_nearly_out_of_memory_receives_no_large_command() {
+fn a_node_that_is_nearly_out_of_memory_finishes_a_large_write_before_it_receives_another() {
     let mut three = limited(Three::new(1));
     let (first, other) = (leader(&three), (leader(&three) + 1) % 3);
-    three.command(other, &["SET", "k", &"x".repeat(VALUE)]);
+    three.sync_takes = 200 * MS;
+    for at in [first, other] {
+        three.command(at, &["SET", "k", &"x".repeat(8 * MB)]);
+    }
     set_heap(&mut three, first, 230 * MB);
-    assert_eq!(most_arriving(&mut three, 300 * MS), 0);
-    set_heap(&mut three, first, 100 * MB);
-    three.run(300 * MS);
+    assert_eq!(most_arriving(&mut three, 150 * MS), 0);
+    three.run(3_000 * MS);
     assert_eq!(three.answers(other), "+OK\r\n");
+}
+
+#[test]
+fn commands_far_below_the_largest_size_arrive_side_by_side() {
+    let mut three = limited(Three::new(1));
+    (0..3).for_each(|at| three.command(at, &["SET", "k", &"x".repeat(VALUE)]));
+    assert!(most_arriving(&mut three, 1_000 * MS) > 2 * VALUE);
 }
 
 #[test]
