@@ -136,7 +136,7 @@ crate::tally::counted! {
         ReplicaUnseen,
         /// A record outlives a deadline that was set while a replica had an older level.
         ExpiryBeforeUpgrade,
-        /// A final test of blocked clients was too slow to prove anything, or met an election.
+        /// A final test of blocked clients was too slow, or met an election or a new life.
         HandoverDisturbed,
         /// The client of a final check has lost its connection, or got no usable reply.
         FinalProbeFailed,

@@ -1,7 +1,7 @@
 //! Clients that wait for an element while another client pushes one, and at once looks for it.
 
 use driftless_core::ring::Level;
-use driftless_core::{PartitionId, Term};
+use driftless_core::{Life, PartitionId, Term};
 
 use crate::check::liveness;
 use crate::check::waiter_first::{self, FROM_AFAR, HANDOVERS, Handover, QUEUE, WaiterFirst};
@@ -32,6 +32,7 @@ fn play_handover(world: &mut World) {
     let Handover { waiters, pipeline } = *HANDOVERS.get(chosen).unwrap_or(&FROM_AFAR);
     let partition = world.machines.partitioning().partition_of(b"{h}");
     let Some((term, before)) = waiting_at_leader(world, partition) else { return };
+    let start = Start { term, lives: lives(world) };
     if world.violation().is_some() {
         return;
     }
@@ -47,7 +48,7 @@ fn play_handover(world: &mut World) {
         world.run_while(world.machines.now + SECOND, |world| {
             !clients.iter().any(|(client, _)| world.waits(*client))
         });
-        if !Excuse::HandoverDisturbed.count_if(!in_time || !has_term(world, partition, term)) {
+        if !Excuse::HandoverDisturbed.count_if(!in_time || !stays(world, partition, &start)) {
             world.counts.coverage.reach(Situation::ElementHandedOver);
             let check =
                 |&(client, commands)| world.workloads.queues.waiter_first.check(client, commands);
@@ -65,6 +66,7 @@ fn play_handover(world: &mut World) {
 fn wait_behind_push(world: &mut World, push: &str, pop: &str) {
     let partition = world.machines.partitioning().partition_of(b"{h}");
     let Some((term, _)) = waiting_at_leader(world, partition) else { return };
+    let start = Start { term, lives: lives(world) };
     if world.violation().is_some() {
         return;
     }
@@ -78,7 +80,7 @@ fn wait_behind_push(world: &mut World, push: &str, pop: &str) {
     let is_served = world.run_while(world.machines.now + 2 * SECOND, |world| !world.waits(waiter));
     if !is_served
         && world.violation().is_none()
-        && !Excuse::HandoverDisturbed.count_if(!has_pushed || !has_term(world, partition, term))
+        && !Excuse::HandoverDisturbed.count_if(!has_pushed || !stays(world, partition, &start))
     {
         let what = format!("`{pop}` still waits for the element of `{push}`");
         world.report_violation(liveness::LIVENESS, what);
@@ -92,6 +94,7 @@ fn wait_behind_push(world: &mut World, push: &str, pop: &str) {
 pub(super) fn check_order_of_waiters(world: &mut World) {
     let partition = world.machines.partitioning().partition_of(b"{h}");
     let Some((term, before)) = waiting_at_leader(world, partition) else { return };
+    let start = Start { term, lives: lives(world) };
     world.workloads.queues.waiter_first = WaiterFirst::default();
     let (mut clients, mut in_time) = (Vec::new(), world.violation().is_none());
     for waiter in QUEUE.waiters.chunks(1) {
@@ -110,7 +113,7 @@ pub(super) fn check_order_of_waiters(world: &mut World) {
         in_time &= world.run_while(world.machines.now + PATIENCE, are_served);
         clients!(world).disconnect_client(pusher);
     }
-    if !Excuse::HandoverDisturbed.count_if(!in_time || !has_term(world, partition, term)) {
+    if !Excuse::HandoverDisturbed.count_if(!in_time || !stays(world, partition, &start)) {
         world.counts.coverage.reach(Situation::WaitersServed);
         let check =
             |&(client, commands)| world.workloads.queues.waiter_first.check(client, commands);
@@ -138,8 +141,22 @@ fn start_with(world: &mut World, commands: &[(&str, &str)]) -> usize {
     client
 }
 
-fn has_term(world: &World, partition: PartitionId, term: Term) -> bool {
-    waiting_at_leader(world, partition).is_some_and(|(now, _)| now == term)
+/// What must last for a check to prove anything.
+struct Start {
+    term: Term,
+    /// A node that has lost its disk may learn of its former life only by its first numbered write.
+    /// It then begins another, and disconnects the client of that write.
+    lives: Vec<Life>,
+}
+
+fn stays(world: &World, partition: PartitionId, start: &Start) -> bool {
+    waiting_at_leader(world, partition).is_some_and(|(term, _)| term == start.term)
+        && lives(world) == start.lives
+}
+
+fn lives(world: &World) -> Vec<Life> {
+    let threads = world.machines.core().flat_map(|node| &world.machines.nodes[node].threads);
+    threads.filter_map(|thread| Some(thread.engine.as_ref()?.life())).collect()
 }
 
 /// The term of the leader of a partition, and the number of clients that wait there.
