@@ -1,5 +1,6 @@
 //! Helpers for the tests of the whole system. The tests are in `tests/`, and longer measurements in
 //! `src/bin/measure/`.
+#![cfg(not(madsim))]
 
 pub mod cargo;
 pub mod cluster;

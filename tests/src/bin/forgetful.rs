@@ -1,11 +1,9 @@
 //! A node with a planted bug: its books miss the commands in open transactions. It takes the
 //! arguments of `driftless serve`, and has the same allocator.
 
-#[cfg(not(madsim))]
 #[path = "../../../node/src/app/allocator.rs"]
 mod allocator;
 
-#[cfg(not(madsim))]
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     use clap::Parser;
     use driftless::disk::Claim;
@@ -27,6 +25,3 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node = driftless::node::run(settings, claim, std::future::pending(), |_, _| ());
     Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(node)?)
 }
-
-#[cfg(madsim)]
-fn main() {}

@@ -6,7 +6,6 @@ mod beside_redis;
 mod big_key;
 mod copies;
 mod costs;
-#[cfg(not(madsim))]
 mod doors;
 mod drift;
 mod dump_restore;
@@ -15,7 +14,6 @@ mod engines;
 mod eviction;
 mod follow;
 mod harness;
-#[cfg(not(madsim))]
 mod hollow;
 mod idle;
 mod instructions;
@@ -100,7 +98,6 @@ enum Command {
     Certificates,
     /// Changes the password, a user, the cluster secret and the certificates under load. No client
     /// of a running node may get an error. It needs `openssl`.
-    #[cfg(not(madsim))]
     Rotation(harness::rotation::Rotation),
     /// Compares the processor time of a node that records with that of one that does not.
     Recording(recording::Recording),
@@ -123,7 +120,6 @@ enum Command {
     Drift(drift::Drift),
     /// Sends greedy clients to three nodes with 256 MB each. No node may end, pass its limit, stop
     /// serving a modest client, lose a write or fail to restart.
-    #[cfg(not(madsim))]
     Greedy(harness::greedy::Greedy),
     /// Carries values of each type to redis-server and back, by DUMP and RESTORE.
     DumpRestore(dump_restore::DumpRestore),
@@ -154,10 +150,8 @@ enum Command {
     /// Runs the same programs in our Lua and in redis-server, and compares the answers.
     SameLua(same_lua::SameLua),
     /// Measures the processor time of a request by each protocol.
-    #[cfg(not(madsim))]
     Doors(doors::Doors),
     /// Servers without a store: a part of `doors`, in a process of its own.
-    #[cfg(not(madsim))]
     #[command(hide = true)]
     Hollow(hollow::Hollow),
     /// Measures three idle nodes with many partitions and many connections.
@@ -204,7 +198,6 @@ impl Command {
             | Self::SameAsRedis(_)
             | Self::SameLua(_)
             | Self::Hold(_) => false,
-            #[cfg(not(madsim))]
             Self::Greedy(_) | Self::Hollow(_) | Self::Rotation(_) => false,
             _ => true,
         }
@@ -254,7 +247,6 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Undo(flush) => flush.run(),
         Command::Engines(arguments) => engines::run(&arguments),
         Command::Eviction(arguments) => eviction::run(&arguments),
-        #[cfg(not(madsim))]
         Command::Greedy(preset) => preset.run(),
         Command::DumpRestore(arguments) => dump_restore::run(&arguments),
         Command::RdbFiles(arguments) => rdb_files::run(&arguments),
@@ -268,16 +260,13 @@ fn run(command: Command) -> Result<(), Failure> {
         }
         Command::Ipv6 => machine::ipv6(),
         Command::Certificates => machine::certificates(),
-        #[cfg(not(madsim))]
         Command::Rotation(secrets) => secrets.run(),
         Command::Recording(arguments) => recording::run(&arguments),
         Command::Queue(preset) => preset.run(),
         Command::Types(arguments) => types::run(&arguments),
         Command::SameAsRedis(arguments) => same_as_redis::run(&arguments),
         Command::SameLua(arguments) => same_lua::run(&arguments),
-        #[cfg(not(madsim))]
         Command::Doors(arguments) => doors::run(&arguments),
-        #[cfg(not(madsim))]
         Command::Hollow(arguments) => hollow::run(&arguments),
         Command::Idle(arguments) => idle::run(&arguments),
         Command::Hold(arguments) => idle::hold(&arguments),

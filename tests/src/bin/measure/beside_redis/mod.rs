@@ -1,7 +1,6 @@
 //! `measure beside-redis`: processor time, throughput and latency of commands, compared with other
 //! servers on the same machine.
 
-#[cfg(not(madsim))]
 mod promises;
 mod setting;
 mod threads;
@@ -44,7 +43,6 @@ pub(crate) struct BesideRedis {
     /// Compares only the CPU time by thread, with and without I/O threads and TLS
     #[arg(long, conflicts_with_all = ["settings", "loads", "rounds", "baseline"])]
     threads: bool,
-    #[cfg(not(madsim))]
     #[command(flatten)]
     promises: promises::Promises,
 }
@@ -143,7 +141,6 @@ pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
     for program in arguments.servers() {
         println!("{}", version_of(&program.to_string_lossy())?);
     }
-    #[cfg(not(madsim))]
     if arguments.promises.is_wanted {
         return promises::run(arguments);
     }

@@ -72,7 +72,6 @@ impl Contenders {
     }
 
     /// The port of the node of Driftless that leads now.
-    #[cfg(not(madsim))]
     pub(super) fn own_leader(&self) -> u16 {
         self.own.cluster.address(leader(&self.own.cluster)).port()
     }

@@ -14,7 +14,6 @@ mod configuration;
 mod disk;
 mod events;
 mod excuses;
-#[cfg(not(madsim))]
 pub(crate) mod greedy;
 mod link;
 mod moves;
@@ -22,7 +21,6 @@ mod network;
 mod nodes;
 pub(crate) mod presets;
 pub(crate) mod regions;
-#[cfg(not(madsim))]
 pub(crate) mod rotation;
 mod round;
 pub(crate) mod routine;

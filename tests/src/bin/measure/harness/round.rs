@@ -11,7 +11,6 @@ use driftless_tests::cluster::Cluster;
 use super::lock;
 
 /// The addresses at which a node listens.
-#[cfg_attr(madsim, expect(dead_code, reason = "greedy clients need real sockets"))]
 pub(super) struct Doors {
     pub(super) redis: SocketAddr,
     pub(super) cluster_mode: SocketAddr,

@@ -6,14 +6,11 @@ mod channels;
 mod counters;
 mod following;
 mod full_source;
-#[cfg(not(madsim))]
 pub(super) mod greedy;
 mod ledger;
 mod locks;
-#[cfg(not(madsim))]
 mod modest;
 mod queues;
-#[cfg(not(madsim))]
 mod restores;
 mod scripts;
 mod sessions;
@@ -25,7 +22,6 @@ mod watches;
 pub(super) use channels::Channels;
 pub(crate) use counters::Counters;
 pub(super) use following::Following;
-#[cfg(not(madsim))]
 pub(super) use modest::Modest;
 pub(super) use queues::Queues;
 pub(super) use transfers::Transfers;
@@ -88,7 +84,6 @@ pub(super) enum Kind {
     Tracking,
     Scripts,
     Transfers,
-    #[cfg(not(madsim))]
     Restores,
 }
 
@@ -118,7 +113,6 @@ impl Kind {
             Self::Tracking => Box::<tracking::Tracking>::default(),
             Self::Scripts => Box::<scripts::Scripts>::default(),
             Self::Transfers => Box::new(Transfers::new(None, "", None)),
-            #[cfg(not(madsim))]
             Self::Restores => Box::<restores::Restores>::default(),
         }
     }
