@@ -144,8 +144,7 @@ impl LongCommand {
     ) -> Self {
         let Reading { log, clock, chance, bug, .. } = reading;
         let state = State::Read { log, clock, chance, bug };
-        let mut bytes = Vec::new();
-        args.put(&mut bytes);
+        let bytes = args.encoded();
         Self::new(spec, keyspace, proto, OwnedArgs::Read(bytes), state, store)
     }
 

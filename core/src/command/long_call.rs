@@ -209,8 +209,7 @@ enum State {
 
 impl LongCall {
     fn new(command: &Queued<'_>, state: State, store: &Store, bound: Bound) -> Self {
-        let (Queued { spec, keyspace, .. }, mut args) = (*command, Vec::new());
-        command.args.put(&mut args);
+        let (Queued { spec, keyspace, .. }, args) = (*command, command.args.encoded());
         let mut part = store.part(keys_of(spec, &command.args, keyspace));
         let (State::Read { clock: now, .. } | State::Write { now, .. }) = state;
         command.borrow_tables(store, now, &mut part);

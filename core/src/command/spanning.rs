@@ -77,8 +77,7 @@ pub(crate) struct Spanning {
 impl Spanning {
     pub(crate) fn new(command: &Queued<'_>, proto: Proto, config: &EngineConfig) -> Self {
         assert!(may_span(command.spec), "other commands need all keys in one partition");
-        let (limits, mut args) = (&config.limits, Vec::new());
-        command.args.put(&mut args);
+        let (limits, args) = (&config.limits, command.args.encoded());
         Self {
             spec: if command.spec.id == SORT { SORT_RO.spec() } else { command.spec },
             keyspace: command.keyspace,

@@ -18,11 +18,9 @@ use crate::context::{Context, Origin, Request};
 use crate::ids::{ClientId, EngineId, NodeId, PartitionId, Term};
 use crate::message::Fate;
 use crate::resp::Reply;
-use crate::session::{Client, ENGINE, Holding, LOST};
+use crate::session::{Client, ENGINE, Holding, LOST, NO_ROOM};
 use crate::store::Store;
 use crate::time::{Instant, Span};
-
-pub(crate) const NO_ROOM: &str = "TRYAGAIN The node has no memory for the reply now";
 
 /// How long a node's request for a pause holds, unless the node repeats it.
 pub(crate) const PAUSE_LASTS: Span = Span::millis(600);

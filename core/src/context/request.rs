@@ -48,8 +48,7 @@ pub(crate) struct StoredRequest {
 
 impl StoredRequest {
     pub(crate) fn new(request: &Request<'_>, since: Instant) -> Self {
-        let mut args = Vec::new();
-        request.args.put(&mut args);
+        let args = request.args.encoded();
         let Request { origin, spec, keyspace, proto, forwarded, local, .. } = *request;
         Self { origin, spec, keyspace, proto, args, forwarded, local, since }
     }

@@ -83,8 +83,7 @@ impl LongWrite {
         let reply = &mut Reply::new(&mut header, proto);
         _ = write.unfold(reply, |&Queued { spec, keyspace, args }, place, reply| {
             if place >= progress.place {
-                let mut bytes = Vec::with_capacity(args.encoded_len());
-                args.put(&mut bytes);
+                let bytes = args.encoded();
                 commands.push_back(Command {
                     spec,
                     keyspace,

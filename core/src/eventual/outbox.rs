@@ -178,8 +178,7 @@ impl Outbox {
 
     pub(super) fn push(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
         let Request { origin, spec, keyspace, proto, .. } = *request;
-        let mut args = Vec::with_capacity(request.args.encoded_len());
-        request.args.put(&mut args);
+        let args = request.args.encoded();
         self.bytes += args.len();
         context.sessions.room.take(args.len());
         let until = context.now.mono.plus(context.config.timing.patience);

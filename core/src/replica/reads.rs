@@ -119,8 +119,7 @@ impl WaitingRead {
         state: State,
         round: u64,
     ) -> Self {
-        let mut args = Vec::new();
-        request.args.put(&mut args);
+        let args = request.args.encoded();
         let Request { origin, spec, keyspace, proto, forwarded, .. } = *request;
         let (position, arrived, next_entry) = at;
         Self {

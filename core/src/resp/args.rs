@@ -85,6 +85,13 @@ impl<'a> Args<'a> {
         size_of::<u32>() * (1 + self.len()) + self.bytes_len()
     }
 
+    /// Those bytes, in a buffer without spare room: growing would double it behind a large value.
+    pub(crate) fn encoded(&self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(self.encoded_len());
+        self.put(&mut bytes);
+        bytes
+    }
+
     /// Encodes the arguments for forwarding to another node: their number, then each with its
     /// length.
     pub fn put(&self, buffer: &mut Vec<u8>) {

@@ -287,6 +287,8 @@ impl<'a> Reply<'a> {
         self.takes(bytes.len());
         self.unsigned(b'$', bytes.len() as u64);
         if let Some(out) = &mut self.out {
+            // Otherwise the line end would double the buffer of a large value.
+            out.reserve(bytes.len() + 2);
             out.extend_from_slice(bytes);
             out.extend_from_slice(b"\r\n");
         }

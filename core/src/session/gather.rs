@@ -112,8 +112,8 @@ impl Gather {
         self.merge == Merge::First.into() && self.parts.iter().any(failed)
     }
 
-    /// Writes the merged answer.
-    pub(crate) fn merge(&self, bug: Bug, out: &mut Vec<u8>) {
+    /// Writes the merged answer. Repeated keys may add `spare` bytes to it.
+    pub(crate) fn merge(&self, bug: Bug, spare: usize, out: &mut Vec<u8>) {
         if !self.outgrown && self.repeats.is_empty() {
             return self.merge_parts(bug, out);
         }
@@ -121,19 +121,24 @@ impl Gather {
             if self.outgrown {
                 reply.takes(usize::MAX);
             } else {
-                self.repeat(bug, reply);
+                self.repeat(bug, spare, reply);
             }
         });
     }
 
     /// Writes the value of each key as often as the command names the key.
-    fn repeat(&self, bug: Bug, reply: &mut Reply<'_>) {
+    fn repeat(&self, bug: Bug, spare: usize, reply: &mut Reply<'_>) {
         let mut merged = Vec::new();
         self.merge_parts(bug, &mut merged);
         let Ok(Some((Value::Array(mut items), _))) = decode(&merged) else {
             return reply.raw(&merged);
         };
         let values: Vec<&[u8]> = core::iter::from_fn(|| items.next_encoded()).collect();
+        // No partition has held these bytes back, and one turn may complete many such replies.
+        let bytes: usize = self.repeats.iter().map(|first| values[*first as usize].len()).sum();
+        if bytes <= self.most && bytes.saturating_sub(merged.len()) > spare {
+            return reply.error(super::NO_ROOM);
+        }
         reply.array(self.repeats.len());
         self.repeats.iter().for_each(|first| reply.raw(values[*first as usize]));
     }

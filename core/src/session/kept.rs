@@ -100,7 +100,7 @@ pub(crate) struct Keeping {
     handed_back: usize,
     /// The sequence number after that of the last command that a resharding has handed back.
     anew_until: u64,
-    pub(super) bytes: usize,
+    pub(crate) bytes: usize,
     /// The generation of their guards, and when the last script among them was sent.
     pub(crate) generation: u64,
     pub(crate) script_at: Instant,

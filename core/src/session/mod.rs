@@ -38,7 +38,7 @@ use crate::time::Instant;
 pub(crate) use kept::{Form, Kept, Route, Undone, Words};
 pub(crate) use parking::Parked;
 pub(crate) use retries::LOST;
-pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES};
+pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES, NO_ROOM};
 pub(crate) use sender::{ENGINE, Sender};
 pub use standing::Standing;
 pub use tally::AcrossCounts;
@@ -445,14 +445,14 @@ impl Sessions {
             };
             client.gathered -= gather.bytes();
             if gather.is_caught {
-                gather.merge(bug, &mut self.lost);
+                gather.merge(bug, self.room.spare(), &mut self.lost);
                 self.urgent = true;
                 return self.caught.push((ticket, core::mem::take(&mut self.lost)));
             }
             // Without the answer of a leader, a client would not know what it is subscribed to.
             client.closing |= gather.lacks_leader();
-            let counts = (&mut self.tally, &mut self.room);
-            client.put(at, buffers, &mut self.lost, counts, |out| gather.merge(bug, out));
+            let (spare, counts) = (self.room.spare(), (&mut self.tally, &mut self.room));
+            client.put(at, buffers, &mut self.lost, counts, |out| gather.merge(bug, spare, out));
         } else {
             client.put(at, buffers, &mut self.lost, (&mut self.tally, &mut self.room), write);
         }

@@ -13,6 +13,8 @@ use crate::outputs::Buffers;
 use crate::resp::Args;
 use crate::session::{Client, Kind, Sessions, Slot, State};
 
+pub(crate) const NO_ROOM: &str = "TRYAGAIN The node has no memory for the reply now";
+
 /// Bytes that an open command takes in queues, besides its arguments.
 pub(crate) const COMMAND_BYTES: usize = 256;
 /// Bytes that a table needs for the name of a channel or key, besides the name itself.
@@ -69,6 +71,11 @@ impl ClientShare {
     /// The use beyond which clients are closed at once.
     pub(crate) fn most(&self) -> usize {
         self.share.saturating_add(self.item)
+    }
+
+    /// The bytes that a reply may still add when it can wait no longer.
+    pub(crate) fn spare(&self) -> usize {
+        self.most().saturating_sub(self.used).max(self.small)
     }
 
     /// The most that a modest client holds, sends or gets at once.

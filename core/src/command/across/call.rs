@@ -213,8 +213,7 @@ pub(in crate::command) struct Command {
 
 impl Command {
     pub(in crate::command) fn new(command: &Queued<'_>, proto: Proto) -> Self {
-        let mut words = Vec::with_capacity(command.args.encoded_len());
-        command.args.put(&mut words);
+        let words = command.args.encoded();
         Self { spec: command.spec, keyspace: command.keyspace, proto, words }
     }
 

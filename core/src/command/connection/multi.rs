@@ -130,8 +130,7 @@ impl Transaction {
             self.keyspace = selected(args).unwrap_or(self.keyspace);
         }
         self.publishes |= spec.scope == Scope::Publish;
-        let mut bytes = Vec::new();
-        args.put(&mut bytes);
+        let bytes = args.encoded();
         self.others_bytes += bytes.len();
         self.others.push(Other { place: self.commands(), spec: spec.id.spec(), args: bytes });
         Ok(())
@@ -203,8 +202,7 @@ impl Transaction {
             while let Some(other) = others.next_if(|other| other.place == self.others.len()) {
                 self.others.push(other);
             }
-            let mut bytes = Vec::new();
-            args.put(&mut bytes);
+            let bytes = args.encoded();
             self.others.push(Other { place: self.others.len(), spec, args: bytes });
         });
         self.others.extend(others);

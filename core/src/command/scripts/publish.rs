@@ -74,8 +74,7 @@ pub(super) fn publish(
         // It runs only here. Logs get its writes and its reply.
         Access::Across { audience, published, .. } => (audience.reach(channel), published),
     };
-    let mut command = Vec::new();
-    args.put(&mut command);
+    let command = args.encoded();
     published.push(Publication { command });
     reply.count(reach.receivers);
     Ok(reach.items)

@@ -43,8 +43,7 @@ pub(super) struct StoredCommand {
 
 impl StoredCommand {
     pub(super) fn new(asked: &Asked<'_>) -> Self {
-        let mut args = Vec::with_capacity(asked.args.encoded_len());
-        asked.args.put(&mut args);
+        let args = asked.args.encoded();
         Self::with_encoded(asked, args)
     }
 

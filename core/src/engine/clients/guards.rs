@@ -138,9 +138,7 @@ pub(super) fn keep(asked: &Asked<'_>, words: Words, route: Route, context: &mut 
 
 /// The words of a command that is no transaction.
 pub(super) fn words_of(args: &Args<'_>) -> Words {
-    let mut words = Vec::with_capacity(args.encoded_len());
-    args.put(&mut words);
-    Words::Command(words)
+    Words::Command(args.encoded())
 }
 
 impl Clients {

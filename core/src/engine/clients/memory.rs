@@ -226,6 +226,15 @@ fn without_item(held: Holding, context: &Context<'_>) -> Holding {
     Holding { replies: held.replies.saturating_sub(item.unwrap_or(0)), ..held }
 }
 
+/// The use beyond which clients are closed. A script exists twice, since its client keeps a copy in
+/// case it is handed back. A share that is smaller than the largest command has no room for that.
+fn most_with_copy(context: &Context<'_>) -> usize {
+    let room = &context.sessions.room;
+    let item = room.most() - room.share();
+    let copy = context.sessions.iter().map(|(_, client)| client.keeping.bytes).max().unwrap_or(0);
+    room.most() + if item > room.share() { copy.min(item) } else { 0 }
+}
+
 /// Whether a write of this size would wait only because keys have filled the heap. No client can
 /// make room then. So a deletion has to run, and a growing write has to get its error.
 fn would_wait_in_vain(spec: &Spec, bytes: usize, context: &Context<'_>) -> bool {
@@ -333,7 +342,7 @@ impl Memory {
         if !is_overdue && self.held.total() <= room.most() {
             return false;
         }
-        let (share, small, most) = (room.share(), room.small(), room.most());
+        let (share, small, most) = (room.share(), room.small(), most_with_copy(context));
         let closable = context.sessions.iter().filter(|(_, it)| !it.connection.is_of_node);
         let mut theirs = context.sessions.channels.shared.bytes();
         let mut clients: Vec<(bool, Reverse<usize>, ClientId)> = closable

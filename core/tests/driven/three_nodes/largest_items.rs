@@ -20,8 +20,17 @@ fn one_value() -> Limits {
     Limits { command_bytes: VALUE + 1_000, ..Limits::default() }
 }
 
-fn limited(mut three: Three) -> Three {
-    let budget = Budget::of_process(PROCESS as u64);
+fn limited(three: Three) -> Three {
+    with_budget(three, Budget::of_process(PROCESS as u64))
+}
+
+/// Two partitions, whose clients have half as much memory as the largest item needs.
+fn with_small_share() -> Three {
+    let three = Three::with_founders(3, 2, Limits { result_bytes: VALUE, ..one_value() }, 3);
+    with_budget(three, Budget::of_process(PROCESS as u64).of_engine(64))
+}
+
+fn with_budget(mut three: Three, budget: Budget) -> Three {
     three.budget = budget.with_share(Holder::Links, SHARE).with_share(Holder::Log, SHARE);
     let (memory, policy, elsewhere) = (96 * MB as u64, Policy::NoEviction, Usage::default());
     three.run(3_000 * MS);
@@ -67,7 +76,8 @@ fn large_commands_of_many_nodes_arrive_one_at_a_time_and_run_once() {
         assert!((VALUE..VALUE + SHARE).contains(&most), "{most} bytes");
         let mut replies: Vec<_> = (0..count).map(|at| three.answers(at)).collect();
         replies.sort();
-        assert_eq!(replies, Vec::from_iter((1..=count).map(|it| format!(":{}\r\n", it * VALUE))));
+        let lengths: Vec<_> = (1..=count).map(|it| format!(":{}\r\n", it * VALUE)).collect();
+        assert_eq!(replies, lengths);
     }
 }
 
@@ -161,4 +171,30 @@ fn a_large_reply_leaves_the_last_memory_to_a_large_write() {
     three.run(2_000 * MS);
     assert_eq!(three.answers_to(first, ClientId(1)).len(), "$4194304\r\n\r\n".len() + 4 * MB);
     assert_eq!(three.answers(first), "+OK\r\n");
+}
+
+#[test]
+fn a_script_with_the_largest_argument_runs_in_a_small_share() {
+    let mut three = with_small_share();
+    let script = "return redis.call('DEL', KEYS[1]) + #ARGV[1]";
+    for at in 0..3 {
+        let reply = three.ask(at, &["EVAL", script, "1", "a", &"x".repeat(VALUE)]);
+        assert_eq!(reply, format!(":{VALUE}\r\n"));
+    }
+}
+
+#[test]
+fn reads_that_repeat_a_key_stay_within_the_share() {
+    let mut three = with_small_share();
+    assert_eq!(three.ask(0, &["SET", "a", &"x".repeat(1_000)]), "+OK\r\n");
+    let words = [vec!["MGET", "b"], vec!["a"; 500]].concat();
+    assert!(three.ask(0, &words).len() > 500_000);
+    for client in (1..=20).map(ClientId) {
+        three.turn(0, |turn| turn.client_opened(client));
+        three.request(0, client, &words);
+    }
+    three.run(1_000 * MS);
+    let most = three.nodes[0].engine.books().most_held(Holder::Replies);
+    assert!(most < 2 * VALUE, "{most} bytes");
+    assert!(three.answers_to(0, ClientId(20)).starts_with("-TRYAGAIN"));
 }

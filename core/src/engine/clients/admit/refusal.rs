@@ -6,13 +6,12 @@ use crate::command::access::Denied;
 use crate::command::connection::{Refusals, put_denied};
 use crate::command::{Counting, Scope, Spec, Unmergeable, Unresolved};
 use crate::context::Context;
-use crate::context::read_queue::NO_ROOM;
 use crate::engine::clients::admit::Offered;
 use crate::engine::clients::admit::full::FullNode;
 use crate::engine::clients::admit::raising::Obstacle;
 use crate::ids::ClientId;
 use crate::resp::{Args, Reply};
-use crate::session::Kind;
+use crate::session::{Kind, NO_ROOM};
 
 /// Why a command is not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
