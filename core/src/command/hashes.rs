@@ -205,6 +205,7 @@ fn hmset<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
 }
 
 /// Sets fields, and forgets their deadlines. Returns how many are new.
+#[inline(always)]
 fn set<'a>(args: &Args<'a>, apply: Apply<'_>) -> Result<i64, Stop<'a>> {
     if !args.len().is_multiple_of(2) {
         return Err(Stop::Arity);
@@ -212,10 +213,10 @@ fn set<'a>(args: &Args<'a>, apply: Apply<'_>) -> Result<i64, Stop<'a>> {
     let mut keys = apply.keys()?;
     let (now, bug) = (keys.now(), keys.applying.bug);
     let added = keys.edit(args.at(1), Kind::Hash, |hash| {
-        let (mut added, mut item, may_end) = (0, hash.buffer(), hash.items().may_end());
+        let (mut added, mut item) = (0, hash.buffer());
         for at in (2..args.len()).step_by(2) {
             let (name, value) = (args.at(at), args.at(at + 1));
-            let old = || may_end.then(|| find(hash, name, now)).flatten()?.expires_at;
+            let old = || find(hash, name, now)?.expires_at;
             let expires_at = planted!(None, bug, FieldDeadlineStays => old());
             item.clear();
             Field { name, value, expires_at }.put(&mut item);

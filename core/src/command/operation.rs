@@ -485,7 +485,7 @@ impl<'a> Operation<'a> {
                 Ok(Self::Expire { most })
             }
             kind @ (OFFSET | MEDIAN_OFFSET) => {
-                let offset = Offset::take(reader)?;
+                let offset = Offset::take(Reader::new(reader.rest()))?;
                 let fits = offset.median.is_some() == (kind == MEDIAN_OFFSET);
                 fits.then_some(Self::Offset(offset)).ok_or(Malformed)
             }
@@ -531,7 +531,7 @@ impl<'a> Command<'a> {
     }
 
     /// See [`Quota::room`].
-    #[inline]
+    #[inline(always)]
     pub(super) fn room(&self, store: &Store) -> Grant {
         self.quota.map_or(Grant::ADMITTED, |quota| quota.room(self.bytes.len(), store))
     }

@@ -393,6 +393,7 @@ impl Named {
     }
 
     /// The key of a name in the tree of the items.
+    #[inline(always)]
     fn key(&self, name: &[u8]) -> u64 {
         key_of(name, self.layout.seed)
     }

@@ -193,6 +193,7 @@ pub(super) fn is_item(kind: Kind, item: &[u8]) -> bool {
 }
 
 /// The name of an item. No other item of its collection has the same.
+#[inline(always)]
 fn name_of(kind: Kind, item: &[u8]) -> &[u8] {
     match kind {
         Kind::Hash => Field::of(item).name,
@@ -211,6 +212,7 @@ fn last_order(now: WallTime) -> u64 {
 }
 
 /// What the index of a collection sorts an item by, if at all.
+#[inline(always)]
 fn order_of(kind: Kind, item: &[u8]) -> Option<u64> {
     match kind {
         Kind::Hash => Field::of(item).expires_at.map(|at| at.0 << DEADLINE_SHIFT),

@@ -56,6 +56,7 @@ impl<'a> Items<'a> {
     }
 
     /// Whether there are no items.
+    #[inline(always)]
     pub fn is_empty(self) -> bool {
         match self.form {
             Form::Packed(bytes) => bytes.is_empty(),
