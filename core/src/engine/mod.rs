@@ -15,7 +15,7 @@ mod handoffs;
 mod health;
 mod heap;
 mod holdings;
-mod intake;
+mod inbound;
 mod loading;
 mod meter;
 mod partitions;
@@ -84,7 +84,7 @@ pub struct Engine {
     disk: disk::Disk,
     meter: meter::Meter,
     defrag: defrag::Defrag,
-    intake: intake::Intake,
+    inbound: inbound::Inbound,
     clients: clients::Clients,
     untaken: extra::Untaken,
     /// Reused memory for [`Turn::prefetch`].

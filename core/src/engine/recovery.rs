@@ -17,7 +17,7 @@ use crate::engine::clients::Clients;
 use crate::engine::clients::users_copy::UsersCopy;
 use crate::engine::defrag::Defrag;
 use crate::engine::disk::Disk;
-use crate::engine::intake::Intake;
+use crate::engine::inbound::Inbound;
 use crate::engine::loading::{Loaded, Loading};
 use crate::engine::meter::Meter;
 use crate::engine::partitions::rebalance::Strays;
@@ -337,7 +337,7 @@ fn assemble(
         disk: Disk::default(),
         meter: Meter::default(),
         defrag: Defrag::default(),
-        intake: Intake::default(),
+        inbound: Inbound::default(),
         ahead: crate::resp::ArgsBuffer::default(),
         clients: Clients::new(&config, settings, users, now.mono),
         untaken: <_>::default(),

@@ -6,7 +6,7 @@ use crate::bytes::Malformed;
 use crate::command::connection::{Buffered, LatencyEvent, Measured, NodeAddress, Saves};
 use crate::context::{Done, Origin, open_apart, read_queue::Way};
 use crate::engine::clients::{self, crowding, departed};
-use crate::engine::intake::Verdict;
+use crate::engine::inbound::Verdict;
 use crate::engine::partitions::{Partition, leads};
 use crate::engine::peers::{leaders, relay};
 use crate::engine::{Engine, ring};
@@ -216,7 +216,7 @@ impl Turn<'_> {
         if piece.from == 0 && message::is_too_long(piece.bytes, &context.config.limits) {
             return Err(Malformed);
         }
-        match self.engine.intake.screen(from, piece, &self.engine.partitions, context) {
+        match self.engine.inbound.screen(from, piece, &self.engine.partitions, context) {
             Verdict::Keep => {}
             Verdict::Skip => return Ok(()),
             Verdict::Refuse(command) => return self.on_message(from, &command),

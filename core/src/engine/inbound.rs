@@ -18,7 +18,7 @@ use crate::time::Instant;
 
 /// The large commands that are on their way in, or wait for room, by sender.
 #[derive(Debug, Default)]
-pub(super) struct Intake(BTreeMap<NodeId, Transfer>);
+pub(super) struct Inbound(BTreeMap<NodeId, Transfer>);
 
 #[derive(Debug)]
 struct Transfer {
@@ -38,7 +38,7 @@ pub(super) enum Verdict<'a> {
     Refuse(Message<'a>),
 }
 
-impl Intake {
+impl Inbound {
     pub(super) fn screen<'a>(
         &mut self,
         from: NodeId,
