@@ -197,8 +197,10 @@ impl Command {
             | Self::Pauses { .. }
             | Self::SameAsRedis(_)
             | Self::SameLua(_)
-            | Self::Hold(_) => false,
-            Self::Greedy(_) | Self::Hollow(_) | Self::Rotation(_) => false,
+            | Self::Hold(_)
+            | Self::Greedy(_)
+            | Self::Hollow(_)
+            | Self::Rotation(_) => false,
             _ => true,
         }
     }
