@@ -5,7 +5,7 @@
 //! Its sender tries again, and keeps its place in line.
 //!
 //! **Invariant: the larger commands take at most that share and one command of the largest size,
-//! however many nodes send them.**
+//! however many nodes send them.** The command of a sender that has fallen silent does not count.
 
 use alloc::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
 //! Keeps all that clients make an engine hold within one share: `maxmemory-clients`.
 //!
-//! **Invariant: after each turn, clients hold at most their share and one item.** Once the share is
+//! **Invariant: after each turn, clients hold at most their share and one item.** A share that is
+//! smaller than that item also allows for the copy that a script's client keeps. Once the share is
 //! tight, only modest clients are served, large reads wait, and other nodes hold their large
 //! replies back. If that brings no relief, the clients that hold most are closed.
 
