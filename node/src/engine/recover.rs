@@ -16,6 +16,7 @@ use driftless_recording::{EngineStart, Entry, Recorder};
 use crate::clock::Clock;
 use crate::disk::{Disk, file_name};
 use crate::memory::KeyRoom;
+use crate::status::Loading;
 
 /// Segments of the log that fit on a volume, unless that makes them smaller than this.
 const LEAST_SEGMENTS: u64 = 32;
@@ -44,14 +45,15 @@ pub fn recover(
     disk: &mut dyn Disk,
     clock: &mut Clock,
 ) -> Result<(Engine, Outputs), String> {
-    let config = (config, ExtraConfig::default(), &AtomicUsize::new(0));
+    let loading = Loading::new(config.engines.max(1));
+    let config = (config, ExtraConfig::default(), &AtomicUsize::new(0), &loading);
     recover_recorded(config, placement, ring, seed, disk, clock, &mut Recorder::default())
 }
 
 /// Like [`recover`], but with `extra`. Gives the recorder all that is read. The engines of a
 /// node add up the bytes of their keys in `all_keys`.
 pub(crate) fn recover_recorded(
-    (mut config, mut extra, all_keys): (EngineConfig, ExtraConfig, &AtomicUsize),
+    (mut config, mut extra, all_keys, loading): (EngineConfig, ExtraConfig, &AtomicUsize, &Loading),
     placement: &Arc<Placement>,
     (first, me): (Ring, Member),
     seed: Seed,
@@ -76,18 +78,20 @@ pub(crate) fn recover_recorded(
             EngineStart::new(clock.now(), &config, placement, (&first, &me), seed, &listing);
         Entry::Engine(Box::new(start))
     });
-    let engines = usize::from(config.engines.max(1));
+    let (id, engines) = (config.engine, usize::from(config.engines.max(1)));
     let recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
     let mut recovery = recorder.with_extra(recovery, extra);
     // Recovery reads each segment twice.
     let times = |file: &FileId| if matches!(file, FileId::Segment(_)) { 2 } else { 1 };
     let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();
+    loading.note(id, 0, about);
     let (mut read, mut told_at) = (0, clock.now().mono);
     let process = budget.process().unwrap_or(usize::MAX);
     let mut room = KeyRoom::new(process, engines, all_keys, !recorder.is_on());
     let mut note_progress = |bytes: usize, recovery: &mut Recovery| {
         room.review(recovery);
         read += bytes as u64;
+        loading.note(id, read, about);
         let now = clock.now().mono;
         if now.since(told_at) >= TELL_EVERY {
             tracing::info!(bytes = read.min(about), of = about, "reads its disk");
