@@ -2,6 +2,7 @@
 
 mod config;
 mod engines;
+mod lobby;
 mod ports;
 mod secrets;
 mod start;
@@ -11,7 +12,7 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use driftless_core::cluster::{Cluster, ClusterConfig};
@@ -21,7 +22,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
 use crate::disk::{Disks, Found, Keeping};
-use crate::doors::{self, Context, Doors};
 use crate::error::NodeError;
 use crate::gossip::Gossip;
 use crate::inbox::{Inbox, Note};
@@ -39,6 +39,8 @@ use ports::Ports;
 pub use config::placement;
 pub(crate) use config::{engine as engine_config, first_ring};
 pub use engines::Recovered;
+#[expect(unused_imports, reason = "no start waits yet")]
+pub(crate) use lobby::while_waiting;
 pub use start::Stage;
 
 /// How long gossip may take to announce that this node leaves.
@@ -91,6 +93,7 @@ pub async fn run_with(
     let (publish, addresses) = watch::channel(Addresses::default());
     let (fatal, mut failed) = mpsc::channel(4);
     let node = Node::new(settings, extras, found, tls, addresses.clone(), fatal);
+    let lobby = node.open_lobby(&ports)?;
 
     // Nodes compare their settings before they serve. A node that does not fit into the cluster
     // ends here and leaves the data directory as it was.
@@ -121,7 +124,7 @@ pub async fn run_with(
 
     let recorder = recording.of_membership();
     let gossip = node.start_gossip((cluster, seed), recorder, ports.gossip, publish, silent);
-    let _open = node.open_doors(ports.doors, ports.sentinel, gossip.seeds.clone())?;
+    let _open = node.open_doors(lobby, ports.doors, ports.sentinel, gossip.seeds.clone());
     let mut report = |stage| report(stage, &node.settings, &recovered);
     report(Stage::Open);
     let local = LocalClients::new(node.inboxes.clone());
@@ -344,43 +347,6 @@ impl Node {
         self.links.keep_probing(silent, tell.clone());
         self.links.keep_looking_up(&self.settings.own.peers, tell.clone());
         RunningGossip { task, leave, seeds: tell }
-    }
-
-    /// Opens the doors on a thread of their own. They close when the returned sender is dropped.
-    fn open_doors(
-        &self,
-        mut doors: Doors,
-        sentinel: Option<BoundPort>,
-        seeds: mpsc::Sender<SocketAddr>,
-    ) -> Result<oneshot::Sender<()>, NodeError> {
-        if self.settings.http_with_nodes {
-            doors.passed = Some(self.links.http_connections());
-        }
-        let context = Arc::new(Context {
-            node: self.settings.node,
-            local_clients: LocalClients::new(self.inboxes.clone())
-                .within(self.runtime_settings.bounds()),
-            status: self.status.clone(),
-            links: self.links.clone(),
-            tls: self.tls.clone(),
-            settings: self.settings.clone(),
-            runtime_settings: self.runtime_settings.clone(),
-            seeds: tokio::sync::Mutex::new(seeds),
-            history: Mutex::default(),
-        });
-        let engines = self.inboxes.clone();
-        let (open, closed) = oneshot::channel::<()>();
-        let serve = async move {
-            let opened = doors::open(&context, doors, &engines)
-                .and_then(|()| doors::open_sentinel(&context, sentinel, &engines));
-            if let Err(error) = opened {
-                tracing::error!(%error, "cannot open the doors");
-            }
-            let _ = closed.await;
-        };
-        net::run_on_thread("doors".to_owned(), serve)
-            .map_err(NodeError::system("starting a thread"))?;
-        Ok(open)
     }
 
     /// Stops all engines. Unless `now` is set, they transfer their leaderships first.

@@ -5,13 +5,16 @@ mod apart;
 mod backups;
 mod catch_up;
 mod crossings;
+mod door_ports;
 mod eventual;
 mod feeds;
 mod footprints;
 mod health;
+mod loading;
 mod names;
 mod progress;
 mod replication;
+mod start;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -32,6 +35,7 @@ use driftless_core::{
 use tokio::sync::watch;
 
 pub use backups::{BackupFile, Backups};
+pub use door_ports::DoorPorts;
 pub use driftless_core::engine::{Health, Obstacle};
 pub use eventual::{
     EventualPartitionFacts, EventualReplicaFacts, eventual_counts, eventual_partitions,
@@ -39,6 +43,7 @@ pub use eventual::{
 };
 pub(crate) use footprints::Footprint;
 pub(crate) use health::named;
+pub(crate) use loading::{Loading, Reading};
 pub(crate) use names::announced_host;
 pub use progress::Progress;
 
@@ -65,6 +70,8 @@ pub struct NodeStatus {
     pub(crate) catch_up: catch_up::CatchUp,
     pub(crate) crossings: crossings::Crossings,
     pub(crate) footprints: footprints::Footprints,
+    pub(crate) loading: Loading,
+    pub(crate) start: start::Start,
     /// As in INFO. It is set when the engines start.
     pub(crate) run_id: OnceLock<String>,
     /// By engine.
@@ -201,48 +208,6 @@ pub struct MemberFacts {
     pub seen: u64,
 }
 
-/// The ports that a node announces to the others through gossip. 0 stands for a closed door.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DoorPorts {
-    /// For Redis clients.
-    pub clients: u16,
-    /// For Redis clients in cluster mode.
-    pub cluster: u16,
-    /// For lines of JSON or text.
-    pub lines: u16,
-    /// For HTTP.
-    pub http: u16,
-    /// For gRPC.
-    pub grpc: u16,
-}
-
-impl DoorPorts {
-    /// Encodes the ports for gossip.
-    pub fn to_bytes(self) -> Vec<u8> {
-        let Self { clients, cluster, lines, http, grpc } = self;
-        format!("clients={clients} cluster={cluster} lines={lines} http={http} grpc={grpc}")
-            .into_bytes()
-    }
-
-    /// Decodes the ports. Unknown names are ignored, because another version may send more.
-    pub fn from_bytes(bytes: &[u8]) -> Self {
-        let text = String::from_utf8_lossy(bytes);
-        let mut ports = Self::default();
-        for (name, port) in text.split_whitespace().filter_map(|word| word.split_once('=')) {
-            let port = port.parse().unwrap_or(0);
-            match name {
-                "clients" => ports.clients = port,
-                "cluster" => ports.cluster = port,
-                "lines" => ports.lines = port,
-                "http" => ports.http = port,
-                "grpc" => ports.grpc = port,
-                _ => (),
-            }
-        }
-        ports
-    }
-}
-
 impl NodeStatus {
     /// The status at the start of a node.
     pub fn new(node: NodeId, ring: Ring, engines: u8) -> Self {
@@ -253,6 +218,8 @@ impl NodeStatus {
             catch_up: catch_up::CatchUp::new(engines),
             crossings: crossings::Crossings::default(),
             footprints: footprints::Footprints::default(),
+            loading: Loading::new(engines),
+            start: start::Start::default(),
             run_id: OnceLock::new(),
             spare_cores: (0..engines).map(|_| AtomicU64::new(0)).collect(),
             log_ends: (0..engines).map(|_| Arc::default()).collect(),
@@ -578,17 +545,4 @@ fn keyspaces() -> impl Iterator<Item = Keyspace> {
 
 fn lock<T>(facts: &Mutex<T>) -> MutexGuard<'_, T> {
     facts.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn announced_ports_are_decoded_and_unknown_names_ignored() {
-        let ports = DoorPorts { clients: 6379, cluster: 7379, lines: 7001, http: 8001, grpc: 0 };
-        assert_eq!(DoorPorts::from_bytes(&ports.to_bytes()), ports);
-        let other = DoorPorts { clients: 6379, ..DoorPorts::default() };
-        assert_eq!(DoorPorts::from_bytes(b"clients=6379 carrier=pigeon http=x \xff"), other);
-    }
 }

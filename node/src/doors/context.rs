@@ -68,6 +68,8 @@ impl Context {
 /// An accepted connection.
 pub(super) struct Connection {
     pub(super) stream: Stream,
+    /// The bytes that the lobby has read from the stream.
+    pub(super) unread: Vec<u8>,
     pub(super) peer: SocketAddr,
     pub(super) local: SocketAddr,
     /// The connection's share of the limit. Dropping it admits another one.
@@ -79,6 +81,6 @@ impl Connection {
         // A connection that was reset has no peer any more, but its requests are still there.
         let peer = stream.peer_addr().unwrap_or_else(|_| SocketAddr::from(([0; 4], 0)));
         let local = stream.local_addr()?;
-        Ok(Self { stream, peer, local, place })
+        Ok(Self { stream, unread: Vec::new(), peer, local, place })
     }
 }

@@ -4,22 +4,25 @@ mod cluster;
 mod health;
 mod key_range;
 mod kv;
+mod lobby;
 mod request;
 mod response;
 mod ring;
 mod watch;
 
+use std::convert::Infallible;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
+use axum::response::Response;
 use axum::{Router, middleware};
 use hyper::body::Incoming;
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
-use hyper::service::{Service as _, service_fn};
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use tonic::metadata::MetadataValue;
@@ -31,13 +34,14 @@ use super::context::{Connection, Context};
 use super::session::Sessions;
 use super::start_timeout::StartTimeout;
 use crate::local_client::CommandError;
-use crate::memory::Metered;
+use crate::memory::{Meter, Metered};
 use crate::net;
 use crate::proto::DESCRIPTION;
 use crate::proto::cluster_server::ClusterServer;
 use crate::proto::key_range_server::KeyRangeServer;
 use crate::proto::kv_server::KvServer;
 use crate::proto::ring_server::RingServer;
+pub(super) use lobby::serve_guest;
 
 /// Largest message of the services without keys. Some of them need no login.
 const SHORT: usize = 16 << 10;
@@ -69,7 +73,8 @@ pub(super) fn router(context: &Arc<Context>) -> Router {
             ClusterServer::new(cluster::Cluster(context.clone())).max_decoding_message_size(SHORT),
         )
         .add_service(
-            HealthServer::new(health::Health(context.clone())).max_decoding_message_size(SHORT),
+            HealthServer::new(health::Health::Running(context.clone()))
+                .max_decoding_message_size(SHORT),
         )
         .add_service(described().build_v1().expect(valid).max_decoding_message_size(SHORT))
         // Many tools only support this version.
@@ -89,14 +94,22 @@ async fn only_grpc(request: Request) -> Result<Request, StatusCode> {
 
 /// Serves a connection until the client closes it.
 pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Connection) {
-    let Connection { stream, peer, local, place: _place } = connection;
-    let sessions = Arc::new(Sessions::new(context, peer, local));
+    let sessions = Arc::new(Sessions::new(context, connection.peer, connection.local));
     let meter = sessions.meter.clone();
     let routes = TowerToHyperService::new(router);
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(sessions.clone());
         routes.call(request)
     });
+    serve_with(connection, &meter, service).await;
+}
+
+async fn serve_with<S>(connection: Connection, meter: &Arc<Meter>, service: S)
+where
+    S: Service<Request<Incoming>, Response = Response, Error = Infallible>,
+    S::Future: Send + 'static,
+{
+    let Connection { stream, peer, place: _place, .. } = connection;
     let mut builder = http2::Builder::new(Tasks);
     builder.max_concurrent_streams(MOST_STREAMS);
     // A simulated network has no such timer.

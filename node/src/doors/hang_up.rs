@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
+use axum::body::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::local_client::CommandError;
@@ -33,12 +34,14 @@ impl HangUp {
 /// A stream that drops all writes once one has failed. It fails behind the last received byte.
 pub(super) struct Draining {
     stream: Stream,
+    /// Received bytes that come before those of the stream.
+    unread: Bytes,
     hang_up: HangUp,
 }
 
 impl Draining {
-    pub(super) fn new(stream: Stream) -> Self {
-        Self { stream, hang_up: HangUp::default() }
+    pub(super) fn new(stream: Stream, unread: Vec<u8>) -> Self {
+        Self { stream, unread: unread.into(), hang_up: HangUp::default() }
     }
 
     pub(super) fn hang_up(&self) -> HangUp {
@@ -68,6 +71,11 @@ impl AsyncRead for Draining {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let room = buffer.remaining();
+        if !self.unread.is_empty() {
+            let count = room.min(self.unread.len());
+            buffer.put_slice(&self.unread.split_to(count));
+            return Poll::Ready(Ok(()));
+        }
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
         // A reset may have cut the last line. After an orderly end, that line would run.
         let is_cut = room > 0 && buffer.remaining() == room && self.hang_up.has_happened();

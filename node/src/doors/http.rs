@@ -15,6 +15,7 @@ mod history;
 mod key;
 mod largest;
 mod live;
+mod lobby;
 mod lost;
 mod metrics;
 mod names;
@@ -49,6 +50,7 @@ use super::hang_up::Draining;
 use super::session::Sessions;
 use crate::memory::Metered;
 use crate::net;
+pub(super) use lobby::serve_guest;
 use problem::Problem;
 
 /// Largest head of a request.
@@ -117,9 +119,9 @@ impl<S: Sync> FromRequestParts<S> for Authenticated {
 
 /// Serves a connection until the client closes it.
 pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Connection) {
-    let Connection { stream, peer, local, place } = connection;
+    let Connection { stream, unread, peer, local, place } = connection;
     let sessions = Arc::new(Sessions::new(context, peer, local));
-    let (mut stream, meter) = (Draining::new(stream), sessions.meter.clone());
+    let (mut stream, meter) = (Draining::new(stream, unread), sessions.meter.clone());
     // A layer would copy all routes for each connection.
     let (routes, hang_up) = (TowerToHyperService::new(router), stream.hang_up());
     let service = service_fn(move |mut request: Request<Incoming>| {
@@ -131,14 +133,8 @@ pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Con
             Err(why) => Either::Right(ready(Ok(Problem::from(why).into_response()))),
         }
     });
-    let mut builder = http1::Builder::new();
-    // Without `half_close`, the end of the connection would cancel a request that has arrived.
-    builder.max_buf_size(HEAD_BYTES).half_close(true);
-    // A simulated network has no such timer.
-    #[cfg(not(madsim))]
-    builder.timer(hyper_util::rt::TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
     let metered = TokioIo::new(Metered::new(&mut stream, meter.clone()));
-    let Some(served) = meter.unless_evicted(builder.serve_connection(metered, service)).await
+    let Some(served) = meter.unless_evicted(builder().serve_connection(metered, service)).await
     else {
         return;
     };
@@ -147,4 +143,14 @@ pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Con
     }
     drop((meter, place));
     net::linger(stream).await;
+}
+
+fn builder() -> http1::Builder {
+    let mut builder = http1::Builder::new();
+    // Without `half_close`, the end of the connection would cancel a request that has arrived.
+    builder.max_buf_size(HEAD_BYTES).half_close(true);
+    // A simulated network has no such timer.
+    #[cfg(not(madsim))]
+    builder.timer(hyper_util::rt::TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
+    builder
 }

@@ -4,6 +4,7 @@
 
 mod framing;
 mod json;
+mod lobby;
 mod words;
 
 use std::net::SocketAddr;
@@ -20,6 +21,7 @@ use crate::local_client::{CommandError, Session};
 use crate::memory::{Meter, Metered};
 use crate::settings::Followers;
 use crate::{net, unicode};
+pub(super) use lobby::serve_guest;
 
 /// Longest line.
 const MOST_BYTES: usize = 8 << 20;
@@ -61,9 +63,9 @@ impl From<String> for Reply {
 
 /// Answers each line until the client closes the connection.
 pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
-    let Connection { stream, peer, local, place } = connection;
+    let Connection { stream, unread, peer, local, place } = connection;
     let session = context.local_clients.open(peer.to_string(), local.to_string());
-    let mut stream = Draining::new(stream);
+    let mut stream = Draining::new(stream, unread);
     let meter = Meter::new(&context.runtime_settings.memory, peer);
     let client =
         Client { context, session, peer, hang_up: stream.hang_up(), reads_replicas: false };
@@ -97,7 +99,8 @@ async fn answer_lines(mut client: Client, stream: &mut Draining, meter: &Arc<Met
             Err(_) => Err(format!("a line must arrive within {} s", LINE_TIMEOUT.as_secs())),
         };
         let broken = reply.is_err();
-        let reply = reply.unwrap_or_else(|what| client.error_line(&line, &what).into());
+        let reply =
+            reply.unwrap_or_else(|what| error_line(client.context.node, &line, &what).into());
         drop(line);
         let Reply { mut line, stop } = reply;
         line.push('\n');
@@ -156,18 +159,9 @@ impl Client {
 
     async fn answer(&mut self, line: &[u8]) -> Reply {
         match std::str::from_utf8(line) {
-            Err(_) => self.error_line(line, "a line must be UTF-8").into(),
+            Err(_) => error_line(self.context.node, line, "a line must be UTF-8").into(),
             Ok(text) if text.starts_with('{') => json::answer(self, text).await,
             Ok(text) => words::answer(self, text).await,
-        }
-    }
-
-    /// An error in the format of `line`.
-    fn error_line(&self, line: &[u8], what: &str) -> String {
-        if line.trim_ascii_start().starts_with(b"{") {
-            json::error(self.context.node, None, what)
-        } else {
-            words::error(what)
         }
     }
 
@@ -213,6 +207,15 @@ impl Client {
     /// Whether the client runs on this machine.
     fn is_on_this_machine(&self) -> bool {
         self.peer.ip().is_loopback()
+    }
+}
+
+/// An error in the format of `line`.
+fn error_line(node: NodeId, line: &[u8], what: &str) -> String {
+    if line.trim_ascii_start().starts_with(b"{") {
+        json::error(node, None, what)
+    } else {
+        words::error(what)
     }
 }
 

@@ -13,7 +13,7 @@ const FIRST_BYTES: usize = 1 << 10;
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Protocol {
+pub(super) enum Protocol {
     Redis,
     Http,
     Lines,
@@ -40,7 +40,7 @@ pub(super) async fn serve(
     }
 }
 
-fn protocol_of(first: &[u8]) -> Protocol {
+pub(super) fn protocol_of(first: &[u8]) -> Protocol {
     let begins = |method: &&str| {
         first.strip_prefix(method.as_bytes()).is_some_and(|rest| rest.starts_with(b" /"))
     };

@@ -10,6 +10,7 @@ mod grpc;
 mod hang_up;
 mod http;
 mod lines;
+mod lobby;
 mod mixed;
 mod session;
 mod start_timeout;
@@ -25,10 +26,11 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 pub use context::Context;
+pub(crate) use lobby::{Cause, Door, Lobby};
 
 pub use crate::compat::doors::*;
 use crate::inbox::{Inbox, Note};
-use crate::net::{self, BoundPort, Claimant, Detached, TcpStream};
+use crate::net::{self, BoundPort, Claimant, Detached, Prelude, TcpStream};
 use crate::tls::{Incoming, Port};
 use crate::{clock, history};
 use context::Connection;
@@ -60,8 +62,7 @@ pub fn open(context: &Arc<Context>, doors: Doors, engines: &[Arc<Inbox>]) -> io:
     net::spawn(async move { settings.memory.close_stalled().await });
     for (port, in_cluster_mode) in [(doors.redis, false), (doors.cluster, true)] {
         let Some(port) = port else { continue };
-        let (inboxes, next) = (engines.to_vec(), AtomicUsize::new(0));
-        let engines = Engines { inboxes, next, in_cluster_mode };
+        let engines = Engines::new(engines, in_cluster_mode);
         if context.settings.own.mixed_port && !in_cluster_mode {
             let (this, router) = (context.clone(), http::router(context.clone()));
             let engines = Arc::new(engines);
@@ -109,8 +110,7 @@ pub(crate) fn open_sentinel(
     engines: &[Arc<Inbox>],
 ) -> io::Result<()> {
     let Some(port) = port else { return Ok(()) };
-    let (inboxes, next) = (engines.to_vec(), AtomicUsize::new(0));
-    let engines = Engines { inboxes, next, in_cluster_mode: false };
+    let engines = Engines::new(engines, false);
     accept(context, Port::Redis, port, move |connection| {
         engines.take(connection);
         ready(())
@@ -130,6 +130,7 @@ async fn record_history(context: Arc<Context>) {
 }
 
 /// Distributes accepted Redis clients over the engines, in turn.
+#[derive(Debug)]
 struct Engines {
     inboxes: Vec<Arc<Inbox>>,
     next: AtomicUsize,
@@ -138,9 +139,19 @@ struct Engines {
 }
 
 impl Engines {
+    fn new(inboxes: &[Arc<Inbox>], in_cluster_mode: bool) -> Self {
+        Self { inboxes: inboxes.to_vec(), next: AtomicUsize::new(0), in_cluster_mode }
+    }
+
     fn take(&self, connection: Connection) {
+        self.take_with(connection, Prelude::default());
+    }
+
+    /// Takes a client whose greetings the lobby has answered.
+    fn take_with(&self, connection: Connection, prelude: Prelude) {
         let at = self.next.fetch_add(1, Ordering::Relaxed) % self.inboxes.len();
-        if let Ok(stream) = net::detach(connection.stream) {
+        if let Ok(mut stream) = net::detach(connection.stream) {
+            stream.prelude = Some(Box::new(Prelude { unread: connection.unread, ..prelude }));
             let (place, in_cluster_mode) = (connection.place, self.in_cluster_mode);
             self.inboxes[at].push(Note::Client { stream, place, in_cluster_mode });
         }

@@ -39,8 +39,18 @@ pub(super) struct SessionGuard<'a> {
 
 impl Sessions {
     pub(super) fn new(context: Arc<Context>, peer: SocketAddr, local: SocketAddr) -> Self {
-        let addresses = (peer.to_string(), local.to_string());
         let meter = Meter::new(&context.runtime_settings.memory, peer);
+        Self::with_meter(context, peer, local, meter)
+    }
+
+    /// The same for a connection that has its meter already.
+    pub(super) fn with_meter(
+        context: Arc<Context>,
+        peer: SocketAddr,
+        local: SocketAddr,
+        meter: Arc<Meter>,
+    ) -> Self {
+        let addresses = (peer.to_string(), local.to_string());
         Self { context, addresses, meter, idle: Mutex::default() }
     }
 

@@ -2,6 +2,7 @@
 
 mod disconnects;
 mod ends;
+mod replay;
 mod replies;
 mod sockets;
 
@@ -25,9 +26,10 @@ use super::stream::Stream;
 use crate::inbox::{ReadyQueue, Token};
 use crate::log::Eviction;
 use crate::memory::{Claim, Pool};
-use crate::net::{self, Claimant};
+use crate::net::{self, Claimant, Prelude};
 use crate::runtime_settings::ClientLimits;
 use disconnects::Disconnects;
+use replay::Replay;
 
 /// For a larger command the parser's progress is kept, so that no byte is parsed twice.
 const PARTIAL_BYTES: usize = 64 << 10;
@@ -85,12 +87,13 @@ pub(super) struct NewClient {
     pub(super) place: Option<OwnedSemaphorePermit>,
     /// Whether the client sends each command to the leader of its key.
     pub(super) in_cluster_mode: bool,
+    pub(super) prelude: Option<Box<Prelude>>,
 }
 
 impl NewClient {
     /// A client that the engine has accepted itself. It forwards commands for other leaders.
     pub(super) fn direct(stream: Stream) -> Self {
-        Self { stream, place: None, in_cluster_mode: false }
+        Self { stream, place: None, in_cluster_mode: false, prelude: None }
     }
 }
 
@@ -116,6 +119,7 @@ struct Client {
     needs: usize,
     /// The parser's progress in a large command.
     partial: Option<Box<ArgsBuffer>>,
+    replay: Option<Box<Replay>>,
     /// The client's share of the connection limit, if another thread has accepted it.
     _place: Option<OwnedSemaphorePermit>,
 }
@@ -140,6 +144,7 @@ impl Client {
             closing: false,
             needs: 0,
             partial: None,
+            replay: None,
             _place: place,
         }
     }
@@ -216,7 +221,7 @@ impl Clients {
 
     /// Adds a client, or refuses it if there are too many.
     pub(super) fn open(&mut self, client: NewClient, ready_queue: &Arc<ReadyQueue>) {
-        let NewClient { stream, place, in_cluster_mode } = client;
+        let NewClient { stream, place, in_cluster_mode, prelude } = client;
         let has_file = || stream.socket().is_none_or(|it| net::may_keep(Claimant::Client, it));
         let full = self.open.len() >= self.limits.count || !has_file();
         let entry = self.open.vacant_entry();
@@ -237,6 +242,9 @@ impl Clients {
         let Ok(connection) = connection.relayed(&mut self.threads, of_thread) else { return };
         entry.insert(Client::new(connection, place, own));
         self.opened.push((id, in_cluster_mode));
+        if let Some(prelude) = prelude {
+            self.begin_with(id, *prelude);
+        }
         // Its first command may be waiting already.
         waker.notify();
     }
@@ -437,6 +445,9 @@ impl Clients {
         };
         if client.halted || self.stopped {
             return;
+        }
+        if client.replay.is_some() {
+            return self.feed_greetings(turn, id);
         }
         let halt = match source {
             Source::Arena(start, end) if self.taken >= MOST_BYTES => {

@@ -288,6 +288,11 @@ impl Connection {
         read
     }
 
+    /// Keeps bytes that another thread has read, for later calls of [`Self::read`].
+    pub(super) fn put_ahead(&mut self, bytes: &[u8]) {
+        self.ahead.push(bytes);
+    }
+
     /// Reads once, and keeps the bytes for later calls of [`Self::read`].
     pub(super) fn read_ahead(&mut self, arena: &mut Arena) -> (ReadOutcome, bool) {
         if self.state == State::Unreadable {

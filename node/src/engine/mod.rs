@@ -394,12 +394,14 @@ impl Driver {
                         tracing::warn!(node = node.0, %error, "cannot use a new connection to a node");
                     }
                 },
-                Note::Client { stream, place, in_cluster_mode } => {
+                Note::Client { mut stream, place, in_cluster_mode } => {
+                    let prelude = stream.prelude.take();
                     if let Ok(stream) = net::attach(stream) {
                         let client = NewClient {
                             stream: Stream::Socket(stream),
                             place: Some(place),
                             in_cluster_mode,
+                            prelude,
                         };
                         self.clients.open(client, self.inbox.ready_queue());
                     }

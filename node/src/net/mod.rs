@@ -6,6 +6,7 @@ mod files;
 #[cfg(not(madsim))]
 mod late;
 mod linger;
+mod prelude;
 #[cfg(not(madsim))]
 mod real;
 #[cfg(madsim)]
@@ -48,6 +49,7 @@ pub(crate) use sim::{buffered, limit_received, watch_disconnect};
 pub use crate::compat::net::*;
 pub(crate) use crate::system::Buffered;
 pub(crate) use linger::linger;
+pub(crate) use prelude::Prelude;
 pub use stream::{Detached, Stream, TlsStream, accept, attach, connect, detach, read_hello};
 
 /// The first bytes of every connection between nodes.

@@ -104,6 +104,29 @@ impl BoundPort {
         Self(Port::Later(address))
     }
 
+    /// A second handle of the same port. Whichever listens first gets a connection.
+    pub(crate) fn share(&self) -> io::Result<Self> {
+        Ok(Self(match &self.0 {
+            Port::Now(listener) => Port::Now(listener.try_clone()?),
+            Port::Later(address) => Port::Later(*address),
+        }))
+    }
+
+    /// Like [`Self::listen`], but accepts nothing until `start` is ready.
+    pub(crate) fn listen_after(
+        self,
+        start: impl Future<Output = ()> + Send + 'static,
+    ) -> io::Result<Listener> {
+        let Listener(port) = self.listen()?;
+        Ok(Listener(Port::Later(Box::pin(async move {
+            start.await;
+            match port {
+                Port::Now(listener) => listener,
+                Port::Later(binding) => binding.await,
+            }
+        }))))
+    }
+
     /// Starts listening on the reactor of this thread.
     pub fn listen(self) -> io::Result<Listener> {
         Ok(Listener(match self.0 {

@@ -19,7 +19,7 @@ type Accepting = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
 /// A bound port.
 #[derive(Debug)]
-pub struct BoundPort(TcpListener);
+pub struct BoundPort(Arc<TcpListener>);
 
 /// A port that accepts connections.
 pub struct Listener {
@@ -44,14 +44,14 @@ pub struct Datagrams(UdpSocket);
 /// Binds an address once. Simulated ports cannot be shared, so the first engine accepts all
 /// connections.
 pub async fn bind_ports(address: SocketAddr, count: u8) -> io::Result<Vec<Option<BoundPort>>> {
-    let mut doors = vec![Some(BoundPort(TcpListener::bind(address).await?))];
+    let mut doors = vec![Some(bind_door(address).await?)];
     doors.resize_with(count as usize, || None);
     Ok(doors)
 }
 
 /// Binds the port of a door.
 pub async fn bind_door(address: SocketAddr) -> io::Result<BoundPort> {
-    TcpListener::bind(address).await.map(BoundPort)
+    TcpListener::bind(address).await.map(Arc::new).map(BoundPort)
 }
 
 /// Connects.
@@ -60,11 +60,27 @@ pub async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
 }
 
 impl BoundPort {
+    /// A second handle of the same port.
+    pub(crate) fn share(&self) -> io::Result<Self> {
+        Ok(Self(self.0.clone()))
+    }
+
     /// Starts listening.
     pub fn listen(self) -> io::Result<Listener> {
-        let listener = Arc::new(self.0);
-        let accepting = accept(listener.clone());
-        Ok(Listener { listener, accepting })
+        self.listen_after(ready(()))
+    }
+
+    /// The same, but accepts nothing until `start` is ready.
+    pub(crate) fn listen_after(
+        self,
+        start: impl Future<Output = ()> + Send + 'static,
+    ) -> io::Result<Listener> {
+        let first = accept(self.0.clone());
+        let accepting = Box::pin(async move {
+            start.await;
+            first.await
+        });
+        Ok(Listener { listener: self.0, accepting })
     }
 }
 

@@ -12,7 +12,7 @@ use rustls::server::{Accepted, Acceptor};
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::{TcpStream, poll_read, poll_write};
+use super::{Prelude, TcpStream, poll_read, poll_write};
 
 /// A connection.
 #[derive(Debug)]
@@ -35,6 +35,8 @@ pub struct TlsStream {
 pub struct Detached {
     tcp: super::DetachedSocket,
     session: Option<Connection>,
+    /// What was read from it before, if it is that of a Redis client.
+    pub(crate) prelude: Option<Box<Prelude>>,
 }
 
 /// Removes a connection from the reactor of this thread.
@@ -43,7 +45,7 @@ pub fn detach(stream: Stream) -> io::Result<Detached> {
         Stream::Plain(tcp) => (tcp, None),
         Stream::Tls(tls) => (tls.tcp, Some(tls.session)),
     };
-    Ok(Detached { tcp: super::detach_socket(tcp)?, session })
+    Ok(Detached { tcp: super::detach_socket(tcp)?, session, prelude: None })
 }
 
 /// Adds a connection to the reactor of this thread.

@@ -70,7 +70,7 @@ pub(super) fn server(settings: &Settings, extras: &Extras, seed: Seed) -> Server
     shown.push(("dir", directory.display().to_string()));
     Server {
         port: settings.clients_at.port(),
-        http_port: door_ports(settings).http,
+        http_port: settings.http_port(),
         process: std::process::id(),
         run_id,
         system: format!("{} {}", std::env::consts::OS, std::env::consts::ARCH),
@@ -129,11 +129,7 @@ fn door_ports(settings: &Settings) -> DoorPorts {
         clients: settings.clients_at.port(),
         cluster: settings.cluster_at.map_or(0, |at| at.port()),
         lines: settings.lines_at.map_or(mixed, |at| at.port()),
-        http: match settings.http_at {
-            Some(at) => at.port(),
-            None if settings.http_with_nodes => settings.nodes_at.port(),
-            None => mixed,
-        },
+        http: settings.http_port(),
         grpc: settings.grpc_at.map_or(0, |at| at.port()),
     }
 }

@@ -97,6 +97,9 @@ impl Node {
             threads.push(self.watch("engine", running));
         }
         let ring = RingSummary::of(&self.status.ring());
+        if ring.epoch == 0 && keys + entries == 0 && !self.settings.membership.joined {
+            self.status.start.note_founding();
+        }
         Ok((threads, Recovered { keys, entries, took: begun.elapsed(), ring }))
     }
 
@@ -155,7 +158,7 @@ impl StartingEngine {
         let mut loss = AcceptedLoss::read(&settings.own.data_dir, id);
         let mut extra = config::extra(&settings, &extras, budget);
         extra.salvages = loss.is_pending();
-        let config = (self.config, extra, &*self.all_keys);
+        let config = (self.config, extra, &*self.all_keys, &status.loading);
         let mut clock = Clock::new();
         let ring = (config::first_ring(&settings, &self.placement), config::member(&settings));
         let (placement, disk, recorder) = (&self.placement, self.disk.as_mut(), &mut self.recorder);
@@ -176,7 +179,8 @@ impl StartingEngine {
         log_end.begin(engine.padding());
         let disk = DiskQueue::overlapping(self.disk, settings.own.fsync, log_end);
         start_disk(id, &disk, &inbox).map_err(NodeError::system("starting a thread"))?;
-        let listener = self.port.map(BoundPort::listen).transpose();
+        // The lobby has the clients until all engines have recovered.
+        let listener = self.port.map(|port| port.listen_after(status.loading.ended())).transpose();
         let listener = listener.map_err(NodeError::system("listening to clients"))?;
         let _ = recovered.send((engine.keys(), engine.unapplied()));
         let parts = EngineParts {

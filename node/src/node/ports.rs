@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use crate::doors::Doors;
+use crate::doors::{Door, Doors};
 use crate::error::NodeError;
 use crate::net::{self, BoundPort, Datagrams};
 use crate::settings::{Extras, Settings};
@@ -42,6 +42,23 @@ impl Ports {
         };
         let sentinel = bind_door("sentinel-port", sentinel_at).await?;
         Ok(Self { clients, doors, sentinel, nodes, gossip })
+    }
+
+    /// A second handle of each port for clients.
+    pub(super) fn for_lobby(&self) -> Result<Vec<(Door, BoundPort)>, NodeError> {
+        let Doors { redis, cluster, lines, http, grpc, .. } = &self.doors;
+        let doors = [
+            (Door::Redis, redis),
+            (Door::Cluster, cluster),
+            (Door::Sentinel, &self.sentinel),
+            (Door::Lines, lines),
+            (Door::Http, http),
+            (Door::Grpc, grpc),
+        ];
+        let all = self.clients.iter().map(|port| (Door::Redis, port)).chain(doors);
+        let shared = all.filter_map(|(door, port)| Some((door, port.as_ref()?.share())));
+        let shared: io::Result<_> = shared.map(|(door, port)| Ok((door, port?))).collect();
+        shared.map_err(NodeError::system("listening to clients"))
     }
 }
 

@@ -58,6 +58,7 @@ pub(super) async fn follow(
         }
         sleep(if has_waited { 8 * LOOK_EVERY } else { LOOK_EVERY }).await;
     }
+    status.start.note_serving();
     for advice in status.ring().advice() {
         tracing::info!("{advice}");
     }

@@ -216,6 +216,16 @@ impl Settings {
         self.membership.hash_secret.unwrap_or_else(|| self.shared.secret())
     }
 
+    /// The port that serves HTTP, or 0.
+    pub(crate) fn http_port(&self) -> u16 {
+        match self.http_at {
+            Some(at) => at.port(),
+            None if self.http_with_nodes => self.nodes_at.port(),
+            None if self.own.mixed_port => self.clients_at.port(),
+            None => 0,
+        }
+    }
+
     /// The address of the Sentinel port, if there is one. Fails if that port has another purpose,
     /// or if the advertised ports do not fit those of this node.
     pub fn sentinel_at(&self, extras: &Extras) -> Result<Option<SocketAddr>, NodeError> {

@@ -10,6 +10,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse, health_server};
 
 use crate::doors::context::Context;
+use crate::doors::lobby::Lobby;
 use crate::proto::{cluster_server, key_range_server, kv_server, ring_server};
 
 /// The empty name stands for the whole node.
@@ -24,7 +25,11 @@ const SERVICES: [&str; 5] = [
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug)]
-pub(super) struct Health(pub(super) Arc<Context>);
+pub(super) enum Health {
+    Running(Arc<Context>),
+    /// A watcher from the lobby goes on once the node has loaded.
+    InLobby(Arc<Lobby>),
+}
 
 type Changes = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> + Send>>;
 
@@ -33,7 +38,12 @@ impl Health {
         if !SERVICES.contains(&service) {
             return ServingStatus::ServiceUnknown;
         }
-        let is_ready = self.0.health().await.obstacle.is_none();
+        let context = match self {
+            Self::Running(context) => Some(context.clone()),
+            Self::InLobby(lobby) => lobby.inside().map(|inside| inside.context.clone()),
+        };
+        let Some(context) = context else { return ServingStatus::NotServing };
+        let is_ready = context.health().await.obstacle.is_none();
         if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing }
     }
 }

@@ -17,8 +17,10 @@ use crate::status::Health;
 /// What a probe demands of a node beyond serving.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Demand {
+    /// Not even that, while a first founding waits for another founder.
+    NothingInFounding,
     Nothing,
-    /// It has been caught up since its start, and since it was last refilled.
+    /// It has been caught up since its start, since it was last refilled, and since its disk hung.
     HasCaughtUp,
     IsCaughtUp,
 }
@@ -30,14 +32,23 @@ pub(super) async fn alive(State(context): State<Arc<Context>>) -> Json<Value> {
 
 /// `GET /health`, `GET /health/ready`: whether this node serves any keys.
 ///
-/// `?after-catch-up` is a query and no route, so that one probe also fits older releases.
+/// Its variants are queries and no routes, so that one probe also fits older releases.
 pub(super) async fn ready(
     State(context): State<Arc<Context>>,
     RawQuery(query): RawQuery,
 ) -> Response {
-    let mut pairs = query.as_deref().unwrap_or_default().split('&');
-    let waits = pairs.any(|pair| matches!(pair, "after-catch-up" | "after-catch-up=true"));
-    answer(&context, if waits { Demand::HasCaughtUp } else { Demand::Nothing }).await
+    let has = |name: &str| {
+        let mut pairs = query.as_deref().unwrap_or_default().split('&');
+        pairs.any(|pair| pair.strip_suffix("=true").unwrap_or(pair) == name)
+    };
+    let demand = if has("after-catch-up") {
+        Demand::HasCaughtUp
+    } else if has("or-founding") {
+        Demand::NothingInFounding
+    } else {
+        Demand::Nothing
+    };
+    answer(&context, demand).await
 }
 
 /// `GET /health/caught-up`: whether this node can stand in for another one that stops.
@@ -49,11 +60,13 @@ async fn answer(context: &Context, demand: Demand) -> Response {
     let Health { obstacle, without_leader } = context.health().await;
     let (replication, catch_up) = (context.status.replication(), context.status.catch_up.facts());
     let shortfall = match demand {
-        Demand::Nothing => None,
+        Demand::NothingInFounding | Demand::Nothing => None,
         Demand::HasCaughtUp => catch_up.reason().filter(|_| !catch_up.has_caught_up),
         Demand::IsCaughtUp => catch_up.reason(),
     };
+    let is_excused = demand == Demand::NothingInFounding && context.status.awaits_founder();
     let (status, reason) = match (obstacle, shortfall) {
+        (Some(_), _) if is_excused => ("founding", None),
         (Some(obstacle), _) => ("not ready", Some(obstacle.to_string())),
         (None, Some(shortfall)) => ("not caught up", Some(shortfall)),
         (None, None) => ("ok", None),

@@ -26,7 +26,7 @@ pub(super) async fn refuse(
     Ok(next.run(request).await)
 }
 
-fn check(own: &Own, method: &Method, headers: &HeaderMap) -> Result<(), Problem> {
+pub(super) fn check(own: &Own, method: &Method, headers: &HeaderMap) -> Result<(), Problem> {
     let text = |name| headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()));
     let is_listed = |name: &str| own.http_hosts.iter().any(|it| it.eq_ignore_ascii_case(name));
     let host = text(header::HOST).unwrap_or_default();

@@ -14,11 +14,21 @@ pub(super) struct Problem {
     detail: String,
     /// See [`CommandError::outcome`].
     outcome: &'static str,
+    /// The causes of an outage, one sentence each.
+    problems: Vec<String>,
 }
 
 impl Problem {
     pub(super) fn new(status: StatusCode, detail: impl Into<String>) -> Self {
-        Self { status, detail: detail.into(), outcome: "not-done" }
+        Self { status, detail: detail.into(), outcome: "not-done", problems: Vec::new() }
+    }
+
+    pub(super) fn is_unavailable(&self) -> bool {
+        self.status == StatusCode::SERVICE_UNAVAILABLE
+    }
+
+    pub(super) fn with_problems(self, problems: Vec<String>) -> Self {
+        Self { problems, ..self }
     }
 
     pub(super) fn bad_request(detail: impl Into<String>) -> Self {
@@ -39,12 +49,15 @@ impl Problem {
             StatusCode::FORBIDDEN => "Another user may be allowed to see this page.",
             _ => "Load this page again in a while.",
         };
+        let problems = self.problems.iter().map(|it| format!("<p>{}</p>", escape(it)));
+        let problems = problems.collect::<Vec<_>>().concat();
         let page = format!(
             "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Driftless</title>\
              <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
              <style>:root {{ color-scheme: light dark }} \
              body {{ font: 16px/1.5 system-ui, sans-serif; margin: 15vh auto; max-width: 32rem; padding: 0 1.25rem }}\
-             </style><h1>Driftless</h1><p><strong>{title}</strong>: {detail}</p><p>{hint}</p></html>"
+             </style><h1>Driftless</h1><p><strong>{title}</strong>: {detail}</p>{problems}\
+             <p>{hint}</p></html>"
         );
         let mut response = self.into_response();
         let kind = HeaderValue::from_static("text/html; charset=utf-8");
@@ -95,13 +108,16 @@ impl From<CommandError> for Problem {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let title = self.title();
-        let Self { status, detail, outcome } = self;
-        let body = json!({
+        let Self { status, detail, outcome, problems } = self;
+        let mut body = json!({
             "type": "about:blank",
             "title": title,
             "status": status.as_u16(),
             "detail": detail,
         });
+        if !problems.is_empty() {
+            body["problems"] = problems.into();
+        }
         let mut response = (status, Json(body)).into_response();
         let headers = response.headers_mut();
         let kind = HeaderValue::from_static("application/problem+json");

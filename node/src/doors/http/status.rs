@@ -12,19 +12,35 @@ use driftless_core::{Liveness, NodeId};
 use serde_json::{Value, json};
 
 use super::catch_up::Reports;
+use super::problem::Problem;
 use super::{Authenticated, cluster, eventual, lost, past, peers, room};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::overview::{EventualOverview, NodeDetails, NodeFacts, NodeOverview, Overview, Report};
 use crate::status::MemberFacts;
 
-/// `GET /status`
+/// `GET /status`. A node that can check no login refuses it, but says why the cluster is down.
 pub(super) async fn status(
     State(context): State<Arc<Context>>,
-    _: Authenticated,
+    allowed: Result<Authenticated, Problem>,
     headers: HeaderMap,
-) -> Json<Report> {
-    Json(gather(&context, &headers).await.1)
+) -> Result<Json<Report>, Problem> {
+    match allowed {
+        Ok(Authenticated) => Ok(Json(gather(&context, &headers).await.1)),
+        Err(problem) => Err(explain(&context, problem).await),
+    }
+}
+
+/// Adds the causes of an outage to the error for a login that cannot be checked. They name only
+/// nodes and partitions, as the probes do.
+pub(super) async fn explain(context: &Context, refusal: Problem) -> Problem {
+    if !refusal.is_unavailable() {
+        return refusal;
+    }
+    let own = context.health().await.obstacle.map(|obstacle| format!("this node {obstacle}"));
+    let (state, _) = gather(context, &HeaderMap::new()).await;
+    let causes = state["outage"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    refusal.with_problems(own.into_iter().chain(causes.map(str::to_owned)).collect())
 }
 
 /// Collects the statistics of all nodes, and the partitions, and judges them. `headers` are those
@@ -63,10 +79,12 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     let (mut overview, replication) =
         (overview(&state, context.node, &members, &reports), status.replication());
     // The remedy that loses nothing comes first.
-    overview.problems.extend(replication.problem());
-    overview.problems.extend(status.apart.problem(status));
-    overview.problems.extend(stalls);
-    overview.problems.extend(state["way_out"].as_str().map(str::to_owned));
+    let mut outage = Vec::from_iter(replication.problem());
+    outage.extend(status.apart.problem(status));
+    outage.extend(stalls);
+    outage.extend(state["way_out"].as_str().map(str::to_owned));
+    state["outage"] = json!(outage);
+    overview.problems.extend(outage);
     let partitions_under_replicated = replication.under_replicated.len() as u64;
     let mut notes = status.ring().advice();
     notes.extend(resharding(&status.ring()));

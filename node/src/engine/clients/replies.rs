@@ -35,6 +35,9 @@ impl Clients {
             self.note_buffers(id);
         });
         replies.drain_sharing(KEEP_REPLY_BYTES, |id, bytes| {
+            if self.open.get(id as usize).is_some_and(|client| client.replay.is_some()) {
+                self.drop_replies(id, bytes);
+            }
             self.reply(id, bytes.len(), engine, |connection| connection.send_buffer(bytes));
         });
     }

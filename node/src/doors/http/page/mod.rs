@@ -1,11 +1,14 @@
 //! The status page at `GET /`. The files beside this one are the page, and `GET /live` feeds it.
 
-use axum::extract::Path;
+use std::sync::Arc;
+
+use axum::extract::{Path, State};
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 
-use super::Authenticated;
 use super::problem::Problem;
+use super::{Authenticated, status};
+use crate::doors::context::Context;
 
 /// The page loads nothing from other servers, and runs no script but its own files.
 const POLICY: &str = "default-src 'none'; connect-src 'self'; script-src 'self'; style-src 'self'; \
@@ -30,10 +33,13 @@ const FILES: [(&str, &str); 14] = [
 ];
 
 /// `GET /`
-pub(super) async fn page(allowed: Result<Authenticated, Problem>) -> Response {
+pub(super) async fn page(
+    State(context): State<Arc<Context>>,
+    allowed: Result<Authenticated, Problem>,
+) -> Response {
     match allowed {
         Ok(Authenticated) => respond("text/html; charset=utf-8", include_str!("page.html")),
-        Err(problem) => problem.page(),
+        Err(problem) => status::explain(&context, problem).await.page(),
     }
 }
 

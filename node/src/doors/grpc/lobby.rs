@@ -1,0 +1,66 @@
+//! Clients of gRPC in the [lobby](crate::doors::lobby). Each request waits by itself, and HTTP/2
+//! drops it if its client cancels it or disconnects.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+
+use axum::extract::Request;
+use axum::response::Response;
+use hyper::body::Incoming;
+use hyper::service::{Service as _, service_fn};
+use hyper_util::service::TowerToHyperService;
+use tonic::service::Routes;
+use tonic_health::pb::health_server::HealthServer;
+
+use super::health::Health;
+use super::{SHORT, serve_with, status};
+use crate::doors::context::Connection;
+use crate::doors::lobby::{Lobby, Urgency};
+use crate::doors::session::Sessions;
+use crate::local_client::CommandError;
+use crate::memory::Meter;
+
+/// Serves a connection until the client closes it.
+pub(in crate::doors) async fn serve_guest(lobby: Arc<Lobby>, connection: Connection) {
+    let (peer, local) = (connection.peer, connection.local);
+    let meter = Meter::new(&lobby.runtime_settings.memory, peer);
+    let guest =
+        Arc::new(Guest { lobby, peer, local, meter: meter.clone(), sessions: OnceLock::new() });
+    serve_with(connection, &meter, service_fn(move |request| guest.clone().answer(request))).await;
+}
+
+struct Guest {
+    lobby: Arc<Lobby>,
+    peer: SocketAddr,
+    local: SocketAddr,
+    meter: Arc<Meter>,
+    sessions: OnceLock<Arc<Sessions>>,
+}
+
+impl Guest {
+    async fn answer(
+        self: Arc<Self>,
+        mut request: Request<Incoming>,
+    ) -> Result<Response, Infallible> {
+        let is_probe = request.uri().path().starts_with("/grpc.health.v1.Health/");
+        let urgency = if is_probe { Urgency::AtOnce } else { Urgency::Patient };
+        let router = if let Some(inside) = self.lobby.wait(urgency).await {
+            let sessions = self.sessions.get_or_init(|| {
+                let (context, meter) = (inside.context.clone(), self.meter.clone());
+                Arc::new(Sessions::with_meter(context, self.peer, self.local, meter))
+            });
+            request.extensions_mut().insert(sessions.clone());
+            inside.grpc()
+        } else if is_probe {
+            self.meter.release_requests();
+            let health = HealthServer::new(Health::InLobby(self.lobby.clone()));
+            Routes::new(health.max_decoding_message_size(SHORT)).into_axum_router()
+        } else {
+            self.meter.release_requests();
+            return Ok(status(CommandError::Unavailable(self.lobby.refusal())).into_http());
+        };
+        let answer = TowerToHyperService::new(router).call(request);
+        answer.await
+    }
+}

@@ -1,0 +1,199 @@
+//! The thread of the doors, and the lobby that answers at the ports until they open.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::Node;
+use super::ports::Ports;
+use crate::doors::{self, Cause, Context, Door, Doors, Lobby};
+use crate::error::NodeError;
+use crate::link::Links;
+use crate::local_client::LocalClients;
+use crate::net::{self, BoundPort, Stream};
+use crate::runtime_settings::RuntimeSettings;
+use crate::settings::{Extras, Settings};
+use crate::tls::Tls;
+
+/// Connections of nodes at the ports for clients that wait for their handshake.
+const MOST_WAITING: usize = 64;
+
+/// Answers at the ports of `settings` until `step` is ready, and closes them again before it
+/// returns. `reason` is the rest of a sentence about the node. `nodes` takes the connections of
+/// other nodes, unread. All of this runs on the calling thread.
+#[cfg_attr(any(madsim, not(test)), expect(dead_code, reason = "no start waits yet"))]
+pub(crate) async fn while_waiting<T>(
+    settings: &Settings,
+    extras: &Extras,
+    tls: Arc<Tls>,
+    reason: watch::Receiver<String>,
+    nodes: mpsc::Sender<Stream>,
+    step: impl Future<Output = T>,
+) -> Result<T, NodeError> {
+    let bound = Ports::bind(settings, extras).await?;
+    let mut ports = bound.for_lobby()?;
+    ports.push((Door::Nodes, bound.nodes));
+    let runtime_settings = Arc::new(RuntimeSettings::new(settings));
+    let lobby = Lobby::new(settings, runtime_settings, tls, nodes, Cause::Waiting(reason));
+    tokio::select! {
+        biased;
+        done = step => Ok(done),
+        error = lobby.serve(ports, None) => Err(NodeError::system("listening to clients")(error)),
+    }
+}
+
+/// The lobby of a node that loads. Dropping it closes its ports.
+pub(super) struct OpenLobby {
+    lobby: Arc<Lobby>,
+    opens: oneshot::Sender<Opening>,
+}
+
+/// The parts with which the doors open.
+struct Opening {
+    context: Arc<Context>,
+    doors: Doors,
+    sentinel: Option<BoundPort>,
+    closed: oneshot::Receiver<()>,
+}
+
+impl Node {
+    /// Starts the thread of the doors, with the lobby.
+    pub(super) fn open_lobby(&self, ports: &Ports) -> Result<OpenLobby, NodeError> {
+        let (ports, engines) = (ports.for_lobby()?, self.inboxes.clone());
+        let mut passed = self.settings.http_with_nodes.then(|| self.links.http_connections());
+        let (nodes, calls) = mpsc::channel(MOST_WAITING);
+        let (shared, cause) = (self.runtime_settings.clone(), Cause::Loading(self.status.clone()));
+        let lobby = Lobby::new(&self.settings, shared, self.tls.clone(), nodes, cause);
+        let (opens, mut opening) = oneshot::channel();
+        let (open, links) = (OpenLobby { lobby: lobby.clone(), opens }, self.links.clone());
+        let serve = async move {
+            net::spawn(greet_nodes(links, calls));
+            let opening = tokio::select! {
+                biased;
+                opening = &mut opening => opening,
+                error = lobby.serve(ports, passed.as_mut()) => {
+                    tracing::error!(%error, "cannot answer clients until the node has loaded");
+                    opening.await
+                }
+            };
+            let Ok(Opening { context, doors, sentinel, closed }) = opening else { return };
+            let opened = doors::open(&context, Doors { passed, ..doors }, &engines)
+                .and_then(|()| doors::open_sentinel(&context, sentinel, &engines));
+            if let Err(error) = opened {
+                tracing::error!(%error, "cannot open the doors");
+            }
+            let _ = closed.await;
+        };
+        net::run_on_thread("doors".to_owned(), serve)
+            .map_err(NodeError::system("starting a thread"))?;
+        Ok(open)
+    }
+
+    /// Opens the doors in place of the lobby. They close when the returned sender is dropped.
+    pub(super) fn open_doors(
+        &self,
+        OpenLobby { lobby, opens }: OpenLobby,
+        doors: Doors,
+        sentinel: Option<BoundPort>,
+        seeds: mpsc::Sender<SocketAddr>,
+    ) -> oneshot::Sender<()> {
+        let context = Arc::new(Context {
+            node: self.settings.node,
+            local_clients: LocalClients::new(self.inboxes.clone())
+                .within(self.runtime_settings.bounds()),
+            status: self.status.clone(),
+            links: self.links.clone(),
+            tls: self.tls.clone(),
+            settings: self.settings.clone(),
+            runtime_settings: self.runtime_settings.clone(),
+            seeds: tokio::sync::Mutex::new(seeds),
+            history: Mutex::default(),
+        });
+        lobby.admit(context.clone(), &self.inboxes);
+        self.status.loading.end();
+        let (open, closed) = oneshot::channel();
+        // The thread ends earlier only by a panic, which is in the log.
+        let _ = opens.send(Opening { context, doors, sentinel, closed });
+        open
+    }
+}
+
+/// Answers the nodes that connect to the lobby.
+async fn greet_nodes(links: Arc<Links>, mut calls: mpsc::Receiver<Stream>) {
+    while let Some(stream) = calls.recv().await {
+        let links = links.clone();
+        net::spawn(async move { links.accept_node(stream).await });
+    }
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    use super::*;
+    use crate::ports::free_port;
+    use crate::settings::{ExtraFlags, Flags};
+
+    /// Sends bytes and the end of the stream, and returns all that comes back.
+    async fn exchange(address: SocketAddr, request: &str) -> String {
+        let (mut stream, mut answer) = (net::dial(address).await.unwrap(), String::new());
+        stream.write_all(request.as_bytes()).await.unwrap();
+        stream.shutdown().await.unwrap();
+        stream.read_to_string(&mut answer).await.unwrap();
+        answer
+    }
+
+    #[test]
+    fn a_waiting_node_gives_its_reason_at_each_port_and_frees_them() {
+        let port = || Some(free_port().unwrap());
+        let flags = Flags {
+            port: port(),
+            gossip_port: port(),
+            cluster_port: port(),
+            lines_port: port(),
+            http_port: port(),
+            grpc_port: port(),
+            engines: Some(2),
+            ..Flags::default()
+        };
+        let settings = Settings::check(&flags).unwrap();
+        let extras = Extras::check(&ExtraFlags::default()).unwrap();
+        let (tell, reason) = watch::channel("waits".to_owned());
+        let (nodes, mut calls) = mpsc::channel(1);
+        let step = async {
+            tell.send_replace("waits for a founding".to_owned());
+            let (redis, http) = (settings.clients_at, settings.http_at.unwrap());
+            let get = |path| format!("GET {path} HTTP/1.0\r\n\r\n");
+            for (address, request, wanted) in [
+                (redis, "PING\r\n".to_owned(), "-CLUSTERDOWN this node waits for a founding"),
+                (redis, "INFO\r\n".to_owned(), "unavailable:this node waits for a founding"),
+                (redis, "INFO persistence\r\n".to_owned(), "loading:0"),
+                (settings.lines_at.unwrap(), "SET a 1\n".to_owned(), "waits for a founding"),
+                (http, get("/health/live"), " 200 "),
+                (http, get("/health/ready"), " 503 "),
+                (http, get("/status"), "waits for a founding"),
+            ] {
+                let answer = exchange(address, &request).await;
+                assert!(answer.contains(wanted), "{request}: {answer}");
+            }
+            for address in [settings.nodes_at, redis] {
+                net::dial(address).await.unwrap().write_all(&net::MAGIC).await.unwrap();
+                let mut stream: Stream = calls.recv().await.unwrap();
+                assert_eq!(stream.read_u32().await.unwrap().to_be_bytes(), net::MAGIC);
+            }
+            let mut guest = net::dial(redis).await.unwrap();
+            guest.write_all(b"SELECT 1\r\n").await.unwrap();
+            guest.read_exact(&mut [0; 5]).await.unwrap();
+            guest
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            let tls = Tls::new(&settings).unwrap();
+            let waited = while_waiting(&settings, &extras, tls, reason, nodes, step);
+            let mut guest = Box::pin(waited).await.unwrap();
+            Ports::bind(&settings, &extras).await.unwrap();
+            assert_eq!(guest.read(&mut [0]).await.unwrap(), 0, "guests are disconnected");
+        });
+    }
+}
