@@ -48,7 +48,7 @@ impl Space {
     }
 
     /// Whether a node has room for one more replica, beside those that are `arriving`.
-    pub(super) fn takes_replica(&self, node: NodeId, arriving: usize) -> bool {
+    pub(crate) fn takes_replica(&self, node: NodeId, arriving: usize) -> bool {
         self.limited.iter().all(|((limited, _), count)| *limited != node || arriving < *count)
     }
 
