@@ -85,7 +85,8 @@ pub struct CatchUpFacts {
     /// Whether it counts for each majority that it belongs to, and its eventual replicas are
     /// filled.
     pub caught_up: bool,
-    /// Whether it has been caught up since its start, and since it was last refilled.
+    /// Whether it has been caught up since its start, since it was last refilled, and since its disk
+    /// last hung.
     pub has_caught_up: bool,
     /// Whether it knows which replicas it should have.
     pub knows_ring: bool,
@@ -95,7 +96,7 @@ pub struct CatchUpFacts {
     pub copy_lacks_disk: bool,
     /// Whether a full copy does not fit into its memory.
     pub copy_lacks_memory: bool,
-    /// Replicas that are empty or damaged, or get a full copy.
+    /// Replicas that are empty or damaged, get a full copy, or have yet to arrive.
     pub refilling: u64,
     /// Replicas that lack writes which others have had for a while.
     pub lagging: u64,

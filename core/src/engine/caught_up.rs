@@ -5,16 +5,26 @@
 //! one other node may stop and even lose its disk. No key is lost, and writes wait no longer than
 //! in an ordinary failover.
 //!
+//! It also has to hold the replicas that the cluster lacks, and that are to come to its node.
+//! Without them, the nodes that stay may be no majority.
+//!
 //! The verdict rests on what the engine has heard anyway. It changes nothing in the engine, so no
 //! founding, election or repair can come to wait for it.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::cell::LazyCell;
 
 use crate::engine::{Engine, ReplicaView, Shared};
 use crate::eventual::is_founded;
 use crate::ids::{Life, NodeId, PartitionId};
-use crate::ring::Row;
+use crate::ring::{Member, NodeRole, Row, Space, State};
 use crate::room::Resource;
+use crate::time::Span;
+
+/// A disk hangs once a sync takes this long, while others are faster. After a shorter stall, its
+/// node is back before a load balancer has reacted.
+const HANGS_AFTER: Span = Span::millis(3_000);
 
 /// Why a replica does not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +36,8 @@ pub enum Shortfall {
     Lagging,
     /// It follows no leader that commits, so it cannot know what it lacks.
     Leaderless,
+    /// Its partition lacks a replica, and this one has yet to arrive.
+    Awaited,
 }
 
 /// What keeps an engine from being caught up.
@@ -40,7 +52,8 @@ pub struct Verdict {
     pub copy_lacks: Option<Resource>,
     /// Its replicas that do not count.
     pub shortfalls: Vec<(PartitionId, Shortfall)>,
-    /// Whether it has been caught up since its start, and since it was last refilled.
+    /// Whether it has been caught up since its start, since it was last refilled, and since its
+    /// disk last hung.
     pub has_caught_up: bool,
 }
 
@@ -55,10 +68,11 @@ impl Verdict {
 ///
 /// A replica that a move or a resharding brings belongs to no majority yet. But an engine that has
 /// just started cannot tell it from one that had become a voter before the disk was lost. So such
-/// replicas count against the engine until it has first caught up, and not afterwards.
+/// replicas count against the engine until it has first caught up, and afterwards only if their
+/// partitions lack a replica.
 #[derive(Debug, Default)]
 pub struct Judge {
-    /// The life in which the engine was found caught up, unless it was refilled since.
+    /// The life in which the engine was found caught up, unless it was refilled or hung since.
     caught_up_in: Option<Life>,
 }
 
@@ -77,9 +91,11 @@ impl Judge {
             shortfalls: own.filter_map(|(id, row)| Some((id, case.shortfall(id, row)?))).collect(),
             has_caught_up: false,
         };
+        case.add_awaited(&mut verdict.shortfalls);
+        let is_refilled = verdict.shortfalls.iter().any(|(_, it)| *it == Shortfall::Refilling);
         if verdict.is_caught_up() {
             self.caught_up_in = Some(*life);
-        } else if verdict.shortfalls.iter().any(|(_, it)| *it == Shortfall::Refilling) {
+        } else if is_refilled || case.has_hung_disk() {
             self.caught_up_in = None;
         }
         verdict.has_caught_up = self.caught_up_in == Some(*life);
@@ -103,14 +119,92 @@ impl Case<'_> {
         let is_alone = !peers.peers().iter().any(|peer| peer.contact.neighbour);
         *begun
             && is_founded(ring)
+            && !self.awaits_admission()
             && (is_alone || heard().next().is_some())
             && heard().all(|peer| peer.epoch <= ring.epoch())
     }
 
+    /// Whether the node is to get keys, and the ring does not list it yet.
+    fn awaits_admission(&self) -> bool {
+        self.engine.ring.me.role != NodeRole::Gateway
+            && !self.engine.shared.ring.nodes().any(|node| node == self.me)
+    }
+
+    /// Whether the disk has hung for seconds, and is not just as slow as those of its peers. An idle
+    /// disk seems fast, so the peers that have got the same entries decide.
+    fn has_hung_disk(&self) -> bool {
+        let Shared { ring, config, peers, now, .. } = &self.engine.shared;
+        if !peers.stalled || peers.disk.sync_time() < HANGS_AFTER {
+            return false;
+        }
+        let own = ring.rows().filter(|(id, row)| {
+            *id != PartitionId::RING
+                && row.has(self.me)
+                && id.engine(config.engines) == config.engine
+        });
+        let has_unsynced = |id| self.engine.view(id).is_some_and(|view| view.durable < view.last);
+        let (busy, idle): (Vec<_>, Vec<_>) = own.partition(|(id, _)| has_unsynced(*id));
+        let rows = if busy.is_empty() { idle } else { busy };
+        let mut others = rows.iter().flat_map(|(_, row)| row.voters());
+        others.any(|other| peers.disks(self.me, now.mono).outpaces(*other, self.me))
+    }
+
+    /// Adds the replicas that partitions lack, and that are to come to this node.
+    ///
+    /// The planner starts a few moves at a time. Until it has chosen a receiver, that may be any
+    /// store with room. An engine that has caught up waits only if there is no other choice.
+    fn add_awaited(&self, shortfalls: &mut Vec<(PartitionId, Shortfall)>) {
+        let Shared { ring, config, peers, .. } = &self.engine.shared;
+        if ring.is_fixed() || ring.is_settled() {
+            return;
+        }
+        let state = |node| ring.member(node).map(|(_, state)| *state);
+        let present = |nodes: &[NodeId]| {
+            nodes
+                .iter()
+                .filter(|it| matches!(state(**it), Some(State::In | State::Draining)))
+                .count()
+        };
+        let is_store =
+            |(it, state): &&(Member, State)| *state == State::In && it.role != NodeRole::Gateway;
+        let stores = ring.members().iter().filter(is_store).count();
+        let (copies, voters) = (ring.factor(), ring.consensus_factor());
+        let may_receive = LazyCell::new(|| {
+            let space = Space::new(ring, |node| peers.rooms.of(node).copied(), |_| false);
+            ring.member(self.me).is_some_and(|it| is_store(&it)) && space.takes_replica(self.me, 0)
+        });
+        let is_awaited = |&(id, row): &(PartitionId, Row<'_>)| {
+            let wanted = match id {
+                PartitionId::RING => voters.min(3),
+                _ if ring.partitioning().has(id) => voters,
+                _ if ring.is_eventual(id) => copies,
+                _ => 0,
+            };
+            if row.voters().contains(&self.me) || self.never_begins(row) {
+                return false;
+            }
+            let left = present(row.voters());
+            // Without its majority, a consensus partition cannot move.
+            let least = if ring.is_eventual(id) { 1 } else { row.voters().len() / 2 + 1 };
+            let is_open = present(row.target) < wanted && (self.is_starting || stores <= wanted);
+            (least..wanted).contains(&left)
+                && (row.target.contains(&self.me) || (is_open && *may_receive))
+        };
+        let listed: BTreeSet<_> = shortfalls.iter().map(|(id, _)| *id).collect();
+        let own = ring.rows().filter(|(id, _)| id.engine(config.engines) == config.engine);
+        let awaited = own.filter(is_awaited).filter(|(id, _)| !listed.contains(id));
+        shortfalls.extend(awaited.map(|(id, _)| (id, Shortfall::Awaited)));
+    }
+
+    /// A row with a founder that was removed before its first start never begins.
+    fn never_begins(&self, row: Row<'_>) -> bool {
+        let ring = &self.engine.shared.ring;
+        row.is_new() && !row.nodes().all(|node| ring.nodes().any(|member| member == node))
+    }
+
     fn shortfall(&self, id: PartitionId, row: Row<'_>) -> Option<Shortfall> {
         let ring = &self.engine.shared.ring;
-        // A row with a founder that was removed before its first start never begins.
-        if row.is_new() && !row.nodes().all(|node| ring.nodes().any(|member| member == node)) {
+        if self.never_begins(row) {
             return None;
         }
         let is_settled = row.voters().contains(&self.me) && (!row.is_new() || ring.is_fixed());

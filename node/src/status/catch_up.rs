@@ -39,9 +39,10 @@ impl CatchUp {
     /// The verdicts on all engines, as one.
     pub(crate) fn facts(&self) -> CatchUpFacts {
         let verdicts: Vec<_> = self.0.iter().map(|it| lock(it).verdict.clone()).collect();
-        let count = |wanted: Shortfall| {
+        let count = |wanted: &[Shortfall]| {
             let all = verdicts.iter().flat_map(|verdict| &verdict.shortfalls);
-            let ids: Vec<_> = all.filter(|(_, it)| *it == wanted).map(|(id, _)| *id).collect();
+            let ids: Vec<_> =
+                all.filter(|(_, it)| wanted.contains(it)).map(|(id, _)| *id).collect();
             // Users do not count the partition of the ring, unless it is the only one to blame.
             (ids.len() - usize::from(ids.len() > 1 && ids.contains(&PartitionId::RING))) as u64
         };
@@ -53,9 +54,9 @@ impl CatchUp {
             disk_stalled: verdicts.iter().any(|it| it.is_stalled),
             copy_lacks_disk: lacks(Resource::Disk),
             copy_lacks_memory: lacks(Resource::Memory),
-            refilling: count(Shortfall::Refilling),
-            lagging: count(Shortfall::Lagging),
-            leaderless: count(Shortfall::Leaderless),
+            refilling: count(&[Shortfall::Refilling, Shortfall::Awaited]),
+            lagging: count(&[Shortfall::Lagging]),
+            leaderless: count(&[Shortfall::Leaderless]),
         }
     }
 

@@ -40,7 +40,7 @@ const SENT_A_TURN: Size = Size::new(256 << 10, 1);
 #[derive(Debug)]
 pub(super) struct RingFollower {
     /// This node, as the ring should show it.
-    me: Member,
+    pub(super) me: Member,
     /// The ring that is on its way to the disk, and a newer one that waits for it.
     saving: Option<Arc<Ring>>,
     next: Option<Arc<Ring>>,
