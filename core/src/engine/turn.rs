@@ -498,13 +498,17 @@ impl Turn<'_> {
 
     /// A client sends no more commands, but some of them were not taken yet. The present one does
     /// not wait for an element or for replicas any more. Commands that a pause holds back never
-    /// run: the client has given up, and may have sent them elsewhere.
+    /// run, nor do writes that wait for the users: the client has given up, and may have sent them
+    /// elsewhere.
     pub fn client_waits_no_longer(&mut self, client: ClientId) {
         let Engine { shared, clients, .. } = &mut *self.engine;
         let now = shared.now.mono;
         clients.parked.unblock(client, false, &mut shared.context(self.out));
         if shared.sessions.client(client).is_some_and(|it| it.connection.is_paused(now)) {
             clients::end(client, None, &mut shared.context(self.out));
+        }
+        if let Some(client) = shared.sessions.client_mut(client) {
+            client.has_given_up |= !clients.users.ready() && clients.users.may_come(now);
         }
     }
 

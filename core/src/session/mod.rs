@@ -148,6 +148,8 @@ pub(crate) struct Client {
     killed: bool,
     /// Its connection is broken, so its replies are dropped.
     pub(crate) is_unreachable: bool,
+    /// It has closed while the users were not known, so it changes nothing any more.
+    pub(crate) has_given_up: bool,
     /// The driver keeps a command of it, and offers that again after the next answer.
     refused: bool,
     /// It does not count as silent until then, although it begins no command.
@@ -234,6 +236,7 @@ impl Sessions {
             closing: false,
             killed: false,
             is_unreachable: false,
+            has_given_up: false,
             refused: false,
             active_until: Instant::default(),
         });

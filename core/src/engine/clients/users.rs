@@ -206,8 +206,9 @@ impl Users {
         wait_if(!ready && self.may_come(context.now.mono))?;
         wait_if(self.relogins.holds(command.client))?;
         let client = context.sessions.client_mut(command.client).expect("it has just asked");
+        let ready = ready && !(client.has_given_up && command.may_change_data());
         if let Some(bar) = self.bar(client, (spec, args), ready, config) {
-            return Err(Stop::Refuse(bar));
+            return Err(Stop::Refuse(bar.for_probe(command, self.known, config)));
         }
         if !client.connection.authenticated {
             // A client that needs no login stays admitted even if clients need one later.

@@ -4,7 +4,9 @@ use alloc::vec::Vec;
 
 use crate::command::access::Denied;
 use crate::command::connection::{Refusals, put_denied};
+use crate::command::spec::flag::ADMIN;
 use crate::command::{Counting, Scope, Spec, Unmergeable, Unresolved};
+use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::engine::clients::admit::Offered;
 use crate::engine::clients::admit::full::FullNode;
@@ -18,6 +20,8 @@ use crate::session::{Kind, NO_ROOM};
 pub(in crate::engine::clients) enum Bar {
     /// Its client has to log in first.
     NoLogin,
+    /// The same, with the HTTP port, whose probes tell why a login may fail.
+    NoLoginYet(u16),
     /// The users are not known yet.
     Loading,
     /// It needs the founded ring.
@@ -40,11 +44,40 @@ pub(in crate::engine::clients) enum Bar {
     Unrecorded,
 }
 
+impl Offered<'_> {
+    /// Whether it may have an effect beyond its own connection.
+    #[cold]
+    pub(in crate::engine::clients) fn may_change_data(&self) -> bool {
+        !self.only_replies() && (self.spec.scope != Scope::Connection || self.spec.has(ADMIN))
+    }
+}
+
 impl Bar {
+    /// `driftless status` and `health` learn the HTTP port from INFO, which needs a login. So the
+    /// error names that port until a leader has confirmed the users.
+    #[cold]
+    pub(in crate::engine::clients) fn for_probe(
+        self,
+        command: &Offered<'_>,
+        knows_users: bool,
+        config: &EngineConfig,
+    ) -> Self {
+        let is_probe =
+            command.counting == Counting::Uncounted && matches!(command.spec.name, "info" | "ping");
+        match (self, config.server.http_port) {
+            (Self::NoLogin, port @ 1..) if is_probe && !knows_users => Self::NoLoginYet(port),
+            _ => self,
+        }
+    }
+
     /// Replies with the error.
     pub(in crate::engine::clients) fn put(self, spec: &Spec, user: &[u8], reply: &mut Reply<'_>) {
         match self {
             Self::NoLogin => reply.error("NOAUTH Authentication required."),
+            Self::NoLoginYet(port) => reply.error_format(format_args!(
+                "NOAUTH Authentication required. No leader has confirmed the users: see the probes \
+                 at HTTP port {port}"
+            )),
             Self::Loading => {
                 reply.error("LOADING the users of the cluster are not known yet: try again later");
             }
