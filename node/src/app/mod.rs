@@ -28,6 +28,7 @@ mod memory;
 mod migrate;
 mod moment;
 mod older;
+mod outage;
 mod output;
 mod overview;
 mod prompt;
