@@ -9,7 +9,10 @@ use driftless::overview::Report;
 
 use super::Failure;
 use super::hint::with_other_nodes;
-use super::http::{Access, NO_HTTP_PORT};
+use super::http::{Access, NO_HTTP_PORT, http_port_in, is_denial};
+use super::login::Login;
+use super::outage::{self, Outage};
+use super::resp::Connection;
 use super::status::Info;
 
 const ADVICE: &str =
@@ -36,24 +39,100 @@ pub(super) struct Reached {
 }
 
 impl Contact {
+    /// The error is an [`Outage`] if the node tells why it gives no report.
     pub(super) fn reach(&self, access: Access<'_>) -> Result<Reached, Failure> {
         let Self { host, port, .. } = self;
-        let info = access
-            .probe(host, *port)
-            .and_then(|mut connection| connection.info("server"))
-            .map_err(|error| {
-            format!("{host}:{port}: {}", with_other_nodes(error, host, *port))
-        })?;
+        let mut connection = self
+            .open(access)
+            .map_err(|error| format!("{host}:{port}: {}", with_other_nodes(error, host, *port)))?;
+        let info =
+            match access.login.greet(&mut connection).and_then(|()| connection.info("server")) {
+                Ok(info) => info,
+                Err(error) => return self.reach_without_login(access, &error),
+            };
+        if let Some(reason) = info.get("driftless_unavailable") {
+            return Err(Outage::of_lobby(reason).into());
+        }
         let http = self.http_port(&info).ok_or_else(|| format!("{host}:{port}: {NO_HTTP_PORT}"))?;
-        let problem = match self.ask(access, http) {
+        let refusal = |problem| format!("{host}:{port} answers, but HTTP port {http} {problem}");
+        let error = match self.ask(access, http) {
             Ok(reached) if is_same_node(&info, &reached.report) => return Ok(reached),
-            Ok(_) => format!("belongs to another node; {ADVICE}"),
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                format!("denies access: {error}")
-            }
-            Err(error) => format!("gives no status: {error}; {ADVICE}"),
+            Ok(_) => return Err(refusal(format!("belongs to another node; {ADVICE}")).into()),
+            Err(error) => error,
         };
-        Err(format!("{host}:{port} answers, but HTTP port {http} {problem}").into())
+        if let Some(problems) = outage::in_refusal(&error) {
+            return Err(
+                Outage { refusal: Some(format!("{host}:{port}: {error}")), problems }.into()
+            );
+        }
+        if error.kind() == io::ErrorKind::PermissionDenied {
+            return Err(self.explain(access, http, refusal(format!("denies access: {error}"))));
+        }
+        // A node that has just started lets a request wait for its users.
+        if is_timeout(&error)
+            && let Some(problems) = outage::by_probe(access, host, http)
+        {
+            return Err(Outage { refusal: None, problems }.into());
+        }
+        Err(refusal(format!("gives no status: {error}; {ADVICE}")).into())
+    }
+
+    /// The login has failed, perhaps only because the cluster is down.
+    fn reach_without_login(
+        &self,
+        access: Access<'_>,
+        error: &io::Error,
+    ) -> Result<Reached, Failure> {
+        if let Some(outage) = Outage::in_error(error) {
+            return Err(outage.into());
+        }
+        let Self { host, port, .. } = self;
+        let (refusal, is_denied) =
+            (format!("{host}:{port}: {error}"), is_denial(&error.to_string()));
+        let may_be_down =
+            is_denied || is_timeout(error) || error.to_string().starts_with("LOADING");
+        let Some(info) = may_be_down.then(|| self.public_info(access)).flatten() else {
+            return Err(refusal.into());
+        };
+        let Some(http) = self.http_port(&info) else { return Err(refusal.into()) };
+        let problems = match (!is_denied).then(|| self.ask(access, http)) {
+            // The users have come meanwhile.
+            Some(Ok(reached)) if is_same_node(&info, &reached.report) => return Ok(reached),
+            Some(Err(error)) => outage::in_refusal(&error),
+            _ => None,
+        };
+        let refusal = if is_timeout(error) {
+            format!("{host}:{port} has not checked the login in time")
+        } else {
+            refusal
+        };
+        Err(match problems {
+            Some(problems) => Outage { refusal: Some(refusal), problems }.into(),
+            None => self.explain(access, http, refusal),
+        })
+    }
+
+    /// The part of INFO that the node tells without a login, if any.
+    fn public_info(&self, access: Access<'_>) -> Option<Info> {
+        match self.open(access).ok()?.info("server") {
+            Ok(info) => Some(info),
+            Err(error) => {
+                let port = http_port_in(&error.to_string()).or(self.http_port)?;
+                Some(Info::from([("http_port".to_owned(), port.to_string())]))
+            }
+        }
+    }
+
+    /// Adds to a refusal why the node is not ready, if it is not.
+    fn explain(&self, access: Access<'_>, http: u16, refusal: String) -> Failure {
+        match outage::by_probe(access, &self.host, http) {
+            Some(problems) => Outage { refusal: Some(refusal), problems }.into(),
+            None => refusal.into(),
+        }
+    }
+
+    fn open(&self, access: Access<'_>) -> io::Result<Connection> {
+        Access { login: &Login::default(), ..access }.probe(&self.host, self.port)
     }
 
     fn http_port(&self, info: &Info) -> Option<u16> {
@@ -74,6 +153,10 @@ impl Contact {
 /// The `run_id` of a node, unless it is down or older than 0.5.0.
 pub(super) fn run_id(report: &Report, node: u32) -> Option<&str> {
     report.details.iter().find(|it| it.node == node)?.run_id.as_deref()
+}
+
+fn is_timeout(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
 }
 
 fn is_same_node(info: &Info, report: &Report) -> bool {

@@ -7,14 +7,15 @@ use std::time::Duration;
 use driftless::settings::{ExtraFlags, Extras, Flags, PortLayout};
 
 use super::Failure;
-use super::http::{Access, NO_HTTP_PORT, http_port};
+use super::http::{Access, NO_HTTP_PORT, http_port, http_port_in, is_denial};
 use super::login::Login;
 use super::resp::{Answer, Connection};
 use super::secure::Secure;
 
 /// Time limit for each step.
 const PATIENCE: Duration = Duration::from_secs(4);
-const READY: &str = "/health/ready";
+/// A script may start the next founder only once this one is healthy.
+const READY: &str = "/health/ready?or-founding=true";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Health {
@@ -67,12 +68,12 @@ pub(super) fn check(Health { caught_up, after_catch_up, node }: Health) -> Resul
 
 fn ask(access: Access<'_>, host: &str, port: u16, http: &HttpPort, probe: &str) -> io::Result<()> {
     let mut connection = access.probe(host, port)?;
-    if let Answer::Error(error) = connection.call(&["PING"])?
-        && !is_denial(&error)
-    {
-        return Err(io::Error::other(error));
-    }
-    match http.find(&mut connection) {
+    let named = match connection.call(&["PING"])? {
+        Answer::Error(error) if is_denial(&error) => http_port_in(&error),
+        Answer::Error(error) => return Err(io::Error::other(error)),
+        _ => None,
+    };
+    match named.map_or_else(|| http.find(&mut connection), |port| Ok(Some(port))) {
         Ok(Some(http)) => access
             .get(host, http, probe)
             .map(drop)
@@ -105,8 +106,4 @@ impl HttpPort {
             found => found,
         }
     }
-}
-
-fn is_denial(error: &str) -> bool {
-    ["NOAUTH", "NOPERM", "WRONGPASS"].iter().any(|code| error.starts_with(code))
 }

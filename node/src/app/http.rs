@@ -1,5 +1,7 @@
 //! A small client for the HTTP ports of nodes.
 
+use std::error::Error;
+use std::fmt;
 use std::io::{self, BufRead as _, BufReader, Read, Write as _};
 use std::time::Duration;
 
@@ -59,7 +61,8 @@ impl Access<'_> {
         };
         let problem: Value = serde_json::from_reader(response).unwrap_or_default();
         let detail = problem["detail"].as_str().or(problem["reason"].as_str()).unwrap_or(&first);
-        Err(io::Error::new(kind, format!("GET {path}: {detail}")))
+        let text = format!("GET {path}: {detail}");
+        Err(io::Error::new(kind, Refusal { text, body: problem }))
     }
 
     fn authorization(self) -> String {
@@ -69,6 +72,36 @@ impl Access<'_> {
         };
         format!("authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{password}")))
     }
+}
+
+/// A response other than 200.
+#[derive(Debug)]
+struct Refusal {
+    text: String,
+    body: Value,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl Error for Refusal {}
+
+/// The body of the response behind an error of [`Access::get`].
+pub(super) fn body_of(error: &io::Error) -> Option<&Value> {
+    Some(&error.get_ref()?.downcast_ref::<Refusal>()?.body)
+}
+
+/// Whether an error at the Redis port refuses a login, or demands one.
+pub(super) fn is_denial(error: &str) -> bool {
+    ["NOAUTH", "NOPERM", "WRONGPASS"].iter().any(|code| error.starts_with(code))
+}
+
+/// The HTTP port that a node names in its `NOAUTH`, while a login may have to wait for the users.
+pub(super) fn http_port_in(error: &str) -> Option<u16> {
+    error.rsplit_once("HTTP port ")?.1.parse().ok()
 }
 
 /// The HTTP port of a node, if it has one.

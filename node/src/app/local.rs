@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Failure;
 use super::arguments::variable_in_use;
-use super::resp::Connection;
+use super::resp::{Answer, Connection};
 use super::secure::{LocalFiles, Secure};
 
 /// Pause between two checks of a process.
@@ -341,7 +341,7 @@ impl LocalNode {
     }
 
     /// Whether the node runs and answers. A killed process may hold its files for a moment, and a
-    /// recovering one does not answer yet. So this waits for an answer or for the end of the
+    /// recovering one answers only LOADING. So this waits for an answer or for the end of the
     /// process.
     pub(crate) fn answers(&self, secure: &Secure, patience: Duration) -> Result<bool, Failure> {
         let until = Instant::now() + patience;
@@ -349,7 +349,8 @@ impl LocalNode {
             // Any answer is enough, because a node that requires a password runs too.
             let said = Connection::open_secure(secure, "127.0.0.1", self.port, ANSWER)
                 .and_then(|connection| connection.uncounted().call(&["PING"]));
-            if said.is_ok() {
+            let loads = matches!(&said, Ok(Answer::Error(why)) if why.starts_with("LOADING"));
+            if said.is_ok() && !loads {
                 return Ok(true);
             }
             if Instant::now() >= until {

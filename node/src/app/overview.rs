@@ -12,6 +12,7 @@ use super::Failure;
 use super::contact::{Contact, Reached};
 use super::http::Access;
 use super::login::Login;
+use super::outage::Outage;
 use super::output::Output;
 use super::secure::Secure;
 use super::status;
@@ -39,7 +40,10 @@ pub(crate) struct Status {
 /// Prints the state of the cluster. Fails if there are problems, for scripts.
 pub(crate) fn print(Status { contact, json, login, secure, .. }: &Status) -> Result<(), Failure> {
     let access = Access { secure, login, patience: PATIENCE };
-    let Reached { body, report, .. } = contact.reach(access)?;
+    let Reached { body, report, .. } = match contact.reach(access) {
+        Ok(reached) => reached,
+        Err(error) => return Err(show_outage(*error.downcast()?, *json)),
+    };
     if *json {
         say!("{body}");
     } else {
@@ -47,9 +51,25 @@ pub(crate) fn print(Status { contact, json, login, secure, .. }: &Status) -> Res
     }
     match report.overview.problems.len() {
         0 => Ok(()),
-        1 => Err("1 problem".into()),
-        count => Err(format!("{count} problems").into()),
+        count => Err(count_problems(count).into()),
     }
+}
+
+fn count_problems(count: usize) -> String {
+    format!("{count} problem{}", if count == 1 { "" } else { "s" })
+}
+
+/// Prints what takes the place of a report, and returns the error to end with.
+fn show_outage(Outage { refusal, problems }: Outage, json: bool) -> Failure {
+    if json {
+        say!("{}", serde_json::json!({"problems": problems}));
+    } else {
+        let output = Output::new();
+        for problem in &problems {
+            say!("{}", output.paint("31", problem));
+        }
+    }
+    refusal.unwrap_or_else(|| count_problems(problems.len())).into()
 }
 
 fn history_line(from_ms: u64) -> String {

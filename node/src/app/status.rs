@@ -5,6 +5,8 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use driftless::answer::is_for_now;
+
 use super::Failure;
 use super::local::{LocalCluster, LocalNode};
 use super::login::Login;
@@ -44,6 +46,7 @@ pub(crate) fn print(dir: &Path, login: &Login) -> Result<(), Failure> {
                 return Err(format!("node {}: {why}: see --user and --password", node.node).into());
             }
             Said::Nothing => return Err(format!("node {} does not answer", node.node).into()),
+            Said::Unavailable(why) => return Err(format!("node {}: {why}", node.node).into()),
             Said::Down | Said::Info(_) => {}
         }
     }
@@ -59,6 +62,8 @@ enum Said {
     Nothing,
     /// It refused, for this reason.
     Refused(String),
+    /// Its engines do not run, or it can check no login.
+    Unavailable(String),
     Info(Info),
 }
 
@@ -81,7 +86,11 @@ fn ask(secure: &Secure, node: &LocalNode, login: &Login) -> Said {
         return Said::Nothing;
     };
     match login.greet(&mut connection).and_then(|()| connection.call(&["INFO"])) {
-        Ok(Answer::Bulk(text)) => Said::Info(parse(&String::from_utf8_lossy(&text))),
+        Ok(Answer::Bulk(text)) => {
+            let mut info = parse(&String::from_utf8_lossy(&text));
+            info.remove("driftless_unavailable").map_or(Said::Info(info), Said::Unavailable)
+        }
+        Err(error) if is_for_now(&error.to_string()) => Said::Unavailable(error.to_string()),
         Ok(Answer::Error(why)) => Said::Refused(why),
         Err(error) if error.kind() == io::ErrorKind::Other => Said::Refused(error.to_string()),
         _ => Said::Nothing,
@@ -126,6 +135,7 @@ fn row(node: &LocalNode, said: &Said, furthest: Option<u64>) -> [String; 9] {
     let state = match said {
         Said::Down => "down",
         Said::Nothing => "silent",
+        Said::Unavailable(_) => "starting",
         Said::Refused(_) | Said::Info(_) => "up",
     };
     let info = said.info();
