@@ -219,6 +219,11 @@ impl Ring {
         Self { outdated: true, ..self }
     }
 
+    /// Whether this is [`Ring::for_newcomer`].
+    pub(crate) fn is_for_newcomer(&self) -> bool {
+        self.outdated
+    }
+
     /// This ring, as partition 0 stores it first. Unless it has an id, it gets one.
     #[must_use]
     pub fn with_id(&self, random: u64) -> Self {

@@ -1,87 +1,94 @@
-//! Commands that wait for the founded ring, because only that says whether their keys are
-//! colocated, whether they run as a transaction across partitions, whether WATCH can trace them,
-//! and whether the cluster needs an upgrade for them.
+//! The gate at which all data commands wait for the founded ring. Only that ring says where their
+//! keys lie, and which features the cluster has.
 
-use crate::command::access::level_of_rules;
-use crate::command::{Scope, Spec, claims_idle, is_flush, may_join};
+use core::fmt;
+
+use crate::command::Scope;
+use crate::config::Flaw;
 use crate::context::Context;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
-use crate::engine::clients::router::partition_of;
-use crate::ids::Epoch;
-use crate::resp::Args;
-use crate::ring::Level;
+use crate::eventual::is_founded;
+use crate::resp::Reply;
 use crate::time::{Instant, Span};
 
 /// How long commands are refused after a wait in vain. Later ones wait again.
 const REFUSES_FOR: Span = Span::millis(1_000);
+/// The most founders that an error names.
+const MOST_NAMED: usize = 3;
 
-/// The wait that all such commands of an engine share.
+/// The wait that all data commands of an engine share.
 #[derive(Debug, Default)]
 pub(super) struct Founding {
     until: Option<Instant>,
 }
 
 impl Founding {
-    /// Such a command waits, and is refused if the ring has not come in time.
+    /// A data command waits, and is refused if the ring has not come in time.
     #[inline(always)]
     pub(super) fn check(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
-        let Offered { spec, args, .. } = *command;
-        if context.ring.epoch() > Epoch(0)
-            || !(needs_list(spec, args, context)
-                || needs_level(command, context)
-                || needs_upgrade(spec, args, context)
-                || context.is_early_watch(spec))
-        {
+        if is_founded(context.ring) { Ok(()) } else { self.hold(command, context) }
+    }
+
+    #[cold]
+    fn hold(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
+        let needs_no_data = matches!(
+            command.spec.scope,
+            Scope::Connection | Scope::Unsubscribe(_) | Scope::WriteRing
+        );
+        if needs_no_data || Flaw::WatchBeforeFounding.active(context.flaw) {
             return Ok(());
         }
         let now = context.now.mono;
         self.until.take_if(|until| until.plus(REFUSES_FOR) <= now);
         let waits = now < *self.until.get_or_insert(now.plus(context.config.timing.patience));
-        Err(if waits { Stop::Wait } else { Stop::Refuse(Bar::Unfounded) })
+        Err(if waits { Stop::Wait } else { Stop::Refuse(Bar::Unfounded(Missing::of(context))) })
     }
 }
 
-/// Whether a command may use a key or channel that the founding moves.
-#[inline]
-fn needs_list(spec: &Spec, args: &Args<'_>, Context { ring, .. }: &Context<'_>) -> bool {
-    let list = ring.wanted_colocation();
-    !list.is_empty()
-        && ring.awaits_colocation()
-        && spec.scope != Scope::Connection
-        && (spec.runs_script() || args.iter().any(|word| list.displaces(word)))
+/// Whether this node is a founder that has never heard of a founded ring.
+pub(super) fn awaits_founding(context: &Context<'_>) -> bool {
+    !is_founded(context.ring) && !context.ring.is_for_newcomer()
 }
 
-/// Whether a command needs a level that only the founding or an operator brings.
-fn needs_upgrade(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
-    let level = if spec.name == "acl|setuser" { level_of_rules(args) } else { spec.level };
-    let level = if claims_idle(args) { Level::RELEASE_0_5 } else { level };
-    level > context.ring.level().max(Level::LAST_ON_USE)
+/// The founders that an engine does not hear.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::engine::clients) struct Missing {
+    /// The lowest numbers. Each verdict has room for them, so they are short.
+    first: [u16; MOST_NAMED],
+    count: u16,
 }
 
-/// Whether a command makes a transaction across partitions, which the founding may allow.
-#[inline]
-fn needs_level(command: &Offered<'_>, context: &Context<'_>) -> bool {
-    let Offered { client, spec, args, queues, .. } = *command;
-    let Context { ring, partitioning, .. } = *context;
-    if ring.is_fixed() || partitioning.partitions() == 1 || command.eventual.is_some() {
-        return false;
+impl Missing {
+    #[cold]
+    pub(in crate::engine::clients) fn of(context: &Context<'_>) -> Self {
+        assert!(!is_founded(context.ring), "only the first ring lists the founders alone");
+        let mut missing = Self { first: [0; MOST_NAMED], count: 0 };
+        let others = context.ring.nodes().filter(|it| *it != context.config.node);
+        for node in others.filter(|it| !context.peers.alive(*it)) {
+            if let Some(place) = missing.first.get_mut(usize::from(missing.count)) {
+                *place = u16::try_from(node.0).unwrap_or(u16::MAX);
+            }
+            missing.count = missing.count.saturating_add(1);
+        }
+        missing
     }
-    if is_flush(spec) {
-        // Other nodes may know the ring already, and run transactions that it must not split.
-        return true;
+
+    /// Replies with an error of this code.
+    pub(super) fn put(self, code: &str, reply: &mut Reply<'_>) {
+        reply.error_format(format_args!("{code} the cluster is still being founded{self}"));
     }
-    let Some(client) = context.sessions.client(client) else { return false };
-    let connection = &client.connection;
-    let joined = connection.transaction.as_ref().filter(|_| queues || spec.name == "watch");
-    let keyspace = joined.filter(|_| queues).map_or(connection.keyspace, |it| it.keyspace);
-    let is_split = !queues && matches!(spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
-    if is_split || connection.in_cluster_mode || ring.eventual_keyspaces().has(keyspace) {
-        return false;
-    }
-    match partition_of(spec, args, keyspace, partitioning) {
-        Ok(Some(home)) => joined.and_then(|it| it.partition).is_some_and(|other| other != home),
-        // Without keys, it uses those of all partitions.
-        Ok(None) => queues && may_join(spec),
-        Err(_) => true,
+}
+
+impl fmt::Display for Missing {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let count = usize::from(self.count);
+        let Some((first, further)) = self.first[..count.min(MOST_NAMED)].split_first() else {
+            return Ok(());
+        };
+        write!(out, ": it waits for {} {first}", if count == 1 { "node" } else { "nodes" })?;
+        for node in further {
+            write!(out, ", {node}")?;
+        }
+        if count > MOST_NAMED { write!(out, " and {} more", count - MOST_NAMED) } else { Ok(()) }
     }
 }

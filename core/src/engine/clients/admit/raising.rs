@@ -7,8 +7,10 @@
 
 use crate::command::{self, Scope, Spec};
 use crate::context::Context;
+use crate::engine::clients::admit::founding::Missing;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
 use crate::engine::clients::rise::{Rise, UPGRADE};
+use crate::eventual::is_founded;
 use crate::extra::ExtraEvent;
 use crate::ids::{ClientId, NodeId};
 use crate::resp::{Args, Reply};
@@ -108,7 +110,9 @@ impl Raising {
         let obstacle = match (Rise::for_command(level, spec, connection, context.flaw), obstacle) {
             (None, _) => Obstacle::NotUpgraded,
             (_, Some(obstacle)) => obstacle,
-            _ if stuck && context.ring.epoch().0 == 0 => return Err(Stop::Refuse(Bar::Unfounded)),
+            _ if stuck && !is_founded(context.ring) => {
+                return Err(Stop::Refuse(Bar::Unfounded(Missing::of(context))));
+            }
             _ if stuck => Obstacle::RingStuck,
             (Some(rise), None) => {
                 self.note(rise);

@@ -9,6 +9,7 @@ use crate::command::{Counting, Scope, Spec, Unmergeable, Unresolved};
 use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::engine::clients::admit::Offered;
+use crate::engine::clients::admit::founding::{Missing, awaits_founding};
 use crate::engine::clients::admit::full::FullNode;
 use crate::engine::clients::admit::raising::Obstacle;
 use crate::ids::ClientId;
@@ -24,8 +25,10 @@ pub(in crate::engine::clients) enum Bar {
     NoLoginYet(u16),
     /// The users are not known yet.
     Loading,
-    /// It needs the founded ring.
-    Unfounded,
+    /// Nor can they be, because the cluster is not founded.
+    NoFounding(Missing),
+    /// The users are known, but it needs the founded ring.
+    Unfounded(Missing),
     /// Its user lacks the right.
     Denied(Denied),
     /// An eventual keyspace refuses it.
@@ -81,7 +84,8 @@ impl Bar {
             Self::Loading => {
                 reply.error("LOADING the users of the cluster are not known yet: try again later");
             }
-            Self::Unfounded => reply.error("TRYAGAIN the cluster is still being founded"),
+            Self::NoFounding(missing) => missing.put("LOADING", reply),
+            Self::Unfounded(missing) => missing.put("TRYAGAIN", reply),
             Self::ReadOnly => reply.error(
                 "READONLY You can't write during a migration: it ends with `driftless follow --finish`",
             ),
@@ -111,6 +115,10 @@ pub(in crate::engine::clients) fn refuse(
     context: &mut Context<'_>,
 ) {
     let (Offered { client, spec, args, counting, .. }, kind) = (command, command.kind());
+    let bar = match bar {
+        Bar::Loading if awaits_founding(context) => Bar::NoFounding(Missing::of(context)),
+        bar => bar,
+    };
     let connection =
         &mut context.sessions.client_mut(client).expect("it has just asked").connection;
     // Libraries send this command unasked, and expect an error from servers that lack it.

@@ -14,6 +14,7 @@ use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::clients::shared_settings::names_shared_setting;
 use crate::engine::clients::{Clients, transaction};
 use crate::engine::partitions::Partitions;
+use crate::eventual::is_founded;
 use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::resp::Args;
@@ -112,7 +113,7 @@ impl Clients {
             self.switch(context);
         }
         // The next turn takes the commands that were held back.
-        context.sessions.urgent |= earlier.is_some() || before.is_some_and(Ring::awaits_colocation);
+        context.sessions.urgent |= earlier.is_some() || before.is_some_and(|it| !is_founded(it));
         let Some(&reshard) = ring.pause() else { return };
         let goes_on = |it: &Pause| {
             it.reshard == reshard
