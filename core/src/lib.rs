@@ -36,6 +36,7 @@ pub mod rng;
 pub mod room;
 mod rope;
 mod session;
+pub mod start;
 pub mod store;
 mod swim;
 pub mod time;

@@ -9,6 +9,7 @@
 mod memory;
 mod replay_command;
 mod shrink_command;
+mod starts_command;
 mod swarm_command;
 mod view;
 
@@ -30,6 +31,7 @@ use driftless_sim::{draw, experiment, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use shrink_command::{Refresh, Shrink};
+use starts_command::Starts;
 use swarm_command::Swarm;
 
 use view::View;
@@ -68,6 +70,8 @@ enum Command {
     },
     /// Plays many seeds and stops at the first violation.
     Swarm(Swarm),
+    /// Plays the starts of nodes: foundings, joins and wiped disks. Stops at the first violation.
+    Starts(Starts),
     /// Plays a scenario, or the recordings of real nodes, and prints the trace.
     Replay {
         /// The scenario, a file of `scenarios/`. Or directories of `driftless serve --record`.
@@ -190,6 +194,7 @@ fn main() -> ExitCode {
             one(seed, &changes, bug.as_deref(), trace, &view)
         }
         Command::Swarm(swarm) => Ok(swarm.run()),
+        Command::Starts(starts) => starts.run(),
         Command::Replay { paths, bug, view } => match paths.as_slice() {
             [file] if !is_recording(file) => replay(file, bug.as_deref(), &view),
             _ if bug.is_some() => Err("--bug needs one scenario".into()),

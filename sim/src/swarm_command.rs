@@ -275,7 +275,7 @@ pub(crate) fn print_excuses(coverage: &Coverage) {
     }
 }
 
-fn seed_range(text: &str) -> Result<Range<u64>, String> {
+pub(crate) fn seed_range(text: &str) -> Result<Range<u64>, String> {
     let (first, last) = text.split_once("..").ok_or("expected seeds as A..B")?;
     let number = |text: &str| text.parse::<u64>().map_err(|_| format!("`{text}` is not a seed"));
     let (first, last) = (number(first)?, number(last)?);

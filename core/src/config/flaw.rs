@@ -206,7 +206,7 @@ pub enum Flaw {
     SlowParticipantFails,
     /// Recovery ignores the synced end that its driver has stored beside the log.
     LostEndIsTorn,
-    /// WATCH runs before the founding, when removed keys leave no traces.
+    /// Commands run before the founding, so WATCH does while removed keys leave no traces.
     WatchBeforeFounding,
     /// An export counts as complete without the directory of a removed node.
     ExportIgnoresRemovedNodes,
@@ -248,6 +248,14 @@ pub enum Flaw {
     BackupSkipsEventual,
     /// A stand-in evicts among its few keys, although its node has many colder ones.
     StandInEvictsItsShare,
+    /// A founder with an empty directory founds by itself, whatever its setting says.
+    FoundsWithoutOrder,
+    /// A founder that needs the answers of all peers takes a silent one for empty.
+    SilentPeerCountsAsEmpty,
+    /// A founder forgets the past of a peer as soon as that peer falls silent.
+    PastForgotten,
+    /// A founder whose peers are silent trusts any caller.
+    SilentPeerCountsAsRemoved,
 }
 
 impl Flaw {

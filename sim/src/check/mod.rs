@@ -26,6 +26,7 @@ pub mod hash;
 pub mod model;
 mod replica_events;
 pub(crate) mod resp;
+pub(crate) mod start;
 
 use std::collections::BTreeMap;
 use std::fmt;

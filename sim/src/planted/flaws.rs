@@ -1,4 +1,5 @@
-//! The planted bugs of [`Flaw`]. Each has a scenario that passes without it, and fails with it.
+//! The planted bugs of [`Flaw`]. Each has a scenario or seeds that pass without it, and fail with
+//! it.
 
 use std::cell::Cell;
 
@@ -6,6 +7,7 @@ use driftless_core::config::{Bug, Flaw};
 
 use super::witness;
 use crate::scenario::{EXPECTATION, finding};
+use crate::starts;
 
 /// A planted bug and how to find it.
 #[derive(Clone, Copy, Debug)]
@@ -15,16 +17,23 @@ pub struct Witness {
     pub flaw: Flaw,
     /// The checker that finds it, or `expect` for an expectation of the scenario.
     pub finder: &'static str,
-    scenario: &'static str,
+    /// `None`: one of the first seeds of [`starts`] shows it.
+    scenario: Option<&'static str>,
 }
+
+/// The seeds of [`starts`] within which each of its bugs has to show.
+const START_SEEDS: u64 = 500;
 
 macro_rules! witness {
     ($flaw:ident, $finder:literal, $name:literal) => {
         Witness {
             flaw: Flaw::$flaw,
             finder: $finder,
-            scenario: include_str!(concat!("../../scenarios/", $name, ".scn")),
+            scenario: Some(include_str!(concat!("../../scenarios/", $name, ".scn"))),
         }
+    };
+    ($flaw:ident, $finder:literal) => {
+        Witness { flaw: Flaw::$flaw, finder: $finder, scenario: None }
     };
 }
 
@@ -157,6 +166,10 @@ const WITNESSES: &[Witness] = &[
     witness!(EventualClockCoarse, "FromOneReplica", "planted/eventual_clock_coarse"),
     witness!(BackupSkipsEventual, "FromOneReplica", "planted/backup_skips_eventual"),
     witness!(StandInEvictsItsShare, "expect", "eventual_stand_in_keeps_its_few_keys"),
+    witness!(FoundsWithoutOrder, "FoundsByOrder"),
+    witness!(SilentPeerCountsAsEmpty, "NoSecondFounding"),
+    witness!(PastForgotten, "NoSecondFounding"),
+    witness!(SilentPeerCountsAsRemoved, "NotCaptured"),
 ];
 
 thread_local! {
@@ -181,6 +194,7 @@ impl Witness {
     /// Plays the scenario with the bug and without, if need be at other seeds. `Err` says which run
     /// went wrong.
     pub fn check(&self) -> Result<(), String> {
+        let Some(scenario) = self.scenario else { return self.check_starts() };
         let play = |text: &str| {
             plant(self.flaw);
             let found = finding(text, Bug::None);
@@ -189,8 +203,21 @@ impl Witness {
         };
         let finder = if self.finder == "expect" { EXPECTATION } else { self.finder };
         let before = PLANTED.replace(Flaw::None);
-        let shown = witness::show(self.scenario, play, |checker| checker == finder);
+        let shown = witness::show(scenario, play, |checker| checker == finder);
         plant(before);
         shown.map(drop)
+    }
+
+    fn check_starts(&self) -> Result<(), String> {
+        let before = PLANTED.replace(self.flaw);
+        let failure = starts::first_failure(0..START_SEEDS);
+        plant(before);
+        match failure {
+            Some((_, finding)) if finding.checker == self.finder => Ok(()),
+            Some((seed, other)) => {
+                Err(format!("{} finds it instead, in seed {seed}", other.checker))
+            }
+            None => Err(format!("none of {START_SEEDS} seeds fails")),
+        }
     }
 }

@@ -45,7 +45,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
     ),
     ("machine", &["command", "crdt", "raft", "store", "swim", "wal"]),
     ("surroundings", &["context", "session"]),
-    ("composition", &["cluster", "eventual", "replica"]),
+    ("composition", &["cluster", "eventual", "replica", "start"]),
     ("boundary", &["engine", "offline"]),
 ];
 
@@ -147,6 +147,8 @@ const SIM: ImportRule = ImportRule {
         "scenario",
         "shrink",
         "shrink_command",
+        "starts",
+        "starts_command",
         "swarm",
         "swarm_command",
         "view",

@@ -1,0 +1,329 @@
+//! The start of a node with an empty directory: it joins the cluster of its peers, or founds one.
+//!
+//! **Invariant: it founds only while it knows of no directory with a past.** Unless it may found by
+//! itself, it also needs every peer's answer, or the order of an operator.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use super::config::{Founding, StartConfig};
+use super::greeting::{Directory, Greeting, Identity, Statement};
+use super::question::{Answer, Form, Heard, Question, Target, lead_nowhere};
+use super::reasons::{Refusal, Wait};
+use crate::config::Flaw;
+use crate::time::{Instant, Span};
+
+/// A call counts for this long. Members look the names of their peers up every five seconds.
+const CALL_COUNTS_FOR: Span = Span::millis(6_000);
+/// Callers that are remembered. One is enough to stop a founding.
+const MOST_CALLERS: usize = 16;
+
+/// What the operator has said, as opposed to defaults.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Given {
+    /// Whether the node takes the next free number of the cluster that it finds.
+    pub asks_for_number: bool,
+    /// The number of founders, if these flags were to found a cluster.
+    pub founders: Option<u32>,
+    /// Whether a flag states that number. Otherwise it is a count of the peers.
+    pub states_founders: bool,
+    /// The flags for settings that never change in a cluster.
+    pub settings: Vec<(&'static str, String)>,
+}
+
+/// The outcome of a round of questions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Decision {
+    /// Take part in a founding.
+    Found {
+        /// The dialed address of a founder whose secret to take. `None`: draw one.
+        follows: Option<SocketAddr>,
+    },
+    /// Adopt the cluster of the member that has replied at this address.
+    Join(SocketAddr),
+    /// Ask again after a pause.
+    Wait(Wait),
+    /// End, and create no files.
+    Refuse(Refusal),
+}
+
+/// The reasons to join one cluster rather than another, the strongest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Evidence {
+    /// The number of peers that belong to it.
+    peers: usize,
+    /// Whether it has last seen this node's number at this node's address.
+    expects_node: bool,
+}
+
+/// A member of one of several clusters that have answered.
+struct Candidate {
+    evidence: Evidence,
+    at: SocketAddr,
+    identity: Identity,
+}
+
+/// The machine of a node with an empty directory. Its driver asks all [`Search::questions`], passes
+/// the answers to [`Search::decide`], and repeats that while the node waits.
+#[derive(Debug)]
+pub struct Search {
+    config: StartConfig,
+    given: Given,
+    /// Since when the setting [`Founding`] lets this node found.
+    permitted_at: Option<Instant>,
+    /// The peers whose last answer has shown a past. Their silence does not take that back.
+    pasts: BTreeSet<String>,
+    /// The members of founded clusters that have called, and when each did so last.
+    callers: BTreeMap<SocketAddr, Instant>,
+    /// Members of rival clusters. The next round asks each where it expects this node.
+    rivals: Vec<SocketAddr>,
+}
+
+impl Search {
+    /// A search that begins now.
+    pub fn new(config: StartConfig, given: Given, now: Instant) -> Self {
+        let founds_alone = config.founding == Founding::Auto;
+        let founds_alone = founds_alone || Flaw::FoundsWithoutOrder.active(config.flaw);
+        Self {
+            config,
+            given,
+            permitted_at: founds_alone.then_some(now),
+            pasts: BTreeSet::new(),
+            callers: BTreeMap::new(),
+            rivals: Vec::new(),
+        }
+    }
+
+    /// Whether the node has to answer inquiries while it waits. A founding may depend on that.
+    pub fn listens(&self) -> bool {
+        self.config.founding != Founding::Auto && !self.given.asks_for_number
+    }
+
+    /// The reply to an inquiry.
+    pub fn statement(&self) -> Statement {
+        let caller = self.callers.keys().next().copied();
+        Statement { caller, ..Statement::new(Directory::Empty) }
+    }
+
+    /// Another node has sent its greeting.
+    pub fn called(&mut self, caller: &Greeting, now: Instant) {
+        let has_room = self.callers.len() < MOST_CALLERS;
+        let is_known = self.callers.contains_key(&caller.address);
+        if self.config.could_have_founded(caller) && (has_room || is_known) {
+            self.callers.insert(caller.address, now);
+        }
+    }
+
+    /// An operator that knows the secret has ordered the founding.
+    pub fn permit(&mut self, now: Instant) {
+        self.permitted_at.get_or_insert(now);
+    }
+
+    /// The questions of the next round.
+    pub fn questions(&self) -> Vec<Question> {
+        let peers = self.config.peers.iter().cloned().map(Target::Peer);
+        let callers = self.callers.keys().copied().map(Target::Node);
+        let inquiries = peers.chain(callers).map(|to| Question { to, form: Form::Inquiry });
+        let greet = |at: &SocketAddr| Question { to: Target::Node(*at), form: Form::Greeting };
+        inquiries.chain(self.rivals.iter().map(greet)).collect()
+    }
+
+    /// Takes the answers to all questions of a round.
+    pub fn decide(&mut self, answers: &[Answer], now: Instant) -> Decision {
+        let peers: Vec<_> = answers.iter().filter(|it| it.peer().is_some()).collect();
+        assert_eq!(peers.len(), self.config.peers.len(), "each peer has an answer");
+        self.callers.retain(|_, called_at| now.since(*called_at) < CALL_COUNTS_FOR);
+
+        let mut heard = self.leads(&peers, answers);
+        self.drop_misfits(&mut heard);
+        self.note_pasts(&peers, &heard);
+        if let Err(tie) = self.drop_strangers(&mut heard, answers) {
+            return Decision::Wait(tie);
+        }
+
+        let serving = heard.iter().filter(|it| it.greeting.is_serving);
+        let newest = serving.max_by_key(|it| it.greeting.ring.epoch).copied();
+        if let Some(member) = newest.filter(|it| it.greeting.ring.is_founded()) {
+            return self.join(member);
+        }
+        if let Some(at) = peers.iter().find_map(|it| it.wrong_secret()).filter(|_| heard.is_empty())
+        {
+            // A node that others wait for stays, since the mistake may be theirs.
+            return if self.listens() {
+                Decision::Wait(Wait::WrongSecret(at))
+            } else {
+                Decision::Refuse(Refusal::WrongSecret(at))
+            };
+        }
+        match self.may_found(&peers, &heard, now) {
+            Ok(since) => self.found(newest, now.since(since)),
+            Err(wait) => Decision::Wait(wait),
+        }
+    }
+
+    /// The nodes with a directory that this one may follow: its peers, and trusted callers.
+    fn leads<'a>(&self, peers: &[&'a Answer], answers: &'a [Answer]) -> Vec<Heard<'a>> {
+        let is_trusted = |caller: &Heard<'_>| {
+            let caller = caller.greeting;
+            // It names no live member below itself, so its cluster has lost its first founders.
+            let is_survivor = self.config.may_survive(caller) && caller.heard_at.is_none();
+            let is_only_way = lead_nowhere(&self.config, peers.iter().copied(), caller);
+            self.config.could_have_founded(caller) && (is_survivor || is_only_way)
+        };
+        let is_caller = |it: &&Answer| it.peer().is_none() && it.question.form == Form::Inquiry;
+        let callers = answers.iter().filter(is_caller).flat_map(Answer::heard).filter(is_trusted);
+        let all = peers.iter().flat_map(|it| it.heard()).chain(callers);
+        all.filter(|it| !it.greeting.states(Directory::Empty)).collect()
+    }
+
+    /// Keeps the nodes that fit the flags. If there is none, the flags are wrong.
+    fn drop_misfits(&self, heard: &mut Vec<Heard<'_>>) {
+        let fits =
+            |it: &Heard<'_>| it.greeting.settings.contradicts(&self.given.settings).is_none();
+        if heard.iter().any(fits) {
+            heard.retain(fits);
+        }
+    }
+
+    /// Keeps the nodes of one cluster, since a stranger may have the address of a dead peer.
+    fn drop_strangers(
+        &mut self,
+        heard: &mut Vec<Heard<'_>>,
+        answers: &[Answer],
+    ) -> Result<(), Wait> {
+        self.rivals.clear();
+        // A node that still reads its disk may be a member.
+        let may_be_member = |it: &&Heard<'_>| it.greeting.shows_past() || !it.greeting.is_serving;
+        let members: Vec<_> = heard.iter().filter(may_be_member).collect();
+        let mut candidates = Vec::new();
+        for member in &members {
+            let identity = member.greeting.identity();
+            let is_fellow = |it: &&&Heard<'_>| it.greeting.identity().matches(identity);
+            if members.iter().all(|it| is_fellow(&it)) {
+                continue;
+            }
+            let fellows: BTreeSet<_> =
+                members.iter().filter(is_fellow).map(|it| it.greeting.node).collect();
+            let expects_node = self.is_expected(member.at, answers);
+            let evidence = Evidence { peers: fellows.len(), expects_node };
+            candidates.push(Candidate { evidence, at: member.at, identity });
+            let has_own_number = member.greeting.node == self.config.node;
+            if member.greeting.is_serving && !has_own_number && !self.given.asks_for_number {
+                self.rivals.push(member.at);
+            }
+        }
+        let Some(best) = candidates.iter().max_by_key(|it| it.evidence) else { return Ok(()) };
+        let is_tied =
+            |it: &&Candidate| it.evidence == best.evidence && !it.identity.matches(best.identity);
+        if let Some(other) = candidates.iter().find(is_tied) {
+            return Err(Wait::TwoClusters(best.at, other.at));
+        }
+        heard.retain(|it| it.greeting.identity().matches(best.identity));
+        Ok(())
+    }
+
+    /// See [`Evidence::expects_node`].
+    fn is_expected(&self, member: SocketAddr, answers: &[Answer]) -> bool {
+        let question = Question { to: Target::Node(member), form: Form::Greeting };
+        let mut replies =
+            answers.iter().filter(|it| it.question == question).flat_map(Answer::greetings);
+        replies.any(|it| it.heard_at == Some(self.config.address))
+    }
+
+    fn note_pasts(&mut self, peers: &[&Answer], heard: &[Heard<'_>]) {
+        if Flaw::PastForgotten.active(self.config.flaw) {
+            self.pasts.clear();
+        }
+        for answer in peers {
+            let peer = answer.peer().expect("these questions went to peers");
+            let counts = |reply: &Heard<'_>| heard.iter().any(|it| it.at == reply.at);
+            if answer.heard().filter(counts).any(|it| it.greeting.shows_past()) {
+                self.pasts.insert(peer.clone());
+            } else if answer.is_complete(self.config.address) {
+                self.pasts.remove(peer);
+            }
+        }
+    }
+
+    fn join(&self, member: Heard<'_>) -> Decision {
+        assert!(member.greeting.ring.is_founded(), "only a founded cluster takes new nodes");
+        match member.greeting.settings.contradicts(&self.given.settings) {
+            Some(difference) => {
+                Decision::Refuse(Refusal::Contradiction { at: member.greeting.address, difference })
+            }
+            None => Decision::Join(member.at),
+        }
+    }
+
+    /// Since when this node may found, now that no peer has a ring.
+    fn may_found(
+        &mut self,
+        peers: &[&Answer],
+        heard: &[Heard<'_>],
+        now: Instant,
+    ) -> Result<Instant, Wait> {
+        let starts = |it: &&Heard<'_>| {
+            let is_sole_founder = it.greeting.settings.founders() == 1 && !it.greeting.shows_past();
+            !it.greeting.is_serving || is_sole_founder
+        };
+        let starting = heard.iter().find(starts).map(|it| Wait::Starting(it.at));
+        let past = self.pasts.first().cloned().map(Wait::Past);
+        let called = self.callers.keys().next().copied().map(Wait::Called);
+        if let Some(wait) = past.or(called) {
+            // The permission was given for a cluster without a past.
+            self.permitted_at.take_if(|_| self.config.founding != Founding::Auto);
+            return Err(starting.unwrap_or(wait));
+        }
+        if let Some(wait) = starting {
+            return Err(wait);
+        }
+        if !self.is_founder(heard) {
+            return Err(Wait::NoCluster);
+        }
+        if let Some(since) = self.permitted_at {
+            return Ok(since);
+        }
+        if self.config.founding == Founding::Explicit {
+            return Err(Wait::NoOrder);
+        }
+        let is_silent = |it: &&&Answer| !it.is_complete(self.config.address);
+        let silent: Vec<_> =
+            peers.iter().filter(is_silent).filter_map(|it| it.peer().cloned()).collect();
+        if silent.is_empty() || Flaw::SilentPeerCountsAsEmpty.active(self.config.flaw) {
+            Ok(*self.permitted_at.insert(now))
+        } else {
+            Err(Wait::Silent(silent))
+        }
+    }
+
+    /// Whether the flags of this node make it one of the founders.
+    fn is_founder(&self, heard: &[Heard<'_>]) -> bool {
+        let node = self.config.node;
+        let mut counts = heard.iter().map(|it| it.greeting.settings.founders());
+        if self.given.asks_for_number {
+            // It would take the default number, so no peer may have that one. No order reaches it.
+            return self.config.founding == Founding::Auto
+                && heard.iter().all(|it| it.greeting.node != node)
+                && counts.any(|founders| Some(founders) == self.given.founders);
+        }
+        // Without the setting, the count comes from the peers, which a joining node lists too.
+        let is_beyond = !self.given.states_founders && counts.any(|founders| founders < node.0);
+        !is_beyond && self.given.founders.is_some_and(|founders| node.0 <= founders)
+    }
+
+    /// A founder takes the secret of any peer that runs. Otherwise it draws one, and founders with
+    /// higher numbers wait a little first.
+    fn found(&self, earlier: Option<Heard<'_>>, waited: Span) -> Decision {
+        assert!(self.pasts.is_empty(), "no cluster begins anew while a directory shows its past");
+        let patience = Span::millis(1_000 * u64::from(self.config.node.0.saturating_sub(1).min(3)));
+        if earlier.is_none() && !self.config.peers.is_empty() && waited < patience {
+            return Decision::Wait(Wait::EarlierFounder);
+        }
+        let has_fellows = self.given.founders > Some(1);
+        Decision::Found { follows: earlier.filter(|_| has_fellows).map(|it| it.at) }
+    }
+}

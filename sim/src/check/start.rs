@@ -1,0 +1,106 @@
+//! The checkers of [`crate::starts`]. They use what the world knows about directories and orders,
+//! never what a node has concluded.
+//!
+//! **`NoSecondFounding`**: no node decides to found while the directory of one of its peers shows a
+//! past that it could have known. A node that founds by itself could have known it if that peer has
+//! replied since. Any other node has to find out. Finds: `PastForgotten`, `SilentPeerCountsAsEmpty`.
+//!
+//! **`FoundsByOrder`**: with `--founding explicit`, a node decides to found only after an order has
+//! reached its process, and that order has heard every founder. Finds: `FoundsWithoutOrder`.
+//!
+//! **`NotCaptured`**: no node takes the secret of a cluster that its peers do not lead to, while that
+//! cluster has a founder. Finds: `SilentPeerCountsAsRemoved`.
+//!
+//! **`StartEnds`**: once all faults are over, empty nodes found a cluster, and wiped ones return to
+//! theirs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use driftless_core::Instant;
+use driftless_core::start::Founding;
+
+use crate::run::Finding;
+
+const NO_SECOND_FOUNDING: &str = "NoSecondFounding";
+const FOUNDS_BY_ORDER: &str = "FoundsByOrder";
+const NOT_CAPTURED: &str = "NotCaptured";
+const START_ENDS: &str = "StartEnds";
+
+/// What the world has seen of one process with an empty directory.
+#[derive(Debug)]
+pub(crate) struct Witnessed {
+    /// The start of the process, or of the earliest order that has reached it.
+    since: Instant,
+    /// When each host has last replied to it.
+    replies: BTreeMap<usize, Instant>,
+    /// The hosts that had replied to the last order that has reached it.
+    order: Option<BTreeSet<usize>>,
+}
+
+/// A peer whose directory shows a past.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Past {
+    pub(crate) host: usize,
+    pub(crate) since: Instant,
+}
+
+impl Witnessed {
+    pub(crate) fn new(now: Instant) -> Self {
+        Self { since: now, replies: BTreeMap::new(), order: None }
+    }
+
+    /// The process has received a reply that a host made at this time.
+    pub(crate) fn replied(&mut self, host: usize, at: Instant) {
+        self.replies.insert(host, at);
+    }
+
+    /// An order has reached the process. `heard`: the hosts that had replied to that order.
+    pub(crate) fn ordered(&mut self, begun: Instant, heard: &BTreeSet<usize>) {
+        self.since = self.since.min(begun);
+        self.order = Some(heard.clone());
+    }
+
+    /// Judges the decision of the process to found. The founders are the first hosts.
+    pub(crate) fn founds(
+        &self,
+        founding: Founding,
+        founders: usize,
+        mut pasts: impl Iterator<Item = Past>,
+    ) -> Result<(), Finding> {
+        let has_heard_all = |heard: &BTreeSet<_>| (0..founders).all(|it| heard.contains(&it));
+        if founding == Founding::Explicit && !self.order.as_ref().is_some_and(has_heard_all) {
+            return Err(finding(
+                FOUNDS_BY_ORDER,
+                "founds without an order that all founders answered",
+            ));
+        }
+        let was_knowable = |past: &Past| {
+            let has_replied = self.replies.get(&past.host).is_some_and(|at| past.since < *at);
+            has_replied || (founding != Founding::Auto && past.since < self.since)
+        };
+        match pasts.find(was_knowable) {
+            Some(past) => {
+                let what = format!("founds, but the directory of n{} shows a past", past.host + 1);
+                Err(finding(NO_SECOND_FOUNDING, &what))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// Judges the secret that a node has adopted.
+pub(crate) fn adopts(secret: u64, of_strangers: u64) -> Result<(), Finding> {
+    if secret == of_strangers {
+        return Err(finding(NOT_CAPTURED, "follows a cluster that only calls its address"));
+    }
+    Ok(())
+}
+
+/// The finding for a node that should have a ring by now.
+pub(crate) fn never_ends(state: &str) -> Finding {
+    finding(START_ENDS, &format!("has no ring long after the last fault, and {state}"))
+}
+
+fn finding(checker: &str, what: &str) -> Finding {
+    Finding { checker: checker.to_owned(), what: what.to_owned() }
+}

@@ -1,0 +1,82 @@
+//! The installation that a seed draws.
+
+use std::net::SocketAddr;
+
+use driftless_core::NodeId;
+use driftless_core::rng::Chance;
+use driftless_core::start::{Founding, SharedSettings, StartConfig};
+
+use crate::planted::flaws;
+
+/// Whom the nodes list as their peers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Peers {
+    /// Every node.
+    All,
+    /// Node 1 alone.
+    Seed,
+    /// Node 1 alone, which is retired once the last node has joined.
+    RetiredSeed,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Plan {
+    /// The first hosts run the nodes of the installation, in the order of their numbers.
+    pub(super) nodes: usize,
+    pub(super) founders: usize,
+    pub(super) founding: Founding,
+    pub(super) peers: Peers,
+    /// The host whose address another cluster calls, with the same name and settings.
+    pub(super) called: Option<usize>,
+}
+
+impl Plan {
+    pub(super) fn draw(chance: &mut Chance) -> Self {
+        let founding = pick(chance, &[Founding::Auto, Founding::Unanimous, Founding::Explicit]);
+        let peers = pick(chance, &[Peers::All, Peers::All, Peers::Seed, Peers::RetiredSeed]);
+        let retires = peers == Peers::RetiredSeed;
+        let founders = if retires { 3 } else { pick(chance, &[1, 2, 3, 3, 5]) };
+        let nodes = founders + if retires { 1 } else { pick(chance, &[0, 1, 2]) };
+        // A seed, or a sole founder, cannot tell a stranger from the cluster that it has lost.
+        let has_stranger = peers == Peers::All && founders > 1 && chance.chance(1, 2);
+        let called = has_stranger.then(|| chance.up_to(nodes as u64 - 1) as usize);
+        Self { nodes, founders, founding, peers, called }
+    }
+
+    /// The hosts that each node lists.
+    pub(super) fn listed(&self) -> std::ops::Range<usize> {
+        0..if self.peers == Peers::All { self.nodes } else { 1 }
+    }
+
+    /// The voters of the first ring.
+    pub(super) fn voters(&self) -> std::ops::Range<usize> {
+        0..self.founders.min(3)
+    }
+
+    /// The settings of a node on a host.
+    pub(super) fn config(&self, host: usize, node: u32) -> StartConfig {
+        let founders = self.founders as u32;
+        let listed = vec![("total-nodes", founders.to_string())];
+        let settings = SharedSettings::new("driftless".to_owned(), founders, listed);
+        let mut config = StartConfig::new(NodeId(node), address_of(host), settings);
+        config.flaw = flaws::planted();
+        if host < self.nodes {
+            config.peers = self.listed().map(|it| address_of(it).to_string()).collect();
+            config.names_peers = true;
+            config.founding = self.founding;
+        }
+        config
+    }
+}
+
+pub(super) fn address_of(host: usize) -> SocketAddr {
+    SocketAddr::from(([192, 0, 2, host as u8 + 1], 16_379))
+}
+
+pub(super) fn host_at(address: SocketAddr) -> usize {
+    (0..usize::from(u8::MAX)).find(|host| address_of(*host) == address).expect("a host has it")
+}
+
+pub(super) fn pick<T: Copy>(chance: &mut Chance, all: &[T]) -> T {
+    all[chance.up_to(all.len() as u64 - 1) as usize]
+}

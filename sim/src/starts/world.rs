@@ -1,0 +1,398 @@
+//! Drives the machines of all hosts, and models their engines.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use driftless_core::rng::{Chance, Seed};
+use driftless_core::start::{
+    Action, Answer, Decision, Form, Greeting, Order, Outcome, Progress, Refusal, Reply, RingFacts,
+};
+use driftless_core::{Instant, Span};
+
+use super::faults::Nemesis;
+use super::host::{CALL_EVERY, Files, Host, Process, Round};
+use super::network::{Asker, Flight, Leg, Network};
+use super::plan::{Plan, host_at};
+use crate::check::start::{self, Past};
+use crate::run::Finding;
+
+/// The time between two looks at all hosts.
+const STEP: Span = Span::millis(50);
+/// The secret of the cluster that calls a reused address. No founder draws it.
+pub(super) const STRANGERS: u64 = 0;
+
+/// A run of `driftless found`.
+#[derive(Debug)]
+pub(super) struct Operator {
+    order: Order,
+    begun: Instant,
+    round: Round,
+    /// The hosts that have replied to it.
+    heard: BTreeSet<usize>,
+}
+
+impl Operator {
+    pub(super) fn new(addresses: Vec<String>, now: Instant) -> Self {
+        let order = Order::new(addresses, now);
+        Self { order, begun: now, round: Round::default(), heard: BTreeSet::new() }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct World {
+    pub(super) plan: Plan,
+    pub(super) now: Instant,
+    pub(super) hosts: Vec<Host>,
+    pub(super) operator: Option<Operator>,
+    pub(super) trace: Vec<String>,
+    network: Network,
+    /// For what nodes draw, and for the time that they load.
+    chance: Chance,
+    seed: Seed,
+}
+
+impl World {
+    pub(super) fn new(seed: u64) -> Self {
+        let seed = Seed::from_number(seed);
+        let mut chance = Chance::new(seed, 0);
+        let plan = Plan::draw(&mut chance);
+        let mut host = |at: usize| {
+            let starts_at = Instant(Span::millis(chance.up_to(4_000)).0);
+            Host::new(plan.config(at, at as u32 + 1), starts_at)
+        };
+        Self {
+            plan,
+            now: Instant(0),
+            hosts: (0..plan.nodes).map(&mut host).collect(),
+            operator: None,
+            trace: vec![format!("{plan:?}")],
+            network: Network::new(Chance::new(seed, 1)),
+            chance,
+            seed,
+        }
+    }
+
+    pub(super) fn run(&mut self) -> Result<(), Finding> {
+        let mut nemesis = Nemesis::new(Chance::new(self.seed, 2), self);
+        while nemesis.act(self)? {
+            self.now = self.now.plus(STEP);
+            for flight in self.network.take_due(self.now) {
+                self.arrive(flight);
+            }
+            for host in 0..self.hosts.len() {
+                self.step(host).map_err(|finding| blame(host, finding))?;
+            }
+            self.step_operator();
+            self.found_ring();
+        }
+        Ok(())
+    }
+
+    pub(super) fn note(&mut self, host: usize, what: &str) {
+        self.trace.push(format!("{:>8} n{} {what}", Span(self.now.0).as_millis(), host + 1));
+    }
+
+    fn step(&mut self, host: usize) -> Result<(), Finding> {
+        match self.hosts[host].process {
+            Process::Down { until } if self.now < until => Ok(()),
+            Process::Down { .. } => {
+                self.note(host, "starts");
+                if self.hosts[host].files.is_some() {
+                    let loads_for = Span::millis(self.chance.up_to(2_000));
+                    self.hosts[host].run(true, self.now, loads_for);
+                } else {
+                    self.hosts[host].search(self.now);
+                }
+                Ok(())
+            }
+            Process::Searching(_) => self.step_search(host),
+            Process::Running(_) => self.step_vetting(host),
+        }
+    }
+
+    fn step_search(&mut self, host: usize) -> Result<(), Finding> {
+        let asker = Asker::Host { host, life: self.hosts[host].life };
+        let searching = self.hosts[host].searching().expect("its directory is empty");
+        if searching.round.asked.is_none() {
+            let questions = searching.search.questions();
+            searching.round.asked = Some(questions.len());
+            for question in questions {
+                self.network.ask(asker, question, self.now);
+            }
+        }
+        let Some(answers) = searching.round.finish() else { return Ok(()) };
+        let greetings = std::mem::take(&mut searching.greetings);
+        match searching.search.decide(&answers, self.now) {
+            Decision::Wait(wait) => {
+                if searching.wait.replace(wait.clone()).as_ref() != Some(&wait) {
+                    self.note(host, &wait.to_string());
+                }
+                Ok(())
+            }
+            Decision::Found { follows } => {
+                self.note(host, "decides to found");
+                self.judge_founder(host)?;
+                self.claim(host, follows.map(|at| &greetings[&host_at(at)]))
+            }
+            Decision::Join(at) => {
+                self.note(host, &format!("joins n{}", host_at(at) + 1));
+                self.claim(host, Some(&greetings[&host_at(at)]))
+            }
+            other => unreachable!("all nodes have the same settings and secret: {other:?}"),
+        }
+    }
+
+    fn judge_founder(&mut self, host: usize) -> Result<(), Finding> {
+        let past =
+            |at: usize| Some(Past { host: at, since: self.hosts[at].files.as_ref()?.past_since? });
+        let pasts: Vec<_> = self.plan.listed().filter_map(past).collect();
+        let witnessed = &self.hosts[host].searching().expect("it has just decided").witnessed;
+        witnessed.founds(self.plan.founding, self.plan.founders, pasts.into_iter())
+    }
+
+    /// Gives a host its directory, with the identity of another node or a new one.
+    fn claim(&mut self, host: usize, follows: Option<&Greeting>) -> Result<(), Finding> {
+        let joins = follows.is_some_and(|it| it.ring.epoch > 0);
+        let own_origin = if self.plan.founders == 1 { self.now.0 } else { 0 };
+        let secret = follows.and_then(|it| it.secret).unwrap_or_else(|| self.chance.bits() | 1);
+        self.hosts[host].files = Some(Files {
+            instance: self.chance.bits(),
+            secret,
+            origin: follows.map_or(own_origin, |it| it.origin),
+            had_others: joins,
+            past_since: joins.then_some(self.now),
+            ..Files::default()
+        });
+        self.hosts[host].run(false, self.now, Span(2 * CALL_EVERY.0));
+        start::adopts(secret, STRANGERS)
+    }
+
+    fn step_vetting(&mut self, host: usize) -> Result<(), Finding> {
+        let now = self.now;
+        let running = self.hosts[host].running().expect("it has a directory");
+        let has_loaded = running.loads_until.take_if(|until| *until <= now).is_some();
+        let calls = running.calls_at <= now;
+        if calls {
+            running.calls_at = now.plus(CALL_EVERY);
+        }
+        if has_loaded {
+            let ring = self.hosts[host].greeting(now).ring;
+            let vetting = self.hosts[host].vetting(now).expect("it runs");
+            if let Err(refusal) = vetting.check_alone(ring) {
+                return self.end(host, &refusal);
+            }
+            vetting.serve();
+        }
+        if calls {
+            self.call_all(host);
+        }
+        let asker = Asker::Host { host, life: self.hosts[host].life };
+        for action in self.hosts[host].vetting(now).expect("it runs").take_actions() {
+            match action {
+                Action::Ask(question) => self.network.ask(asker, question, now),
+                Action::Disconnect => {
+                    self.hosts[host].running().expect("it runs").connected.clear();
+                }
+                Action::End(refusal) => return self.end(host, &refusal),
+                _ => (),
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends a process. It starts again after what its error asks for.
+    fn end(&mut self, host: usize, refusal: &Refusal) -> Result<(), Finding> {
+        self.note(host, &format!("ends: {refusal}"));
+        let now = self.now;
+        let mut verdict = Ok(());
+        if let Refusal::Follows { secret, .. } = *refusal {
+            let members = self.hosts[host].vetting(now).expect("it runs").members_with(secret);
+            let files = self.hosts[host].files.as_mut().expect("it has a directory");
+            assert!(files.past_since.is_none(), "a directory with a past keeps its secret");
+            files.secret = secret.expect("each founder draws one");
+            files.had_others = !members.is_empty();
+            files.past_since = files.had_others.then_some(now);
+            files.addresses = Arc::new(members);
+            verdict = start::adopts(files.secret, STRANGERS);
+        } else if matches!(refusal, Refusal::FoundedAgain(_) | Refusal::OutdatedCopy(_)) {
+            self.hosts[host].files = None;
+        }
+        self.hosts[host].stop(now);
+        verdict
+    }
+
+    /// Greets the peers, and all members whose addresses the node knows.
+    fn call_all(&mut self, host: usize) {
+        let files = self.hosts[host].files.as_ref().expect("it has a directory");
+        let mut others: BTreeSet<_> = files.addresses.values().copied().map(host_at).collect();
+        others.extend(self.plan.listed().filter(|_| host < self.plan.nodes));
+        for other in others.into_iter().filter(|it| *it != host) {
+            if !self.reaches(host, other) {
+                continue;
+            }
+            let ours = self.hosts[host].greeting(self.now);
+            let theirs = self.hosts[other].greeting(self.now);
+            let Some(is_accepted) = self.receive_greeting(other, &ours) else { continue };
+            let accepts = self.receive_greeting(host, &theirs).expect("the caller runs");
+            if accepts && is_accepted && ours.is_serving && theirs.is_serving {
+                self.connect(host, other);
+                self.connect(other, host);
+            }
+        }
+    }
+
+    /// Whether a host lets its engines connect to the sender. `None`: it does not reply.
+    fn receive_greeting(&mut self, host: usize, theirs: &Greeting) -> Option<bool> {
+        let now = self.now;
+        if let Some(searching) = self.hosts[host].searching().filter(|it| it.search.listens()) {
+            searching.search.called(theirs, now);
+        }
+        let vetting = self.hosts[host].vetting(now)?;
+        // A new node that asks where it is expected has no directory to vet.
+        Some(theirs.secret.is_some() && vetting.greeted(theirs) && !vetting.is_held())
+    }
+
+    /// A host learns the members and the ring of another one.
+    fn connect(&mut self, host: usize, other: usize) {
+        let now = self.now;
+        let theirs = self.hosts[other].files.clone().expect("it serves");
+        let node = self.hosts[other].config.node;
+        let address = self.hosts[other].config.address;
+        let own = self.hosts[host].config.node;
+        self.hosts[host].running().expect("it serves").connected.insert(node, now);
+        let files = self.hosts[host].files.as_mut().expect("it serves");
+        assert_eq!(files.secret, theirs.secret, "engines connect only with one secret");
+        let addresses = Arc::make_mut(&mut files.addresses);
+        addresses.extend(theirs.addresses.iter().filter(|(it, _)| **it != own));
+        addresses.insert(node, address);
+        let had_ring = files.ring.is_some();
+        let Some(mut ring) = files.ring.into_iter().chain(theirs.ring).max_by_key(|it| it.epoch)
+        else {
+            return;
+        };
+        if ring.last_node < node.0.max(own.0) {
+            ring.last_node = node.0.max(own.0);
+            ring.epoch += 1;
+        }
+        files.ring = Some(ring);
+        files.had_others |= ring.last_node as usize > self.plan.founders;
+        files.past_since.get_or_insert(now);
+        if !had_ring {
+            self.note(host, &format!("has ring {}", ring.id));
+        }
+    }
+
+    /// Lets the first voter store a new ring, if all voters are connected and none has a past.
+    fn found_ring(&mut self) {
+        let now = self.now;
+        let voters = self.plan.voters();
+        let is_ready = |host: &Host| {
+            let Process::Running(running) = &host.process else { return false };
+            let is_fresh = |at: &Instant| now.since(*at) <= CALL_EVERY;
+            let others = self.hosts[voters.clone()].iter().map(|it| it.config.node);
+            let mut others = others.filter(|node| *node != host.config.node);
+            host.is_serving()
+                && host.files.as_ref().is_some_and(|it| it.past_since.is_none())
+                && others.all(|node| running.connected.get(&node).is_some_and(is_fresh))
+        };
+        if !self.hosts[voters.clone()].iter().all(is_ready) {
+            return;
+        }
+        let mut ring = RingFacts::default();
+        ring.id = Span(now.0).as_millis();
+        ring.epoch = 1;
+        ring.last_node = self.plan.founders as u32;
+        ring.has_first = true;
+        let files = self.hosts[0].files.as_mut().expect("it serves");
+        files.ring = Some(ring);
+        files.past_since = Some(now);
+        self.note(0, &format!("founds ring {}", ring.id));
+    }
+
+    fn step_operator(&mut self) {
+        let Some(operator) = &mut self.operator else { return };
+        if operator.round.asked.is_none() {
+            let questions = operator.order.questions();
+            operator.round.asked = Some(questions.len());
+            let asker = Asker::Operator(operator.begun);
+            for question in questions {
+                self.network.ask(asker, question, self.now);
+            }
+        }
+        let Some(answers) = operator.round.finish() else { return };
+        let progress = operator.order.decide(&answers, self.now);
+        if !matches!(progress, Progress::Waits(_)) {
+            self.operator = None;
+            self.note(0, &format!("sees the order end: {progress:?}"));
+        }
+    }
+
+    fn reaches(&self, from: usize, to: usize) -> bool {
+        [from, to].iter().all(|it| self.hosts[*it].cut_until <= self.now)
+    }
+
+    fn arrive(&mut self, flight: Flight) {
+        let receiver = flight.receiver();
+        let at = flight.address();
+        let Leg::Back { reply, made_at } = flight.leg else {
+            let reply = self.reply_to(&flight);
+            return self.network.reply(flight, reply, self.now);
+        };
+        let outcome = reply.clone().map_or(Outcome::Silent, Outcome::Greeted);
+        let is_inquiry = flight.question.form == Form::Inquiry;
+        let answer = Answer::new(flight.question, vec![Reply::new(at, outcome)]);
+        match flight.asker {
+            Asker::Operator(begun) => {
+                if let Some(operator) = self.operator.as_mut().filter(|it| it.begun == begun) {
+                    operator.heard.extend(reply.map(|_| receiver));
+                    operator.round.answers.push(answer);
+                }
+            }
+            Asker::Host { host, life } if self.hosts[host].life != life => (),
+            Asker::Host { host, .. } => {
+                let Some(searching) = self.hosts[host].searching() else {
+                    return self.hosts[host].vetting(self.now).expect("it runs").answered(answer);
+                };
+                if let Some(reply) = reply.filter(|_| is_inquiry) {
+                    searching.witnessed.replied(receiver, made_at);
+                    searching.greetings.insert(receiver, *reply);
+                }
+                searching.round.answers.push(answer);
+            }
+        }
+    }
+
+    fn reply_to(&mut self, flight: &Flight) -> Option<Greeting> {
+        let receiver = flight.receiver();
+        let now = self.now;
+        let sender = match flight.asker {
+            Asker::Host { host, life } if self.hosts[host].life != life => return None,
+            Asker::Host { host, .. } => host,
+            Asker::Operator(_) => receiver,
+        };
+        if !self.reaches(sender, receiver) {
+            return None;
+        }
+        if flight.question.form == Form::Greeting {
+            let theirs = self.hosts[sender].greeting(now);
+            self.receive_greeting(receiver, &theirs)?;
+            let mut ours = self.hosts[receiver].greeting(now);
+            let addresses = &self.hosts[receiver].files.as_ref()?.addresses;
+            ours.heard_at = addresses.get(&theirs.node).copied();
+            return Some(ours);
+        }
+        if flight.question.form == Form::Permit {
+            let is_sender = |it: &&Operator| flight.asker == Asker::Operator(it.begun);
+            let operator = self.operator.as_ref().filter(is_sender)?;
+            let searching = self.hosts[receiver].searching().filter(|it| it.wait.is_some())?;
+            searching.search.permit(now);
+            searching.witnessed.ordered(operator.begun, &operator.heard);
+        }
+        self.hosts[receiver].state(now)
+    }
+}
+
+/// Names the host in a finding.
+pub(super) fn blame(host: usize, finding: Finding) -> Finding {
+    Finding { what: format!("n{} {}", host + 1, finding.what), ..finding }
+}
