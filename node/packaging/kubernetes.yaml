@@ -130,6 +130,8 @@ spec:
             # Nodes look names up repeatedly, so they find pods whose addresses have changed.
             - name: PEERS
               value: driftless-1.driftless-nodes:16379,driftless-2.driftless-nodes:16379,driftless-3.driftless-nodes:16379
+            # A pod with a new volume founds no cluster while a peer is silent. Older images ignore this.
+            - {name: DRIFTLESS_FOUNDING, value: unanimous}
             - name: DRIFTLESS_ADVERTISE
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             # Cluster and Sentinel clients are sent to this name, which a certificate can cover.

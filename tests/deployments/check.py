@@ -137,6 +137,30 @@ def the_default_values_start_a_cluster(program: Path, store: Path) -> None:
         expect_replication(cluster)
 
 
+def one_founder_starts_three_pods(program: Path, store: Path) -> None:
+    write_secret(store / "driftless", SECRETS)
+    release = Release("driftless", store, "--set=founders=1")
+    cluster = Cluster(program, release.pods())
+    settings = cluster.execute(cluster.containers[0], "serve", "--check").splitlines()
+    expect("founding = unanimous" in settings, "a wiped first pod would found by itself")
+    with cluster.running(store):
+        expect_ready(release, cluster)
+        expect_replication(cluster)
+
+
+def the_first_pod_can_order_an_explicit_founding(program: Path, store: Path) -> None:
+    write_secret(store / "driftless", SECRETS)
+    tls = write_certificate(store / "certificate", "driftless")
+    values = "--set=settings.founding=explicit,tls.secretName=certificate"
+    release = Release("driftless", store, values)
+    cluster = Cluster(program, release.pods())
+    with cluster.running(store):
+        said = cluster.execute(cluster.containers[0], "found")
+        expect(said == "founded a cluster of 3 nodes\n", said)
+        expect_ready(release, cluster)
+        expect_replication(cluster, *tls)
+
+
 def tls_backups_and_monitoring_work(program: Path, store: Path) -> None:
     write_secret(store / "db", SECRETS)
     tls = write_certificate(store / "certificate", "db")
@@ -209,6 +233,8 @@ CHECKS = [
     wrong_values_are_refused,
     compose_starts_a_cluster,
     the_default_values_start_a_cluster,
+    one_founder_starts_three_pods,
+    the_first_pod_can_order_an_explicit_founding,
     tls_backups_and_monitoring_work,
     a_single_node_works_with_client_certificates,
     nodes_accept_the_settings_for_s3,

@@ -8,6 +8,10 @@
 # Nodes look names up repeatedly, so they find pods whose addresses have changed.
 - name: PEERS
   value: {{ include "driftless.peers" . }}
+{{- if not (hasKey .Values.settings "founding") }}
+# A pod with a new volume founds no cluster while a peer is silent. Older images ignore this.
+- {name: DRIFTLESS_FOUNDING, value: unanimous}
+{{- end }}
 - name: DRIFTLESS_ADVERTISE
   valueFrom: {fieldRef: {fieldPath: status.podIP}}
 # Cluster and Sentinel clients are sent to this name, which a certificate can cover.
