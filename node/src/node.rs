@@ -5,6 +5,7 @@ mod engines;
 mod lobby;
 mod ports;
 mod secrets;
+mod settle;
 mod start;
 
 use std::convert::Infallible;
@@ -39,8 +40,7 @@ use ports::Ports;
 pub use config::placement;
 pub(crate) use config::{engine as engine_config, first_ring};
 pub use engines::Recovered;
-#[expect(unused_imports, reason = "no start waits yet")]
-pub(crate) use lobby::while_waiting;
+pub use settle::settle;
 pub use start::Stage;
 
 /// How long gossip may take to announce that this node leaves.

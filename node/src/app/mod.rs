@@ -17,6 +17,7 @@ mod config;
 mod contact;
 mod demo;
 mod export;
+mod found;
 mod health;
 mod help;
 mod hint;
@@ -93,6 +94,8 @@ enum Command {
         #[arg(long, env = "DRIFTLESS_ACCEPT_LOSS", value_parser = clap::builder::BoolishValueParser::new())]
         accept_loss: bool,
     },
+    /// Begin a cluster whose founders wait with --founding explicit; takes the settings of `serve`
+    Found(found::Found),
     /// Show and check settings without a node
     Config {
         #[command(subcommand)]
@@ -210,6 +213,7 @@ pub(crate) fn main() -> ExitCode {
             Ok(())
         }
         Command::Config { command: ConfigCommand::Translate { file } } => config::translate(&file),
+        Command::Found(found) => found::run(found),
         Command::Follow(follow) => migrate::follow::run(&follow),
         Command::Compare(compare) => migrate::compare::run(&compare),
         Command::Cluster { command } => match command {
@@ -270,7 +274,9 @@ fn serve(
     } else {
         let newcomer = Newcomer::with(&flags, &extras)?;
         set_up(&newcomer.settings)?;
-        let joining = node::unless_stopped(&mut stop, newcomer.settle_with_ring());
+        let node = newcomer.settings.node.0;
+        let listens = |reason: &str| log::say(&format!("driftless node {node} {reason}"));
+        let joining = node::unless_stopped(&mut stop, node::settle(&newcomer, &extras, listens));
         let Some(joined) = runtime.block_on(joining)? else { return Ok(()) };
         joined?
     };

@@ -133,12 +133,13 @@ impl Guard {
         exchanged.inspect_err(|error| versions::log_error(address.ip(), error))
     }
 
-    /// Receives the `Hello` of a dialer, and sends the one that `answer` makes. `node` is this one.
+    /// Receives the `Hello` of a dialer, and sends the one that `answer` makes, if any. `node` is
+    /// this one.
     pub(super) async fn accept(
         &self,
         stream: &mut Stream,
         node: NodeId,
-        answer: impl FnOnce(&Greeting) -> Hello,
+        answer: impl FnOnce(&Greeting) -> Option<Hello>,
     ) -> Result<Greeting, HelloError> {
         let (host, mut head) = (stream.peer_addr()?.ip(), [0; HEAD_BYTES]);
         stream.read_exact(&mut head).await?;
@@ -158,7 +159,7 @@ impl Guard {
         (host, head): (IpAddr, [u8; HEAD_BYTES]),
         stream: &mut Stream,
         node: NodeId,
-        answer: impl FnOnce(&Greeting) -> Hello,
+        answer: impl FnOnce(&Greeting) -> Option<Hello>,
     ) -> Result<Greeting, HelloError> {
         if !proof::begins(head) {
             let theirs = Hello::receive_after(head, stream).await?;
@@ -167,7 +168,7 @@ impl Guard {
                 return Err(proof::refuse(stream).await);
             }
             let theirs = self.unproven(theirs);
-            let ours = answer(&theirs);
+            let Some(ours) = answer(&theirs) else { return Ok(theirs) };
             if ours.names_level() {
                 versions::log_if_too_old(host, &theirs.hello);
             }
@@ -179,8 +180,9 @@ impl Guard {
             return Err(HelloError::Foreign);
         }
         let theirs = self.proven(sealed, proven.choice);
-        let ours = Sealed { to: None, demands: self.demands(), hello: answer(&theirs) };
-        proven.answer(stream, &ours).await?;
+        if let Some(hello) = answer(&theirs) {
+            proven.answer(stream, &Sealed { to: None, demands: self.demands(), hello }).await?;
+        }
         Ok(theirs)
     }
 
@@ -303,7 +305,8 @@ mod tests {
             let accept = async {
                 loop {
                     let mut stream = Stream::Plain(listener.accept().await.unwrap().0);
-                    accepted = acceptor.accept(&mut stream, NodeId(2), |_| hello()).await.ok();
+                    accepted =
+                        acceptor.accept(&mut stream, NodeId(2), |_| Some(hello())).await.ok();
                 }
             };
             let dialed = tokio::select! {
@@ -335,7 +338,7 @@ mod tests {
             drop(listener.accept().await.unwrap());
             loop {
                 let mut stream = Stream::Plain(listener.accept().await.unwrap().0);
-                assert!(acceptor.accept(&mut stream, NodeId(2), |_| hello()).await.is_err());
+                assert!(acceptor.accept(&mut stream, NodeId(2), |_| Some(hello())).await.is_err());
             }
         };
         let dialed = tokio::select! {

@@ -64,7 +64,8 @@ pub struct Hello {
 /// The part of a [`Hello`] that admits a new node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Admission {
-    /// From a new node, in a handshake without proofs: a hash of its password, or 0.
+    /// From a new node, in a handshake without proofs: a hash of its password, or 0. In the answer
+    /// to an inquiry: all ones, if a statement follows.
     pub proof: u64,
     /// From a new node: the least number to reserve for it. The answer has the reserved one. 0:
     /// none.

@@ -1,40 +1,46 @@
-//! The first start of a node: it joins the cluster of its peers, or else founds one.
+//! Drives the [`Search`] of a node with an empty data directory, and turns its decision into
+//! settings.
 //!
 //! This comes before ports and files, because their defaults follow from the node's number.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use driftless_core::NodeId;
+use driftless_core::start::{
+    Decision, Difference, Form, Given, Question, Refusal, Search, Target, Wait,
+};
+use futures_util::StreamExt as _;
 use futures_util::future::join_all;
-use tokio::time::sleep;
+use futures_util::stream::FuturesUnordered;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{sleep, timeout};
 
 use super::admit::{self, NO_NUMBER};
+use super::discovery::lock;
+use super::greeting::{config_of, greeting_of, time_since};
 use super::guard::Greeting;
-use super::identity::Identity;
-use super::{Admission, Guard, Hello, HelloError, founding, lookup};
+use super::inquiry::{self, Asked, Asker};
+use super::{Admission, Guard, Hello, HelloError, membership};
 use crate::error::NodeError;
+use crate::net::Stream;
 use crate::settings::{
     EventualKeyspaces, ExtraFlags, Extras, Flags, RingSummary, Settings, Shared,
 };
-use crate::throttle::Throttle;
 use crate::tls::Tls;
 
 /// Pause before the peers are asked again.
-const ASK_EVERY: Duration = Duration::from_millis(100);
+pub(super) const ASK_EVERY: Duration = Duration::from_millis(100);
 /// Time before the first warning that the node still waits. It doubles each time.
 const FIRST_WARNING: Duration = Duration::from_secs(2);
+/// Handshakes that a waiting node answers at once. Further ones wait.
+const MOST_HANDSHAKES: usize = 64;
 
-/// The reasons to join one cluster rather than another, the strongest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Evidence {
-    /// The number of peers that belong to it.
-    peers: usize,
-    /// Whether it has last seen this node's number at this node's address.
-    expects_node: bool,
-}
+/// The handshakes of the last round, by the dialed address.
+type Greetings = BTreeMap<SocketAddr, Greeting>;
 
 /// A node with an empty data directory.
 #[derive(Debug)]
@@ -42,10 +48,12 @@ pub struct Newcomer {
     flags: Flags,
     /// Settings that are good enough to ask the peers and to write the log.
     pub settings: Settings,
-    tls: Arc<Tls>,
+    pub(crate) tls: Arc<Tls>,
     guard: Guard,
-    /// The first peer that has another secret.
-    refused_by: OnceLock<SocketAddr>,
+    search: Mutex<Search>,
+    begun: Instant,
+    /// Why the node waits. It is empty until the first round has ended.
+    reason: watch::Sender<String>,
 }
 
 impl Newcomer {
@@ -56,17 +64,20 @@ impl Newcomer {
 
     /// Like [`Newcomer::new`], with further settings.
     pub fn with(flags: &Flags, extras: &Extras) -> Result<Self, NodeError> {
-        let settings = match Settings::check(flags) {
-            Err(_) if flags.peers.as_ref().is_some_and(|peers| !peers.is_empty()) => {
-                let alone = Settings::check(&Flags::default())?.shared;
-                Settings::check(&Flags::from(alone).or(flags.clone()))
-            }
-            checked => checked,
-        }?;
-        // Clusters of release 0.1 have a password too, but prove nothing.
-        let guard = Guard::new(&settings, settings.own.cluster_secret.is_some());
-        let (flags, tls) = (flags.clone(), Tls::with(&settings, extras)?);
-        Ok(Self { flags, settings, tls, guard, refused_by: OnceLock::new() })
+        let settings = settings_to_ask(flags)?;
+        let mut config = config_of(&settings);
+        config.founding = extras.founding;
+        let search = Search::new(config, given(flags, &settings), driftless_core::Instant(0));
+        Ok(Self {
+            flags: flags.clone(),
+            tls: Tls::with(&settings, extras)?,
+            // Clusters of release 0.1 have a password too, but prove nothing.
+            guard: Guard::new(&settings, settings.own.cluster_secret.is_some()),
+            settings,
+            search: Mutex::new(search),
+            begun: Instant::now(),
+            reason: watch::Sender::default(),
+        })
     }
 
     /// Returns the settings to run with. A node that cannot be a founder waits for its peers.
@@ -74,113 +85,117 @@ impl Newcomer {
         self.settle_with_ring().await.map(|(settings, _)| settings)
     }
 
-    /// The same, and the ring of the cluster if the node joins one.
+    /// The same, and the ring of the cluster if the node joins one. No founding can be ordered
+    /// meanwhile: that takes the open ports of [`crate::node::settle`].
     pub async fn settle_with_ring(&self) -> Result<(Settings, Option<RingSummary>), NodeError> {
-        let peers = &self.settings.own.peers;
-        let (begun, mut warn_after) = (Instant::now(), FIRST_WARNING);
-        let ties = Throttle::default();
+        let mut warn_after = FIRST_WARNING;
+        let mut greetings = Greetings::new();
         loop {
-            let answers = join_all(peers.iter().map(|peer| self.ask_by_name(peer))).await;
-            let mut answers: Vec<_> = answers.into_iter().flatten().collect();
-            if let Err([one, other]) = self.drop_strangers(&mut answers).await {
-                if begun.elapsed() >= FIRST_WARNING && ties.now().is_some() {
-                    tracing::warn!(%one, %other, "waits, because its peers lead to two clusters");
+            match self.ask_and_decide(&mut greetings).await {
+                Decision::Found { follows } => {
+                    return Ok((self.found(follows.map(|at| &greetings[&at]))?, None));
                 }
-                sleep(ASK_EVERY).await;
-                continue;
-            }
-            let members = answers.iter().filter(|(_, it)| it.hello.serving);
-            let newest = members.max_by_key(|(_, it)| it.hello.ring.epoch);
-            if let Some((at, theirs)) = newest.filter(|(_, it)| it.hello.ring.epoch > 0) {
-                if let Some(settings) = self.join(*at, theirs).await? {
-                    return Ok((settings, Some(theirs.hello.ring)));
+                Decision::Join(at) => {
+                    let member = &greetings[&at];
+                    if let Some(settings) = self.join(at, member).await? {
+                        return Ok((settings, Some(member.hello.ring)));
+                    }
                 }
-            } else if let Some(at) = self.refused_by.get().filter(|_| answers.is_empty()) {
-                return Err(self.wrong_secret(*at));
-            } else if self.is_founder(&answers) {
-                let waited = begun.elapsed() >= founding::patience(self.settings.node);
-                if newest.is_some() || peers.is_empty() || waited {
-                    return Ok((self.found(newest.map(|(_, theirs)| theirs))?, None));
+                Decision::Wait(wait) => {
+                    if self.begun.elapsed() >= warn_after && wait != Wait::EarlierFounder {
+                        warn_after *= 2;
+                        tracing::warn!(peers = self.settings.own.peers.join(","), "{wait}");
+                    }
+                    self.reason.send_replace(wait.to_string());
                 }
-            } else if begun.elapsed() >= warn_after {
-                warn_after *= 2;
-                tracing::warn!(
-                    peers = peers.join(","),
-                    "waits for a cluster to join: founders need node-num and total-nodes"
-                );
+                Decision::Refuse(refusal) => return Err(self.error_of(&refusal)),
+                _ => unreachable!("the core has the version of the node"),
             }
             sleep(ASK_EVERY).await;
         }
     }
 
-    /// Keeps the answers of one cluster, since a stranger may have the address of a dead peer. In a
-    /// tie, the error names a node of each side.
-    async fn drop_strangers(
-        &self,
-        answers: &mut Vec<(SocketAddr, Greeting)>,
-    ) -> Result<(), [SocketAddr; 2]> {
-        let fits = |(_, it): &(_, Greeting)| self.contradiction(&it.hello).is_none();
-        if answers.iter().any(fits) {
-            answers.retain(fits);
-        }
-        // A node that still reads its disk may be a member.
-        let all = answers.iter().map(|(at, it)| (*at, &it.hello));
-        let members: Vec<_> = all.filter(|(_, it)| it.ring.epoch > 0 || !it.serving).collect();
-        let mut ranked = Vec::new();
-        for &(at, theirs) in &members {
-            let identity = Identity::of(theirs);
-            let (same, others): (Vec<&Hello>, Vec<_>) =
-                members.iter().map(|it| it.1).partition(|it| Identity::of(it).matches(identity));
-            if !others.is_empty() {
-                let peers = same.iter().map(|it| it.node).collect::<BTreeSet<_>>().len();
-                let expects_node = self.is_expected(at, theirs).await;
-                ranked.push((Evidence { peers, expects_node }, at, identity));
+    /// Why the node waits, if it has to answer other nodes meanwhile. See [`Search::listens`].
+    pub(crate) fn reason_to_listen(&self) -> Option<watch::Receiver<String>> {
+        lock(&self.search).listens().then(|| self.reason.subscribe())
+    }
+
+    /// Answers the nodes and operators that connect while this node waits.
+    pub(crate) async fn answer(&self, mut streams: mpsc::Receiver<Stream>) -> Infallible {
+        // Nobody may order a founding without the secret.
+        let guard = Guard::new(&self.settings, true);
+        let mut handshakes = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                biased;
+                Some(_) = handshakes.next() => (),
+                Some(stream) = streams.recv(), if handshakes.len() < MOST_HANDSHAKES => {
+                    handshakes.push(timeout(2 * self.limit(), self.answer_one(&guard, stream)));
+                }
+                else => return std::future::pending().await,
             }
         }
-        let Some(&(best, at, chosen)) = ranked.iter().max_by_key(|(evidence, ..)| *evidence) else {
-            return Ok(());
-        };
-        let tied = ranked.iter().find(|(evidence, _, it)| *evidence == best && !it.matches(chosen));
-        answers.retain(|(_, it)| Identity::of(&it.hello).matches(chosen));
-        tied.map_or(Ok(()), |(_, other, _)| Err([at, *other]))
     }
 
-    /// See [`Evidence::expects_node`].
-    async fn is_expected(&self, at: SocketAddr, member: &Hello) -> bool {
+    /// Only an inquiry gets an answer. To all others, older releases included, the node is down.
+    async fn answer_one(&self, guard: &Guard, mut stream: Stream) -> Result<(), HelloError> {
         let node = self.settings.node;
-        if self.flags.asks_for_number() || !member.serving || member.node == node {
-            return false;
+        let answer = |theirs: &Greeting| {
+            let shared = self.settings.shared.clone();
+            let mut ours = Hello { shared, ..hello_of(&self.settings, node) };
+            inquiry::mark(&mut ours);
+            inquiry::is_inquiry(&theirs.hello).then_some(ours)
+        };
+        let theirs = guard.accept(&mut stream, node, answer).await?.hello;
+        if !inquiry::is_inquiry(&theirs) {
+            if theirs.node.is_possible() {
+                lock(&self.search).called(&greeting_of(&theirs), time_since(self.begun));
+            }
+            return Ok(());
         }
-        let question = Hello { shared: member.shared.clone(), ..self.question(node, 0) };
-        let answer = self.guard.dial(&self.tls, (at, None), question, self.limit()).await;
-        answer.is_ok_and(|(_, it)| it.hello.heard_at == Some(self.settings.advertised))
+        inquiry::reply(&mut stream, |request| {
+            let mut search = lock(&self.search);
+            if request.permits {
+                search.permit(time_since(self.begun));
+            }
+            search.statement()
+        })
+        .await
     }
 
-    /// Whether this node takes part in a founding, after no peer has shown a cluster.
-    fn is_founder(&self, answers: &[(SocketAddr, Greeting)]) -> bool {
-        let answers: Vec<_> = answers.iter().map(|(_, theirs)| &theirs.hello).collect();
-        let founders = self.flags.founders();
-        // These peers may show a cluster in a moment.
-        if answers.iter().any(|it| !it.serving || it.shared.total_nodes == 1) {
-            return false;
+    /// One round of the search.
+    async fn ask_and_decide(&self, greetings: &mut Greetings) -> Decision {
+        let questions = lock(&self.search).questions();
+        let asked = join_all(questions.into_iter().map(|it| self.ask(it, greetings))).await;
+        let mut answers = Vec::new();
+        greetings.clear();
+        for one in asked {
+            answers.push(one.answer);
+            for (at, greeting) in one.greetings {
+                // The reply to an inquiry comes first, and only it names the lowest member.
+                greetings.entry(at).or_insert(greeting);
+            }
         }
-        if self.flags.asks_for_number() {
-            // It would take the default number, so no peer may have that one.
-            return answers.iter().all(|it| it.node != self.settings.node)
-                && answers.iter().any(|it| Some(it.shared.total_nodes) == founders);
+        lock(&self.search).decide(&answers, time_since(self.begun))
+    }
+
+    async fn ask(&self, question: Question, earlier: &Greetings) -> Asked {
+        let mut ours = hello_of(&self.settings, self.settings.node);
+        if let (Form::Greeting, Target::Node(at)) = (question.form, &question.to) {
+            // With other settings, the member would log a refusal.
+            ours.shared.clone_from(&earlier[at].hello.shared);
         }
-        // Without the setting, the count comes from the peers, which a joining node lists too.
-        let is_beyond = answers.iter().any(|it| it.shared.total_nodes < self.settings.node.0);
-        founders.is_some_and(|founders| self.settings.node.0 <= founders)
-            && (self.flags.total_nodes.is_some() || !is_beyond)
+        let peers = &self.settings.own.peers;
+        let asker = Asker { guard: &self.guard, tls: &self.tls, limit: self.limit(), peers };
+        asker.ask(question, &ours).await
     }
 
     /// The settings of a founder, which follows an earlier one if it has found any.
     fn found(&self, earlier: Option<&Greeting>) -> Result<Settings, NodeError> {
         let settings = Settings::check(&self.flags)?;
-        let membership = match earlier.filter(|_| settings.shared.total_nodes > 1) {
-            Some(theirs) => founding::follow(theirs, false),
-            None => founding::begin(&settings, self.guard.has_secret())?,
+        let membership = match earlier {
+            Some(theirs) => membership::follow(theirs),
+            None => membership::begin(&settings, self.guard.has_secret())?,
         };
         Ok(Settings { membership, ..settings })
     }
@@ -188,51 +203,44 @@ impl Newcomer {
     /// Adopts the settings of a member. `None` if no node has reserved a number.
     async fn join(&self, at: SocketAddr, member: &Greeting) -> Result<Option<Settings>, NodeError> {
         let theirs = &member.hello;
-        self.check_settings(theirs)?;
+        self.check_ring_settings(theirs)?;
         self.check_reach(at, theirs)?;
         let mut flags = Flags::from(theirs.shared.clone()).or(self.flags.clone());
         if self.flags.asks_for_number() {
             let least = theirs.ring.last_node.saturating_add(1);
-            let answer = self.ask(theirs.heard_at.unwrap_or(at), least).await;
-            let Some((_, answer)) = answer else { return Ok(None) };
-            flags.node_num = Some(answer.hello.admission.number);
+            let Some(number) = self.reserve(theirs.heard_at.unwrap_or(at), least).await else {
+                return Ok(None);
+            };
+            flags.node_num = Some(number);
         }
-        let membership = founding::follow(member, true);
+        let membership = membership::follow(member);
         Ok(Some(Settings { membership, ..Settings::check_founded(&flags)? }))
     }
 
-    /// Refuses flags that contradict the cluster.
-    fn check_settings(&self, theirs: &Hello) -> Result<(), NodeError> {
-        let refusal = |name, given: &str, value: &str| {
-            let value = if value.is_empty() { "none" } else { value };
-            let verb = if name == "total-nodes" { "was founded with" } else { "has" };
-            let problem = format!(
-                "this node has {given}, the cluster at {} {verb} {value}: use {value}, or leave \
-                 the setting out",
-                theirs.address
-            );
-            Err(NodeError::setting(name, problem))
-        };
-        if let Some((name, given, value)) = self.contradiction(theirs) {
-            return refusal(name, &given, &value);
-        }
+    /// Asks a member for a number. See [`Admission::number`].
+    async fn reserve(&self, at: SocketAddr, least: u32) -> Option<u32> {
+        let mut question = hello_of(&self.settings, NO_NUMBER);
+        question.admission.number = least;
+        let answer = self.guard.dial(&self.tls, (at, None), question, self.limit()).await;
+        Some(answer.ok()?.1.hello.admission.number)
+    }
+
+    /// Refuses flags that contradict the ring.
+    fn check_ring_settings(&self, theirs: &Hello) -> Result<(), NodeError> {
         // A member that has lost its disk may still have the flags of the founding.
         let known = !self.flags.asks_for_number() && self.settings.node.0 <= theirs.ring.last_node;
         for (name, given, now) in theirs.ring.differences(&self.flags) {
             if !known || !theirs.shared.listed().contains(&(name, given.to_string())) {
-                return refusal(name, &given.to_string(), &now.to_string());
+                return Err(contradiction(
+                    theirs.address,
+                    name,
+                    &given.to_string(),
+                    &now.to_string(),
+                ));
             }
             tracing::warn!(setting = name, given, now, "ignores an outdated setting");
         }
         Ok(())
-    }
-
-    /// A flag that differs from a fixed setting of the cluster: its name, its value, and theirs.
-    fn contradiction(&self, theirs: &Hello) -> Option<(&'static str, String, String)> {
-        let fixed = self.flags.without_ring_settings();
-        theirs.shared.listed().into_iter().find_map(|(name, value)| {
-            fixed.given(name).filter(|given| *given != value).map(|given| (name, given, value))
-        })
     }
 
     /// Refuses a member with which no connection would come about.
@@ -259,48 +267,69 @@ impl Newcomer {
         NodeError::setting("password", problem)
     }
 
-    /// The answers from all addresses of a name.
-    async fn ask_by_name(&self, peer: &str) -> Vec<(SocketAddr, Greeting)> {
-        let found = lookup::resolve_all(peer, self.limit()).await.into_iter();
-        join_all(found.map(|at| self.ask(at, 0))).await.into_iter().flatten().collect()
-    }
-
-    /// Asks a node about its cluster. See [`Admission::number`].
-    async fn ask(&self, at: SocketAddr, number: u32) -> Option<(SocketAddr, Greeting)> {
-        let question = self.question(NO_NUMBER, number);
-        let answer = self.guard.dial(&self.tls, (at, None), question, self.limit()).await;
-        let answer = answer.inspect_err(|error| {
-            if matches!(error, HelloError::Unproven) {
-                self.refused_by.get_or_init(|| at);
-            } else {
-                tracing::debug!(%at, %error, "cannot ask a peer");
+    fn error_of(&self, refusal: &Refusal) -> NodeError {
+        match refusal {
+            Refusal::WrongSecret(at) => self.wrong_secret(*at),
+            Refusal::Contradiction { at, difference: Difference { name, ours, theirs, .. } } => {
+                contradiction(*at, name, ours, theirs)
             }
-        });
-        answer.ok().map(|(_, theirs)| (at, theirs))
-    }
-
-    fn question(&self, node: NodeId, number: u32) -> Hello {
-        Hello {
-            node,
-            engine: None,
-            instance: 0,
-            address: self.settings.advertised,
-            heard_at: None,
-            uptime_ms: 0,
-            serving: false,
-            origin: 0,
-            hash_secret: None,
-            ring: RingSummary::default(),
-            admission: Admission { proof: admit::proof(&self.settings), number, refused: false },
-            // A peer of release 0.1 could not read the question otherwise.
-            shared: Shared {
-                eventual: EventualKeyspaces::default(),
-                ..self.settings.shared.clone()
-            },
+            other => NodeError::setting("peers", other.to_string()),
         }
     }
 
     fn limit(&self) -> Duration {
         Duration::from_millis(self.settings.own.connect_timeout_ms)
     }
+}
+
+/// Checks flags that may leave the settings of the cluster to its members.
+pub(super) fn settings_to_ask(flags: &Flags) -> Result<Settings, NodeError> {
+    match Settings::check(flags) {
+        Err(_) if flags.peers.as_ref().is_some_and(|peers| !peers.is_empty()) => {
+            let alone = Settings::check(&Flags::default())?.shared;
+            Settings::check(&Flags::from(alone).or(flags.clone()))
+        }
+        checked => checked,
+    }
+}
+
+/// The `Hello` of a process without a data directory.
+pub(super) fn hello_of(settings: &Settings, node: NodeId) -> Hello {
+    Hello {
+        node,
+        engine: None,
+        instance: 0,
+        address: settings.advertised,
+        heard_at: None,
+        uptime_ms: 0,
+        serving: false,
+        origin: 0,
+        hash_secret: None,
+        ring: RingSummary::default(),
+        admission: Admission { proof: admit::proof(settings), number: 0, refused: false },
+        // A peer of release 0.1 could not read the question otherwise.
+        shared: Shared { eventual: EventualKeyspaces::default(), ..settings.shared.clone() },
+    }
+}
+
+fn given(flags: &Flags, settings: &Settings) -> Given {
+    let fixed = flags.without_ring_settings();
+    let names = settings.shared.listed().into_iter().map(|(name, _)| name);
+    let mut given = Given::default();
+    given.asks_for_number = flags.asks_for_number();
+    given.founders = flags.founders();
+    given.states_founders = flags.total_nodes.is_some();
+    given.settings = names.filter_map(|name| Some((name, fixed.given(name)?))).collect();
+    given
+}
+
+/// The error for a flag that differs from the cluster of the member at an address.
+fn contradiction(at: SocketAddr, name: &'static str, given: &str, value: &str) -> NodeError {
+    let value = if value.is_empty() { "none" } else { value };
+    let verb = if name == "total-nodes" { "was founded with" } else { "has" };
+    let problem = format!(
+        "this node has {given}, the cluster at {at} {verb} {value}: use {value}, or leave the \
+         setting out"
+    );
+    NodeError::setting(name, problem)
 }

@@ -20,7 +20,6 @@ use driftless_core::ring::{Level, Ring};
 
 use super::Links;
 use super::discovery::lock;
-use super::identity::differ;
 use super::secret::{Key, Purpose};
 use crate::net;
 use crate::settings::{RingSummary, Settings};
@@ -77,7 +76,8 @@ impl Labels {
         let (id, datagram) = labelled.strip_prefix(&self.digest)?.split_first_chunk()?;
         let id = u64::from_le_bytes(*id);
         self.seen.fetch_or(id > 0 && id == ring.id(), Ordering::Relaxed);
-        (!differ(ring.id(), id)).then_some(datagram)
+        let is_other_ring = id > 0 && ring.id() > 0 && id != ring.id();
+        (!is_other_ring).then_some(datagram)
     }
 }
 
@@ -111,7 +111,7 @@ impl Links {
     /// NAT, so a failed handshake is enough.
     fn may_be_member(&self, from: SocketAddr) -> bool {
         let is_known = self.status.ring().epoch().0 > 0
-            || self.identities.has_tried(from)
+            || self.vet(|it| it.has_tried(from))
             || self.addresses.borrow().values().any(|address| *address == from);
         is_known && !self.is_foreign(from)
     }

@@ -73,6 +73,9 @@ impl Links {
             if let Ok(addresses) = lookup_host(name.as_str()).await {
                 let new = update(&mut known, addresses.collect());
                 let (silent, found) = self.discover(&new).await;
+                if let Some(node) = new.iter().find_map(|at| self.former.node_at(*at)) {
+                    self.former.note_peer(name.clone(), node);
+                }
                 for address in found {
                     // The receiver is gone once the node stops.
                     let _ = tell.send(address).await;

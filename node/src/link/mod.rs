@@ -1,47 +1,53 @@
 //! Connections between nodes: at most one for each pair of nodes and each engine.
+//!
+//! The machines of [`driftless_core::start`] decide who may connect. `join`, `order` and `vetting`
+//! drive them.
 
 mod admit;
 mod dial;
 mod discovery;
-mod founding;
+mod former;
+mod greeting;
 mod guard;
 mod hello;
-mod identity;
+mod inquiry;
 mod join;
 mod label;
 mod lookup;
+mod membership;
+mod order;
 mod proof;
-mod returning;
 mod secret;
-mod survivors;
 mod switch;
 mod traffic;
 mod versions;
 mod vetting;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::{Future as _, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use driftless_core::start::Vetting;
 use driftless_core::{EngineId, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use discovery::{KnownPeer, lock};
+use discovery::lock;
 use guard::{Greeting, Trust};
 
-pub(crate) use founding::begin as first_membership;
 pub use guard::Guard;
 pub use hello::{Admission, Hello, HelloError, VERSION};
 pub use join::Newcomer;
 pub use lookup::resolve;
 pub(crate) use lookup::resolve_once;
-pub use returning::REMOVED;
+pub(crate) use membership::begin as first_membership;
+pub use order::found;
+pub use vetting::REMOVED;
 
 pub use crate::compat::link::*;
 use crate::disk::Found;
@@ -70,29 +76,17 @@ pub struct Links {
     node: NodeId,
     /// The number of this node's data directory.
     instance: u64,
-    /// Whether this node has run with that directory before.
-    used: bool,
-    /// The settings that other nodes have sent, by node.
-    known_peers: Mutex<BTreeMap<NodeId, KnownPeer>>,
-    identities: identity::Identities,
-    vetting: vetting::Vetting,
-    survivors: survivors::Survivors,
-    rivals: founding::Rivals,
-    /// The nodes of other clusters that the log names.
-    strangers: Mutex<BTreeSet<SocketAddr>>,
+    vetting: vetting::Driver,
+    former: former::Former,
     advertised: SocketAddr,
     shared: Shared,
     origin: u64,
-    joined: bool,
     hash_secret: Option<u64>,
     guard: Guard,
     switch: switch::Switch,
     labels: label::Labels,
-    returning: returning::Returning,
     /// See [`Admission::proof`].
     proof: u64,
-    /// The last number that was reserved for a new node, and when.
-    reserved: Mutex<Option<(u32, Instant)>>,
     status: Arc<NodeStatus>,
     connect_timeout: Duration,
     reconnect: Duration,
@@ -125,24 +119,16 @@ impl Links {
         Arc::new(Self {
             node: settings.node,
             instance: found.instance,
-            used: found.used,
-            known_peers: Mutex::default(),
-            identities: identity::Identities::default(),
-            vetting: vetting::Vetting::new(settings),
-            survivors: survivors::Survivors::new(settings),
-            rivals: founding::Rivals::default(),
-            strangers: Mutex::default(),
+            vetting: vetting::Driver::new(settings, found),
+            former: former::Former::new(settings),
             advertised: settings.advertised,
             shared: settings.shared.clone(),
             origin: settings.membership.origin,
-            joined: settings.membership.joined,
             hash_secret: settings.membership.hash_secret,
             guard: Guard::new(settings, settings.membership.demands_proofs),
             switch: switch::Switch::default(),
             labels: label::Labels::new(settings),
-            returning: returning::Returning::new(settings, found),
             proof: admit::proof(settings),
-            reserved: Mutex::default(),
             status,
             connect_timeout: Duration::from_millis(settings.own.connect_timeout_ms),
             reconnect: Duration::from_millis(settings.own.reconnect_ms),
@@ -169,13 +155,14 @@ impl Links {
     /// once the engines have recovered.
     pub fn serve(self: &Arc<Self>) {
         self.serving.store(true, Ordering::Release);
-        self.check_majority();
+        self.vet(Vetting::serve);
+        net::spawn(self.clone().remember_members());
         net::spawn(self.clone().dial());
     }
 
     /// Answers other nodes, and accepts connections of those with higher numbers.
     pub async fn accept(self: Arc<Self>, mut listener: Listener) {
-        net::spawn(self.clone().vet_callers());
+        net::spawn(self.clone().ask_for_vetting());
         loop {
             match poll_fn(|context| listener.poll_accept(context)).await {
                 Ok(stream) if !net::may_keep(Claimant::Node, &stream) => (),
@@ -239,10 +226,15 @@ impl Links {
     }
 
     async fn answer_handshake(&self, mut stream: Stream, at_door: bool) -> Result<(), HelloError> {
-        let exchange = self.guard.accept(&mut stream, self.node, |theirs| self.answer_to(theirs));
+        let answer = |theirs: &Greeting| Some(self.answer_to(theirs));
+        let exchange = self.guard.accept(&mut stream, self.node, answer);
         let exchanged = timeout(self.connect_timeout, exchange).await;
-        let greeting = exchanged.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+        let greeting = exchanged.map_err(|_| timed_out())??;
         let theirs = &greeting.hello;
+        if inquiry::is_inquiry(theirs) {
+            let reply = inquiry::reply(&mut stream, |request| self.statement(request));
+            return timeout(self.connect_timeout, reply).await.map_err(|_| timed_out())?;
+        }
         let fits = theirs.node.is_possible() && self.check_peer(&greeting);
         let Some(engine) = theirs.engine else { return Ok(()) };
         let expected = theirs.node != self.node && !at_door && self.admits(&greeting);
@@ -312,7 +304,7 @@ impl Links {
         engine: EngineId,
         stream: Stream,
     ) -> Result<oneshot::Receiver<()>, HelloError> {
-        if self.is_held() {
+        if self.vet(|it| it.is_held()) {
             return Err(io::Error::other("a calling cluster may have lost its founders").into());
         }
         // The lock keeps the switch to proofs from missing this connection.
@@ -327,6 +319,10 @@ impl Links {
         self.engines[engine.0 as usize].push(Note::Connected { node, stream, held });
         Ok(lost)
     }
+}
+
+fn timed_out() -> io::Error {
+    io::ErrorKind::TimedOut.into()
 }
 
 /// Connects. TCP repeats a lost request only after a second. So another attempt starts beside the

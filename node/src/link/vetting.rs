@@ -1,167 +1,298 @@
-//! Decides which nodes may make this one join their cluster, or end.
-//!
-//! **Invariant: a node acts on a node of another [`Identity`] only if its peers lead there.** They
-//! lead to the nodes that answer at their addresses, and to all that have shared its identity.
-//! Trust goes to a data directory and never to an address, so it does not pass to the next pod.
-//!
-//! A wiped founder must not found a second cluster. So it also trusts a caller in the two cases
-//! where its peers cannot lead it back:
-//!
-//! * It has no peers, or is the one seed of the other founders.
-//! * The caller's cluster has lost the founders that a founding needs: see [`super::survivors`].
-//!
-//! A founder of release 0.4 or older never gives up a lower secret. So a founder whose peers all
-//! answer also trusts one that they lack, as long as that one has no cluster.
+//! Drives [`Vetting`], which decides on the handshakes of a node that has a data directory.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use futures_util::future::{join, join_all};
+use driftless_core::ring::Ring;
+use driftless_core::start::{
+    Action, Claim, Difference, Facts, Notice, Question, Refusal, Statement, Vetting,
+};
+use driftless_core::{EngineId, NodeId, Span};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use super::discovery::lock;
+use super::greeting::{config_of, facts_of, greeting_of, time_since};
 use super::guard::Greeting;
-use super::survivors::Verdict;
-use super::{Hello, Links, lookup};
-use crate::settings::{MOST_NODES, Settings};
+use super::inquiry::{Asker, Request};
+use super::{Hello, Links};
+use crate::disk::Found;
+use crate::error::NodeError;
+use crate::inbox::Note;
+use crate::settings::{RingSummary, Settings};
 use crate::throttle::Throttle;
+use crate::{net, status};
 
-/// Callers that wait for a round. Further ones call again.
-const MOST_CALLERS: usize = 16;
+/// The words by which the error of a removed node can be recognized.
+pub const REMOVED: &str = "was removed from its cluster";
+/// The longest time for which a lone node listens, whatever `reconnect-ms` is.
+const LISTEN_AT_MOST: Duration = Duration::from_secs(5);
+/// Time between two looks at a verdict that is under way.
+const LOOK_EVERY: Duration = Duration::from_millis(10);
+/// The log names at most this many nodes of other clusters.
+const MOST_STRANGERS: usize = 1_000;
 
-/// The nodes that the peers lead to, and those that wait for a verdict, by [`Hello::instance`].
-#[derive(Debug, Default)]
-pub(super) struct Vetting {
+/// The machine, and what its driver keeps.
+#[derive(Debug)]
+pub(super) struct Driver {
+    machine: Mutex<Vetting>,
+    directory: PathBuf,
     peers: Vec<String>,
-    trusts_all: bool,
-    trusted: Mutex<BTreeSet<u64>>,
-    callers: Mutex<BTreeMap<u64, Greeting>>,
-    called: Notify,
-    /// Locked during a round.
-    round: tokio::sync::Mutex<()>,
+    /// The questions that [`Links::ask_for_vetting`] has yet to ask.
+    questions: Mutex<Vec<Question>>,
+    /// Tells that task of new questions, or of another deadline.
+    changed: Notify,
+    /// The nodes of other clusters that the log names.
+    strangers: Mutex<BTreeSet<SocketAddr>>,
     ignored: Throttle,
 }
 
-impl Vetting {
-    pub(super) fn new(settings: &Settings) -> Self {
-        let peers = settings.own.peers.clone();
-        Self { peers, trusts_all: !settings.names_peers(), ..Self::default() }
-    }
-
-    pub(super) fn peers(&self) -> &[String] {
-        &self.peers
-    }
-
-    /// Waits for the verdicts that are under way.
-    pub(super) async fn finish_round(&self) {
-        drop(self.round.lock().await);
-    }
-
-    fn trusts(&self, theirs: &Hello) -> bool {
-        self.trusts_all || lock(&self.trusted).contains(&theirs.instance)
-    }
-
-    fn trust(&self, theirs: &Hello) {
-        let mut trusted = lock(&self.trusted);
-        if trusted.len() > MOST_NODES as usize {
-            trusted.pop_first();
-        }
-        trusted.insert(theirs.instance);
-    }
-
-    fn enqueue(&self, caller: &Greeting) {
-        let mut callers = lock(&self.callers);
-        if callers.len() < MOST_CALLERS {
-            callers.insert(caller.hello.instance, caller.clone());
-            self.called.notify_one();
+impl Driver {
+    pub(super) fn new(settings: &Settings, found: Found) -> Self {
+        let mut claim = Claim::default();
+        claim.instance = found.instance;
+        claim.secret = settings.membership.hash_secret;
+        claim.origin = settings.membership.origin;
+        claim.was_used = found.used;
+        claim.had_others = settings.membership.joined;
+        claim.pause = Span::millis(settings.own.reconnect_ms);
+        claim.probe_period = Span::millis(settings.own.probe_ms);
+        Self {
+            machine: Mutex::new(Vetting::new(config_of(settings), claim)),
+            directory: settings.own.data_dir.clone(),
+            peers: settings.own.peers.clone(),
+            questions: Mutex::default(),
+            changed: Notify::new(),
+            strangers: Mutex::default(),
+            ignored: Throttle::default(),
         }
     }
 }
 
 impl Links {
-    /// Whether the other node is trusted. If not, a later round may check its greeting again.
-    pub(super) fn vet(&self, greeting: &Greeting) -> bool {
-        if self.shares_identity(&greeting.hello) {
-            self.vetting.trust(&greeting.hello);
+    /// Gives the machine the present facts and an input, and carries out its actions.
+    pub(super) fn vet<T>(&self, input: impl FnOnce(&mut Vetting) -> T) -> T {
+        let mut machine = lock(&self.vetting.machine);
+        let deadline = machine.wake_at();
+        machine.observe(self.facts());
+        let outcome = input(&mut machine);
+        let actions = machine.take_actions();
+        if machine.wake_at() != deadline {
+            self.vetting.changed.notify_one();
         }
-        let is_trusted = self.vetting.trusts(&greeting.hello);
-        if !is_trusted && (!self.is_founded() || self.is_alone(&self.status.ring())) {
-            self.hold_founding_for(&greeting.hello);
-            self.vetting.enqueue(greeting);
+        drop(machine);
+        for action in actions {
+            self.carry_out(action);
         }
-        is_trusted
+        outcome
     }
 
-    /// Finds out where the peers lead, whenever unknown nodes have called.
-    pub(super) async fn vet_callers(self: Arc<Self>) {
+    /// Asks the questions of the machine, and wakes it when it is due.
+    pub(super) async fn ask_for_vetting(self: Arc<Self>) {
         loop {
-            self.vetting.called.notified().await;
-            self.vet_waiting().await;
-            sleep(self.reconnect).await;
-        }
-    }
-
-    async fn vet_waiting(&self) {
-        let _round = self.vetting.round.lock().await;
-        let callers = std::mem::take(&mut *lock(&self.vetting.callers));
-        let survivors = callers.values().map(async |caller| {
-            if self.judge(&caller.hello).await == Verdict::Survivor {
-                self.trust_and_check(caller);
+            let deadline = self.vet(|it| it.wake_at());
+            for question in std::mem::take(&mut *lock(&self.vetting.questions)) {
+                net::spawn(self.clone().ask_and_pass_on(question));
             }
-        });
-        let peers = self.vetting.peers.iter().map(|peer| self.trust_peer(peer));
-        let (_, answers) = join(join_all(survivors), join_all(peers)).await;
-        let peers = answers.into_iter().collect::<Option<Vec<_>>>().map(|all| all.concat());
-        for caller in callers.values() {
-            let theirs = &caller.hello;
-            let is_needed = |peers| self.is_seed(peers) || self.is_missing_founder(theirs, peers);
-            if peers.as_deref().is_some_and(is_needed) {
-                self.trust_and_check(caller);
-            }
-            if self.is_held_by(theirs) {
-                // It may not call again before the hold ends.
-                self.vetting.enqueue(caller);
-            } else if !self.vetting.trusts(theirs)
-                && let Some(others) = self.vetting.ignored.now()
-            {
-                let address = theirs.address;
-                tracing::warn!(%address, others, "ignores a node that its peers do not lead to");
-            }
-        }
-    }
-
-    /// Trusts the nodes that answer for a peer now. Returns their answers, unless one is missing.
-    async fn trust_peer(&self, peer: &str) -> Option<Vec<Hello>> {
-        let addresses = lookup::resolve_all(peer, self.connect_timeout).await;
-        let probes = addresses.into_iter().map(|address| async move {
-            let Ok((_, theirs)) = self.handshake(address, None, None).await else {
-                return (address == self.advertised).then(|| self.hello(None, None));
+            let due = async {
+                let Some(deadline) = deadline else { return pending().await };
+                sleep(Duration::from_nanos(deadline.since(time_since(self.started)).0)).await;
             };
-            self.trust_and_check(&theirs);
-            Some(theirs.hello)
-        });
-        let answers: Option<Vec<_>> = join_all(probes).await.into_iter().collect();
-        answers.filter(|all| !all.is_empty())
+            tokio::select! {
+                biased;
+                () = self.vetting.changed.notified() => (),
+                () = due => (),
+            }
+        }
     }
 
-    fn trust_and_check(&self, greeting: &Greeting) {
-        self.vetting.trust(&greeting.hello);
-        self.check_peer(greeting);
+    /// Whether the engines of this node and another one may connect. If not, one may have to end.
+    pub(super) fn check_peer(&self, theirs: &Greeting) -> bool {
+        let greeting = greeting_of(&theirs.hello);
+        let fits = self.vet(|it| it.greeted(&greeting));
+        if fits {
+            self.switch.note(theirs);
+            self.labels.note(&theirs.hello.ring);
+        }
+        fits
     }
 
-    /// Whether this node is one of several founders, and its own only peer.
-    fn is_seed(&self, peers: &[Hello]) -> bool {
-        self.shared.total_nodes > 1 && peers.iter().all(|it| it.instance == self.instance)
+    /// The reply to an inquiry.
+    pub(super) fn statement(&self, request: &Request) -> Statement {
+        let mut statement = Statement::new(self.vet(|it| it.directory()));
+        statement.removed_peers = self.former.removed(&request.peers, &self.status.ring());
+        statement
     }
 
-    /// Whether the founding lacks the caller, which waits for this node to take its lower secret.
-    fn is_missing_founder(&self, caller: &Hello, peers: &[Hello]) -> bool {
-        let is_founding = caller.serving && caller.ring.epoch == 0 && caller.shared == self.shared;
-        let is_missing = caller.node.0 <= self.shared.total_nodes
-            && caller.node != self.node
-            && self.heard_at(caller.node).is_none()
-            && peers.iter().all(|it| it.node != caller.node && self.shares_identity(it));
-        is_founding && is_missing && caller.hash_secret < self.hash_secret
+    /// If this node would serve alone, waits as long as other nodes need to call it twice.
+    pub(crate) async fn listen_for_members(&self) {
+        if self.vet(|it| it.is_alone()) {
+            sleep((2 * self.reconnect).min(LISTEN_AT_MOST)).await;
+            while self.vet(|it| it.is_vetting()) {
+                sleep(LOOK_EVERY).await;
+            }
+        }
+    }
+
+    /// See [`Vetting::recall_past`].
+    pub(crate) fn recall_past(&self) {
+        self.vet(Vetting::recall_past);
+    }
+
+    /// See [`Vetting::compare_new_settings`].
+    pub(crate) fn check_new_settings(&self) {
+        self.vet(Vetting::compare_new_settings);
+    }
+
+    /// Fails if every peer has the ring of another cluster, and no member has answered. Then the
+    /// directory or the peers are a mistake. Call it once the ring here is read.
+    pub fn check_rings(&self) -> Result<(), NodeError> {
+        self.vet(|it| it.check_rings()).map_err(|refusal| self.error_of(refusal))
+    }
+
+    /// See [`Vetting::check_alone`].
+    pub(crate) fn check_alone(&self, ring: &Ring) -> Result<(), NodeError> {
+        let ring = facts_of(&RingSummary::of(ring));
+        self.vet(|it| it.check_alone(ring)).map_err(|refusal| self.error_of(refusal))
+    }
+
+    /// Sets whether this node joins again if it was removed.
+    pub(crate) fn allow_rejoin(&self, allowed: bool) {
+        if allowed {
+            self.vet(Vetting::allow_rejoin);
+        }
+    }
+
+    /// Fails if this node was removed. An engine calls it with each ring, before it sends
+    /// anything by that ring: it would ask to join.
+    pub(crate) fn check_member(&self, engine: EngineId, ring: &Ring) -> Result<(), NodeError> {
+        // The other engines get their rings later.
+        if engine != EngineId(0) || ring.epoch().0 == 0 {
+            return Ok(());
+        }
+        let state = ring.member(self.node).map(|(_, state)| *state);
+        self.vet(|it| it.check_member(state)).map_err(|refusal| self.error_of(refusal))
+    }
+
+    /// See [`Vetting::is_foreign`].
+    pub(crate) fn is_foreign(&self, address: SocketAddr) -> bool {
+        self.vet(|it| it.is_foreign(address))
+    }
+
+    /// See [`Vetting::members_with`].
+    pub(crate) fn members_with(&self, hash_secret: Option<u64>) -> BTreeMap<NodeId, SocketAddr> {
+        self.vet(|it| it.members_with(hash_secret))
+    }
+
+    pub(super) fn shares_identity(&self, theirs: &Hello) -> bool {
+        self.vet(|it| it.shares_identity(&greeting_of(theirs)))
+    }
+
+    pub(super) fn is_stranger(&self, theirs: &Hello) -> bool {
+        self.vet(|it| it.is_stranger(&greeting_of(theirs)))
+    }
+
+    fn facts(&self) -> Facts {
+        let mut facts = Facts::default();
+        facts.now = time_since(self.started);
+        facts.ring = facts_of(&RingSummary::of(&self.status.ring()));
+        facts.addresses = self.addresses.borrow().clone();
+        if facts.ring.epoch == 0 {
+            let engines = self.status.engines();
+            facts.has_keys = status::replicas(&engines).any(|(_, it)| it.keys > 0 || it.lag() > 0);
+        }
+        facts
+    }
+
+    async fn ask_and_pass_on(self: Arc<Self>, question: Question) {
+        let asker = Asker {
+            guard: &self.guard,
+            tls: &self.tls,
+            limit: self.connect_timeout,
+            peers: &self.vetting.peers,
+        };
+        let asked = asker.ask(question, &self.hello(None, None)).await;
+        self.vet(|it| it.answered(asked.answer));
+    }
+
+    fn carry_out(&self, action: Action) {
+        match action {
+            Action::Ask(question) => {
+                lock(&self.vetting.questions).push(question);
+                self.vetting.changed.notify_one();
+            }
+            Action::Disconnect => {
+                for &node in self.addresses.borrow().keys() {
+                    self.engines.iter().for_each(|engine| engine.push(Note::Disconnect(node)));
+                }
+            }
+            Action::Report(notice) => self.report(notice),
+            // One is enough: if the channel is full, it holds one already.
+            Action::End(refusal) => _ = self.fatal.try_send(self.error_of(refusal)),
+            _ => unreachable!("the core has the version of the node"),
+        }
+    }
+
+    fn report(&self, notice: Notice) {
+        match notice {
+            Notice::Stranger(address) => {
+                let mut logged = lock(&self.vetting.strangers);
+                if logged.len() < MOST_STRANGERS && logged.insert(address) {
+                    tracing::warn!(%address, "refused a node of another cluster");
+                }
+            }
+            Notice::Ignored(address) => {
+                if let Some(others) = self.vetting.ignored.now() {
+                    tracing::warn!(%address, others, "ignores a node that its peers do not lead to");
+                }
+            }
+            Notice::Holds(address) => {
+                tracing::info!(%address, "checks whether a calling cluster has lost its founders");
+            }
+            Notice::Differs(node, Difference { name, ours, theirs, .. }) => {
+                tracing::warn!(node = node.0, setting = name, ours, theirs, "refused a node");
+            }
+            Notice::Duplicate(address) => tracing::error!(
+                node = self.node.0,
+                %address,
+                "another process uses the number of this node and has to end"
+            ),
+            Notice::Apart(node, is_apart) => self.status.apart.note(node, is_apart),
+            _ => unreachable!("the core has the version of the node"),
+        }
+    }
+
+    fn error_of(&self, refusal: Refusal) -> NodeError {
+        let path = self.vetting.directory.clone();
+        match refusal {
+            Refusal::Disagreement { difference, peers, are_most } => NodeError::Disagreement {
+                name: difference.name,
+                ours: difference.ours,
+                theirs: difference.theirs,
+                peers: peers.iter().map(|node| node.0).collect(),
+                most: are_most,
+            },
+            Refusal::NumberTaken { node, at } => {
+                NodeError::NumberTaken { node: node.0, address: at }
+            }
+            Refusal::FoundedAgain(peer) => NodeError::FoundedAgain { peer },
+            Refusal::Follows { at, secret } => {
+                NodeError::FoundedApart { peer: at, hash_secret: secret }
+            }
+            Refusal::ForeignPeers(_) => NodeError::setting("peers", refusal.to_string()),
+            Refusal::Removed => {
+                let problem = format!(
+                    "node {} {REMOVED}: start it with --rejoin to add it again, or if it has keys \
+                     that no other node has",
+                    self.node.0
+                );
+                NodeError::Directory { path, problem }
+            }
+            other => NodeError::Directory { path, problem: other.to_string() },
+        }
     }
 }

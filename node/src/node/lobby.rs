@@ -22,8 +22,7 @@ const MOST_WAITING: usize = 64;
 /// Answers at the ports of `settings` until `step` is ready, and closes them again before it
 /// returns. `reason` is the rest of a sentence about the node. `nodes` takes the connections of
 /// other nodes, unread. All of this runs on the calling thread.
-#[cfg_attr(any(madsim, not(test)), expect(dead_code, reason = "no start waits yet"))]
-pub(crate) async fn while_waiting<T>(
+pub(super) async fn while_waiting<T>(
     settings: &Settings,
     extras: &Extras,
     tls: Arc<Tls>,

@@ -27,16 +27,16 @@ pub(super) fn check(settings: &Settings) -> Result<(), NodeError> {
 /// which the node ends.
 pub(super) fn follow_founder(error: NodeError, links: &Links, disks: &mut impl Disks) -> NodeError {
     let NodeError::FoundedApart { hash_secret, .. } = error else { return error };
-    // The next start must not found that cluster again before its survivors call.
-    let survivors = links.survivors_with(hash_secret);
+    // The next start must not found that cluster again before its members call.
+    let members = links.members_with(hash_secret);
     let mut stored = disks.change_membership(&|membership| {
         membership.hash_secret = hash_secret;
-        membership.joined |= !survivors.is_empty();
+        membership.joined |= !members.is_empty();
         // A cluster of release 0.1 may still have nodes that prove nothing.
         membership.demands_proofs &= hash_secret.is_some();
     });
-    if !survivors.is_empty() {
-        stored = stored.and_then(|()| disks.keep_addresses(&survivors));
+    if !members.is_empty() {
+        stored = stored.and_then(|()| disks.keep_addresses(&members));
     }
     stored.map_or_else(NodeError::system("writing to the data directory"), |()| error)
 }

@@ -13,6 +13,7 @@ use driftless_core::extra::PubSubScope;
 use driftless_core::placement::{SLOTS, WEIGHT_MAX};
 use driftless_core::ring::{self, MOST_COPIES, NodeRole};
 use driftless_core::room::Policy;
+use driftless_core::start::Founding;
 use serde::{Deserialize, Serialize};
 
 use super::row::{self, Row, name_of, settings, with_default};
@@ -385,6 +386,11 @@ Extras {
     /// Number of days whose first backup stays in backup-dir, in addition to backup-keep
     backup_keep_daily: u32 = 0,
         env "DRIFTLESS_BACKUP_KEEP_DAILY", value "COUNT", in 0..=MOST_NUMBER;
+    [CLUSTER]
+    /// When founders with empty data directories begin a cluster: auto; unanimous, once all peers
+    /// answer; or explicit, after `driftless found`
+    founding: Founding = Founding::Auto,
+        env "DRIFTLESS_FOUNDING", value "WHEN";
     [NODE]
     /// Join again with this data directory after `driftless ring remove`
     rejoin: bool = false,

@@ -10,6 +10,7 @@ use driftless_core::ids::{KEYSPACES, Keyspace};
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::NodeRole;
 use driftless_core::room::{Policy, parse_bytes};
+use driftless_core::start::Founding;
 use serde::{Deserialize, Serialize};
 
 use super::{ClientCertificates, Followers, Recipe, Row};
@@ -124,6 +125,17 @@ words! {
 impl Value for PubSubScope {
     fn read(text: &str) -> Result<Self, String> {
         Self::named(text.trim()).ok_or_else(|| format!("{text:?} is not all or own"))
+    }
+
+    fn show(&self) -> String {
+        self.name().to_owned()
+    }
+}
+
+impl Value for Founding {
+    fn read(text: &str) -> Result<Self, String> {
+        Self::named(text.trim())
+            .ok_or_else(|| format!("{text:?} is not auto, unanimous or explicit"))
     }
 
     fn show(&self) -> String {

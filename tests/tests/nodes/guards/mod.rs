@@ -2,6 +2,7 @@
 
 mod caught_up;
 mod folders;
+mod founding;
 mod lost_disks;
 mod only_copy;
 mod outages;

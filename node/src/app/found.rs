@@ -1,0 +1,54 @@
+//! `driftless found`: begins a cluster whose founders have `--founding explicit`.
+
+use driftless::link;
+use driftless::settings::{ExtraFlags, Extras, Flags, find};
+
+use super::Failure;
+
+/// The settings that the help shows.
+const SHOWN: [&str; 3] = ["config", "password", "cluster-secret"];
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Found {
+    /// All founders, as in --peers [default: the node on this machine, and its peers]
+    #[arg(value_name = "HOST:PORT")]
+    addresses: Vec<String>,
+    #[command(flatten)]
+    node: Node,
+}
+
+// The settings of a node, which tell how to reach the founders.
+#[derive(Debug, clap::Args)]
+#[command(mut_args = |it: clap::Arg| {
+    let is_shown = it.is_positional() || SHOWN.contains(&it.get_id().as_str());
+    it.hide(!is_shown).hide_short_help(false).help_heading(None)
+})]
+struct Node {
+    #[command(flatten)]
+    flags: Box<Flags>,
+    #[command(flatten)]
+    extra: ExtraFlags,
+}
+
+pub(super) fn run(Found { addresses, node }: Found) -> Result<(), Failure> {
+    let (flags, extra) = node.flags.with_file_and(node.extra)?;
+    let extras = Extras::check(&extra)?;
+    let flags = flags.with_address_of_name(&extras)?.with_recipe()?.with_first_port(&extras)?;
+    let listed = find("peers").plain(&addresses.join(" "))?;
+    let addresses: Vec<_> = listed.split_terminator(',').map(str::to_owned).collect();
+    if let Some(wrong) = addresses.iter().find(|it| !has_port(it)) {
+        return Err(format!("{wrong:?} is not HOST:PORT").into());
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let outcome = runtime.block_on(link::found(&flags, &extras, addresses));
+    // The lookup of a name may hang.
+    runtime.shutdown_background();
+    say!("{}", outcome?);
+    Ok(())
+}
+
+fn has_port(address: &str) -> bool {
+    address
+        .rsplit_once(':')
+        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+}
