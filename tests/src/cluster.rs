@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::cargo::build;
-use crate::http::get;
+use crate::http::{Kept, get};
 use crate::process::peak_bytes;
 
 /// Both ways in which a node serves the sockets of its clients.
@@ -387,6 +387,14 @@ impl Cluster {
                 |door| TcpStream::connect_timeout(door, Duration::from_millis(500)).is_ok();
             (identity.exists() && is_open(&address) && is_open(&last)).then_some(())
         });
+        until("the node has loaded", || (!self.is_loading(at)).then_some(()));
+    }
+
+    /// Whether the probe of a node says that it loads. A node with TLS is not asked.
+    fn is_loading(&self, at: usize) -> bool {
+        let ask = || Kept::connect(self.http_address(at))?.ask("GET", "/health", &[], b"");
+        !self.nodes[at].arguments.iter().any(|it| it.starts_with("--tls-doors"))
+            && ask().is_ok_and(|it| String::from_utf8_lossy(&it.body).contains("is loading"))
     }
 }
 

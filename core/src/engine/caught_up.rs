@@ -134,7 +134,7 @@ impl Case<'_> {
     /// disk seems fast, so the peers that have got the same entries decide.
     fn has_hung_disk(&self) -> bool {
         let Shared { ring, config, peers, now, .. } = &self.engine.shared;
-        if !peers.stalled || peers.disk.sync_time() < HANGS_AFTER {
+        if !peers.stalled || peers.disk.waiting < HANGS_AFTER {
             return false;
         }
         let own = ring.rows().filter(|(id, row)| {

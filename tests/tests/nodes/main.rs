@@ -44,6 +44,7 @@ mod mapped_ports;
 mod memory;
 mod moment;
 mod nonsense;
+mod probes;
 mod prompt;
 mod recording;
 mod releases;

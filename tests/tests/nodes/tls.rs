@@ -1,6 +1,7 @@
 //! TLS at every door and between nodes: only valid certificates are accepted.
 
 mod half_close;
+mod loading;
 mod renewals;
 
 use std::fs;

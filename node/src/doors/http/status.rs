@@ -294,7 +294,10 @@ fn problems(
             continue;
         }
         match (member.liveness, &node.facts) {
-            (Liveness::Alive, Some(facts)) if facts.damaged > 0 => {
+            // The replicas of a new partition count as damaged too, which only a verdict tells.
+            (Liveness::Alive, Some(facts))
+                if facts.damaged > 0 && reports.verdict(NodeId(id)).is_none() =>
+            {
                 let damaged = facts.damaged;
                 problems.push(format!("node {id} is repairing {damaged} damaged partitions"));
             }

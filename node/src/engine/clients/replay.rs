@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use driftless_core::ClientId;
 use driftless_core::resp::Extent;
+use driftless_core::{ClientId, Standing};
 use driftless_recording::RecordedTurn;
 
 use super::Clients;
@@ -57,25 +57,27 @@ impl Clients {
     #[cold]
     pub(super) fn drop_replies(&mut self, id: u32, replies: &mut Vec<u8>) {
         let client = &mut self.open[id as usize];
-        let mut replay = client.replay.take().expect("the caller has looked");
+        let replay = client.replay.as_mut().expect("the caller has looked");
         replay.replied.append(replies);
+        if client.closing {
+            return;
+        }
         while let Some(&is_needed) = replay.is_needed.front() {
-            let Ok(Some(length)) = Extent::default().advance(&replay.replied) else {
-                client.replay = Some(replay);
-                return;
-            };
+            let Ok(Some(length)) = Extent::default().advance(&replay.replied) else { return };
             if is_needed && replay.replied.starts_with(b"-") {
                 if let Some(connection) = &mut client.connection {
                     // The end of the connection tells the client enough.
                     let _ = connection.send(&replay.replied[..length]);
                 }
+                // The replay never ends, so no other command runs.
                 client.is_refused = true;
-                return self.lose(id);
+                return self.close(id, Standing::Stranger);
             }
             replay.replied.drain(..length);
             replay.is_needed.pop_front();
         }
-        *replies = replay.replied;
+        replies.append(&mut replay.replied);
+        client.replay = None;
         self.resume = true;
     }
 }

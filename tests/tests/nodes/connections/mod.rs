@@ -1,7 +1,7 @@
 //! The life of connections, and of the process that holds them, on real nodes.
 
 mod buffers;
-mod client;
+pub(crate) mod client;
 mod hang_ups;
 mod observers;
 mod process;
