@@ -234,6 +234,24 @@ fn the_service_runs_a_node_that_needs_a_password() {
 }
 
 #[test]
+fn the_service_waits_for_a_late_name_but_not_for_a_wrong_value() {
+    let unit = file("driftless.service");
+    let unit = pairs(unit.lines().filter(|line| !line.starts_with('#') && line.contains('=')));
+    assert_eq!(unit["Restart"], "on-failure");
+    assert_eq!(unit["StartLimitIntervalSec"], "0", "systemd would give up");
+    assert!(unit["RestartSec"].parse::<u32>().expect("seconds") >= 5, "it would be a tight loop");
+    let cluster = Cluster::reserved(1);
+    let status = |flags: &[&str]| {
+        let mut serve = Command::new(binary());
+        serve.args(["serve", "--allow-open", "--data-dir"]).arg(cluster.data_dir(0)).args(flags);
+        serve.output().expect("it starts").status.code().expect("it ends by itself").to_string()
+    };
+    assert_eq!(status(&["--port", "many"]), unit["RestartPreventExitStatus"]);
+    // No resolver is asked for a name with an empty label.
+    assert_eq!(status(&["--advertise", "late..invalid"]), "1");
+}
+
+#[test]
 fn each_pod_is_a_node_of_one_cluster() {
     let set = stateful_set();
     let spec = &set["spec"];
