@@ -155,6 +155,7 @@ impl Ring {
         if silent.heard(voters) <= voters.len() / 2 {
             notes.push("the ring cannot change without a majority of its voters".into());
         }
+        notes.extend(self.needed_after_removal(silent));
         notes.extend(self.advice());
         let leaves = |node: &&NodeId| {
             self.eventual.rows.iter().any(|row| row.leavers().any(|it| it == **node))
@@ -175,6 +176,28 @@ impl Ring {
             notes.push(format!("{wanted} new partitions begin once all nodes are heard"));
         }
         notes
+    }
+
+    /// A note on each removed node without which partitions have no majority. They cannot move.
+    fn needed_after_removal(&self, silent: &Silent) -> impl Iterator<Item = String> {
+        let removed = self.members.iter().filter(|(_, state)| *state == State::Out);
+        let gone = removed.map(|(member, _)| member.node).filter(|it| silent.nodes.contains(it));
+        gone.filter_map(move |node| {
+            let rows = self.partitioning().each_partition().map(|id| self.row(id).voters());
+            let needs = |voters: &&[NodeId]| {
+                voters.contains(&node) && silent.heard(voters) <= voters.len() / 2
+            };
+            let partitions = match rows.filter(needs).count() {
+                0 => return None,
+                1 => "1 partition has".into(),
+                count => format!("{count} partitions have"),
+            };
+            Some(format!(
+                "{partitions} no majority without the removed node {}, and the keys stay down: \
+                 start it on its data directory with --rejoin, and drain it before you stop it",
+                node.0
+            ))
+        })
     }
 
     /// So many deaths at once are more likely a broken network.

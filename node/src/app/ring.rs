@@ -1,7 +1,7 @@
 //! `driftless ring`: shows and changes the members of a cluster, through any of its nodes.
 
-use std::io;
-use std::time::Duration;
+use std::io::{self, Write as _};
+use std::time::{Duration, Instant};
 
 use driftless::settings::find;
 use serde_json::Value;
@@ -15,6 +15,8 @@ use super::status::table;
 
 /// Time limit for an answer. A change may wait for an election.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// Time limit for a new ring to reach the node that is asked.
+const RING_ARRIVES: Duration = Duration::from_secs(10);
 /// Pause between two looks at the ring.
 const LOOK: Duration = Duration::from_millis(200);
 const COLUMNS: [&str; 8] =
@@ -91,6 +93,9 @@ pub(crate) fn run(wanted: &Ring) -> Result<(), Failure> {
     if !epoch.is_null() {
         say!("accepted at epoch {epoch}");
     }
+    if let Action::Remove { node } = action {
+        warn_if_needed(to, *node, &epoch);
+    }
     if wanted.wait {
         wait(to, &epoch)?;
     }
@@ -114,6 +119,22 @@ pub(super) fn ask(connection: &mut Connection, words: &[&str]) -> Result<Value, 
     match connection.call(&[&["RING"], words].concat())? {
         Answer::Error(why) => Err(why.strip_prefix("ERR ").unwrap_or(&why).into()),
         answer => Ok(answer.to_json()),
+    }
+}
+
+/// Warns if partitions have no majority without a node that was removed at an epoch. The removal is
+/// done, so a failure here is no error.
+fn warn_if_needed(connection: &mut Connection, node: u32, epoch: &Value) {
+    let (name, until) = (format!("removed node {node},"), Instant::now() + RING_ARRIVES);
+    while let Ok(status) = ask(connection, &["status"]) {
+        if status["epoch"].as_u64() >= epoch.as_u64() || Instant::now() >= until {
+            let notes = items(&status["notes"]).iter().map(plain);
+            for note in notes.filter(|note| note.contains(&name)) {
+                let _ = writeln!(io::stderr(), "Warning: {note}");
+            }
+            return;
+        }
+        std::thread::sleep(LOOK);
     }
 }
 

@@ -109,6 +109,39 @@ fn a_removed_node_rejoins_on_request_with_the_only_copy_of_its_keys() {
 }
 
 #[test]
+fn a_removal_warns_if_partitions_need_the_node_and_its_advice_brings_their_keys_back() {
+    let mut cluster = Cluster::start(5, &[]);
+    let epoch = ring::settled(&cluster, 1).epoch();
+    let mut client = connect(&cluster.url(0)).unwrap();
+    (0..100).for_each(|key| until("it is written", || client.set::<_, _, ()>(key, key).ok()));
+    let port = cluster.address(0).port().to_string();
+    let warning = |node: &str| {
+        let remove = || Command::new(binary()).args(["ring", "remove", node, "-p", &port]).output();
+        let output = until("it is removed", || remove().ok().filter(|it| it.status.success()));
+        assert!(output.stdout.starts_with(b"accepted at epoch"));
+        String::from_utf8(output.stderr).unwrap()
+    };
+    assert_eq!([3, 4].map(|at| cluster.stop(at)), [Some(0); 2]);
+    let is_known = |status: &String| status.contains("more than a third");
+    until("both are missed", || ring::command(&cluster, &["status"]).ok().filter(is_known));
+    for node in ["4", "5"] {
+        let said = warning(node);
+        assert!(said.contains(&format!("no majority without the removed node {node}")), "{said}");
+        assert!(said.starts_with("Warning: ") && said.contains("--rejoin"), "{said}");
+    }
+
+    let peer = cluster.nodes_address(0).to_string();
+    cluster.set_arguments(3, &["--node-num", "4", "--peers", &peer, "--rejoin"]);
+    cluster.restart(3);
+    ring::settled(&cluster, epoch + 3);
+    ring::change(&cluster, &["drain", "4"]);
+    assert_eq!(cluster.stop(3), Some(0));
+    assert_eq!(warning("4"), "", "no partition needs a drained node");
+    let count = || redis::cmd("DBSIZE").query::<usize>(&mut client).ok();
+    assert_eq!(until("the keys are counted", count), 100);
+}
+
+#[test]
 fn a_local_cluster_starts_without_its_removed_node() {
     let mut cluster = Launched::start(4);
     cluster.kill(0);
