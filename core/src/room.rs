@@ -19,6 +19,8 @@ const HEADROOM_PART: u64 = 5;
 const DATA_PART: u64 = 3;
 /// This part of the disk stays free for deletions, and for writes that are on their way.
 const RESERVE_PART: u64 = 8;
+/// A node with less than this part of its disk free is out of disk, however few its keys are.
+const LAST_PART: u64 = 16;
 /// A write or a moving replica may overfill a node by this part. Otherwise no node could replace a
 /// full one of the same size.
 const TOLERANCE_PART: u64 = 8;
@@ -300,6 +302,21 @@ impl Occupancy {
         self.used.files() + self.used.data > self.usable_disk()
     }
 
+    /// Bytes of the disk that no file takes.
+    pub(crate) fn free_disk(&self) -> u64 {
+        self.disk.saturating_sub(self.used.files())
+    }
+
+    /// The free bytes without which compaction may be impossible.
+    pub(crate) fn least_free_disk(&self) -> u64 {
+        self.used.largest.max(self.disk / LAST_PART)
+    }
+
+    /// Whether its keys have reached the limit of its disk, or no snapshot may fit any more.
+    pub(crate) fn is_out_of_disk(&self) -> bool {
+        self.used.data >= self.data_limit() || self.free_disk() < self.least_free_disk()
+    }
+
     /// Bytes of the disk without its reserve.
     pub(crate) fn usable_disk(&self) -> u64 {
         self.disk - self.disk / RESERVE_PART
@@ -383,6 +400,21 @@ mod tests {
             (Usage { data: 300, snapshots: 400, log: 351, ..none }, Some(ForNow(Disk)), 0),
         ] {
             assert_eq!((room(used).lack(), room(used).excess()), (lack, excess), "{used:?}");
+        }
+    }
+
+    #[test]
+    fn a_node_is_out_of_disk_only_if_it_lacks_disk() {
+        let none = Usage::default();
+        for (used, is_out) in [
+            (Usage { data: 399, largest: 399, snapshots: 399, log: 402, ..none }, false),
+            (Usage { data: 399, largest: 399, snapshots: 399, log: 403, ..none }, true),
+            (Usage { data: 400, ..none }, true),
+            (Usage { log: 1_125, ..none }, false),
+            (Usage { log: 1_126, ..none }, true),
+        ] {
+            assert_eq!(room(used).is_out_of_disk(), is_out, "{used:?}");
+            assert!(!is_out || matches!(room(used).lack(), Some(Full(Disk) | ForNow(Disk))));
         }
     }
 

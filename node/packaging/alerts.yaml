@@ -100,7 +100,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the {{ $labels.resource }} of {{ $labels.instance }} is full"
-          description: "Its partitions refuse growing writes; reads and deletions go on. Delete keys, or give the node more room."
+          description: "Its partitions refuse growing writes, unless only its disk is full and a majority has room: then it falls behind. Reads and deletions go on. Delete keys, or give the node more room."
       - alert: DriftlessRoomRunsOut
         expr: driftless_memory_used_bytes / driftless_memory_limit_bytes > 0.9 or driftless_data_bytes / driftless_data_limit_bytes > 0.8
         for: 5m

@@ -127,7 +127,7 @@ events! {
     Event::Full { lacks: Some(Resource::Memory) } =>
         WARN "the memory is full, so growing writes are refused: delete keys, or raise maxmemory";
     Event::Full { lacks: Some(Resource::Disk) } =>
-        WARN "the disk is full, so growing writes are refused: delete keys, or add space";
+        WARN "the disk is full, so growing writes are refused where they need this node: delete keys, or add space";
     Event::Full { lacks: None } => INFO "this node has room again";
 
     // Other nodes.

@@ -121,6 +121,14 @@ crate::tally::counted! {
         CommittedInRecovery,
         /// All disks of a settled cluster take seconds for each sync.
         AllDisksSlow,
+        /// Amid faults, a leader spares a follower that is out of disk. It counts once in a run.
+        FollowerSpared,
+        /// Writes at all nodes of a settled cluster pass a full disk.
+        WritesPassedFullDisk,
+        /// Then that disk is needed for a delete, because other nodes stop.
+        FullDiskNeeded,
+        /// Then deletes give it room.
+        DeletesFreedFullDisk,
     }
 }
 

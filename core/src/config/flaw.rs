@@ -248,6 +248,18 @@ pub enum Flaw {
     BackupSkipsEventual,
     /// A stand-in evicts among its few keys, although its node has many colder ones.
     StandInEvictsItsShare,
+    /// One full disk stops the growing writes of a majority with room.
+    FullFollowerStopsWrites,
+    /// A follower that is out of disk gets the writes that go on without it.
+    FullFollowerIsFed,
+    /// A leader that is out of disk stays, although its followers have room.
+    FullLeaderStays,
+    /// A follower that is out of disk gets no entries, although no majority is left without it.
+    NeededFollowerSpared,
+    /// A leader does not tell that it needs a full disk, because another follower is behind.
+    NeedOfDisksUntold,
+    /// A follower that is out of disk never gets the deletes that would make room.
+    DeletesMissFullFollower,
 }
 
 impl Flaw {

@@ -4,6 +4,7 @@ mod accesses;
 mod channels;
 mod early;
 mod evict;
+mod full_disks;
 mod journal;
 pub(crate) mod portion;
 mod probes;

@@ -68,6 +68,12 @@ impl ReplicaView<'_> {
         followers.iter().filter_map(|follower| self.feed_of(follower))
     }
 
+    /// Leader: the followers that get no entries, because they are out of disk.
+    pub fn spared(&self) -> impl Iterator<Item = NodeId> {
+        let followers = self.replica.raft().leading().map_or(&[][..], |leading| &leading.progress);
+        followers.iter().filter(|follower| follower.is_spared()).map(|follower| follower.node)
+    }
+
     fn feed_of(&self, follower: &Progress) -> Option<Feed> {
         let (raft, shared, node) = (self.replica.raft(), &self.engine.shared, follower.node);
         let standing = self.replica.feeds.standing(node).unwrap_or_default();

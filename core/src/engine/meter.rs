@@ -15,6 +15,8 @@ use crate::eventual::{EventualReplica, Evictors, Relief};
 use crate::ids::{EngineId, Life, NodeId, PartitionId};
 use crate::message::{self, Memo, Message};
 use crate::outputs::Outputs;
+use crate::peers::Allowance;
+use crate::replica::sparing;
 use crate::ring::{Level, Migration};
 use crate::room::{
     Capacity, EVICTION_PAUSED, Lack, Occupancy, Policy, Resource, SPARE_PART, Serial, Usage,
@@ -63,6 +65,8 @@ pub(super) struct Meter {
     told: BTreeMap<NodeId, Told>,
     /// The last [`Event::Full`], and the earliest time for the next one.
     event: (Option<Resource>, Instant),
+    /// See [`Engine::is_spared`].
+    is_spared: bool,
 }
 
 #[derive(Debug)]
@@ -91,6 +95,7 @@ impl Default for Meter {
             reports: 0,
             told,
             event,
+            is_spared: false,
         }
     }
 }
@@ -149,9 +154,15 @@ impl Engine {
         self.shared.peers.rooms.of(self.shared.config.node).copied()
     }
 
-    /// What this node has run out of. Meanwhile its partitions get no growing writes.
+    /// What this node has run out of. Meanwhile its partitions get no growing writes, unless they
+    /// [go on without it](Self::is_spared).
     pub fn full(&self) -> Option<Resource> {
         self.shared.peers.rooms.full
+    }
+
+    /// Whether this node is out of disk, and all its consensus partitions go on without it.
+    pub fn is_spared(&self) -> bool {
+        self.meter.is_spared
     }
 
     #[inline]
@@ -191,6 +202,8 @@ impl Engine {
                 partition.replica.as_mut().is_some_and(|replica| replica.fit(portion, context))
             });
         }
+        spare_full_disks(partitions, &room, context);
+        meter.is_spared = is_spared(partitions, context);
         let eventual = partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica());
         let evictors = Evictors::among(eventual, &room, context);
         let (mut evicts, mut hurries) = (false, false);
@@ -224,6 +237,26 @@ impl Engine {
 
 fn has_budget(context: &Context<'_>) -> bool {
     context.books.budget().process().is_some()
+}
+
+/// Lets leaders and followers act on the disks that are full, or are so no longer.
+fn spare_full_disks(partitions: &mut Partitions, room: &Occupancy, context: &mut Context<'_>) {
+    let config = context.config;
+    if context.ring.level() < Level::RELEASE_0_6 {
+        return;
+    }
+    let is_out = context.is_out_of_disk(config.node);
+    context.peers.rooms.allowance = Allowance::new(room, is_out, config.engines);
+    let replicas = partitions.replicas().count() as u64 * u64::from(config.engines);
+    partitions.each(context, |partition, context| {
+        partition.replica.as_mut().is_some_and(|it| sparing::review(it, replicas, context))
+    });
+}
+
+fn is_spared(partitions: &Partitions, context: &Context<'_>) -> bool {
+    let me = context.config.node;
+    let mut own = partitions.replicas().filter(|it| context.ring.has(it.id));
+    context.is_out_of_disk(me) && own.all(|replica| context.spares(replica.id, me))
 }
 
 /// Lets eventual replicas sweep early. Returns whether any did.
@@ -356,7 +389,7 @@ impl Meter {
 /// Whether other nodes would act differently on a room than on the one that they know.
 fn is_news(room: &Occupancy, known: &Occupancy) -> bool {
     let basis = |room: &Occupancy| (room.lack(), room.excess(), room.memory, room.policy);
-    basis(room) != basis(known)
+    basis(room) != basis(known) || room.is_out_of_disk() != known.is_out_of_disk()
 }
 
 fn usage_of(partitions: &Partitions, capacity: &Capacity, context: &Context<'_>) -> Usage {

@@ -254,6 +254,7 @@ impl Turn<'_> {
             | Message::TimeoutNow { partition, .. }
             | Message::Resigned { partition, .. }
             | Message::Digest { partition, .. }
+            | Message::DiskShare(message::DiskShare { partition, .. })
             | Message::Blank { partition, .. } => {
                 partitions.try_replica(partition, context, |replica, context| {
                     replica.receive(from, message, context)
@@ -261,6 +262,7 @@ impl Turn<'_> {
             }
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
             Message::Room(room, serial) => self.on_room(from, room, serial),
+            Message::NeedsDisks(id) => context.hear_need_of_disks(id),
             Message::PauseReplies(on) => context.hear_pause(Way::Node(from), on),
             Message::Crowded(bar) => clients.memory.evicted += crowding::hear(bar, context),
             Message::Withdrawn(id, reads) => departed::withdraw(from, id, reads, context),

@@ -5,13 +5,14 @@ use alloc::vec::Vec;
 use super::{
     ACCESSES, ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS,
     ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, Agreed, Answer, AppendEntries, AppendRefused,
-    AppendReply, AudienceReport, BLANK, CROWDED, DEPARTED, DIGEST, EVENTUAL, EventPlace, FORWARD,
-    Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff, Heartbeat,
-    INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADING,
-    LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, NUMBERED_ROOM, PAUSE_REPLIES, PIECE, PUBLISHED,
-    Piece, Published, QUERY, QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING,
-    RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence,
-    SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, memo, query, room,
+    AppendReply, AudienceReport, BLANK, CROWDED, DEPARTED, DIGEST, DISK_SHARE, DiskShare, EVENTUAL,
+    EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff,
+    Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply,
+    LEADING, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, NEEDS_DISKS, NUMBERED_ROOM,
+    PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, QUERY, QUERY_REPLY, RELAY, REQUEST_VOTE,
+    REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply,
+    STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check,
+    eventual, memo, query, room,
 };
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
@@ -103,6 +104,8 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         CROWDED => Message::Crowded(reader.u64()?),
         WITHDRAWN => Message::Withdrawn(PartitionId(reader.u32()?), reader.take(reader.len())?),
         ACCESSES => Message::Accesses(PartitionId(reader.u32()?), reader.take(reader.len())?),
+        DISK_SHARE => Message::DiskShare(DiskShare::take(&mut reader)?),
+        NEEDS_DISKS => Message::NeedsDisks(PartitionId(reader.u32()?)),
         DEPARTED => Message::Departed(reader.u32()?),
         ASK_USERS => Message::AskUsers,
         STORED_USERS => Message::StoredUsers(reader.bytes()?),

@@ -10,10 +10,10 @@ use super::{
     AppendReply, BLANK, CROWDED, DEPARTED, DIGEST, FORWARD, Fate, Forward, HANDBACK, HANDOFF,
     HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY,
     InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED, MESSAGES_LOST, Message,
-    NUMBERED_ROOM, PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE,
-    REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply,
-    STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check,
-    eventual, memo, query, room,
+    NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY,
+    REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote,
+    RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket,
+    WITHDRAWN, check, eventual, memo, query, room,
 };
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -143,6 +143,8 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::Ring(bytes) => put_opaque(buffer, RING, bytes),
         Message::RingChanges(bytes) => put_opaque(buffer, RING_CHANGES, bytes),
         Message::Room(report, serial) => put_room(buffer, report, *serial),
+        Message::DiskShare(share) => share.put(buffer),
+        Message::NeedsDisks(id) => put_fields(buffer, NEEDS_DISKS, &id.0.to_le_bytes(), &[]),
         Message::AskLeads => begin(buffer, ASK_LEADS),
         Message::PauseReplies(is_on) => put_fields(buffer, PAUSE_REPLIES, &[(*is_on).into()], &[]),
         Message::Crowded(bar) => put_fields(buffer, CROWDED, &bar.to_le_bytes(), &[]),
@@ -177,10 +179,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
             put_digest(buffer, *partition, (*index, *digest), *corrupt)
         }
         Message::Blank { partition, ask } => {
-            let start = begin(buffer, BLANK);
-            put_u32(buffer, partition.0);
-            put_u8(buffer, u8::from(*ask));
-            start
+            put_fields(buffer, BLANK, &partition.0.to_le_bytes(), &[u8::from(*ask)])
         }
         Message::Forward(forward) => put_forward(buffer, forward),
         Message::Answer(answer) => put_answer(buffer, answer),

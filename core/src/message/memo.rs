@@ -6,7 +6,7 @@ use super::decode::flag;
 use super::encode::begin;
 use super::{MEMO, room};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u64};
-use crate::ids::NodeId;
+use crate::ids::{NodeId, PartitionId};
 use crate::room::Occupancy;
 
 /// What one engine tells another.
@@ -32,6 +32,8 @@ pub(crate) enum Memo<'a> {
     Audience(&'a [u8]),
     /// The node stops, and the sender waits for no client any more.
     ClientsLeft,
+    /// The leader of this partition needs a full disk to commit.
+    NeedsDisks(PartitionId),
 }
 
 pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
@@ -46,6 +48,7 @@ pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
         Memo::Room(node, _) => (7, 0, node.0.into(), &[]),
         Memo::Audience(update) => (8, 0, 0, update),
         Memo::ClientsLeft => (9, 0, 0, &[]),
+        Memo::NeedsDisks(id) => (10, 0, id.0.into(), &[]),
     };
     let start = begin(buffer, MEMO);
     put_u8(buffer, kind);
@@ -72,6 +75,7 @@ pub(super) fn take<'a>(reader: &mut Reader<'a>) -> Result<Memo<'a>, Malformed> {
         }
         (8, 0, 0, update) => Memo::Audience(update),
         (9, 0, 0, []) => Memo::ClientsLeft,
+        (10, 0, id, []) => Memo::NeedsDisks(PartitionId(id.try_into().map_err(|_| Malformed)?)),
         _ => return Err(Malformed),
     })
 }

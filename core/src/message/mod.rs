@@ -47,6 +47,7 @@ pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead, Sync
 pub(crate) use memo::Memo;
 pub(crate) use pieces::{LOCAL_PIECE, Lines, decode_long};
 pub(crate) use query::{ChangedKeys, Finding, Query, QueryReply, Question, Rank, UserList};
+pub(crate) use room::DiskShare;
 pub(crate) use transaction::{Order, Report};
 
 /// The largest frame accepted, which is larger than the largest command.
@@ -68,6 +69,10 @@ pub(crate) enum Message<'a> {
     Heartbeat(Heartbeat<'a>),
     /// The limits of the sender's node, and what it uses. Nodes before 0.5 know no serial.
     Room(Occupancy, Option<Serial>),
+    /// From a follower that is out of disk.
+    DiskShare(DiskShare),
+    /// From a leader: its partition cannot commit without a node that is out of disk.
+    NeedsDisks(PartitionId),
     /// A frame for a node that the sender does not reach directly. The receiver forwards it.
     Relay(Relay<'a>),
     /// Asks for [`Message::Leads`]: the sender's view of the receiver's leaderships is outdated.
@@ -545,6 +550,8 @@ const NUMBERED_ROOM: u8 = 40;
 const AUDIENCE: u8 = 41;
 const ASK_AUDIENCE: u8 = 42;
 const LEADING: u8 = 43;
+const DISK_SHARE: u8 = 45;
+const NEEDS_DISKS: u8 = 46;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

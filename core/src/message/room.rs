@@ -1,14 +1,47 @@
-//! The message with the [`Occupancy`] of a node: its limits, its policy, and what it uses.
+//! The messages about room: the [`Occupancy`] of a node, and the [`DiskShare`] of a replica.
 
 use alloc::vec::Vec;
 
-use crate::bytes::{Malformed, Reader, put_u8, put_u64};
-use crate::ids::Life;
+use super::DISK_SHARE;
+use super::encode::begin;
+use crate::bytes::{Malformed, Reader, put_u8, put_u32, put_u64};
+use crate::ids::{Index, Life, PartitionId};
 use crate::message::Message;
 use crate::room::{Occupancy, Policy, Serial, Usage};
 
 /// No node uses this many bytes, and sums of a few such numbers cannot overflow.
 const MOST_USED: u64 = 1 << 50;
+
+/// What a follower that is out of disk holds of a partition, and what more it can take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DiskShare {
+    pub(crate) partition: PartitionId,
+    pub(crate) commit: Index,
+    /// Bytes of its keys.
+    pub(crate) data: u64,
+    /// Bytes that it can take of the entries after `commit`, or of a copy.
+    pub(crate) free: u64,
+}
+
+impl DiskShare {
+    pub(super) fn put(&self, buffer: &mut Vec<u8>) -> usize {
+        let start = begin(buffer, DISK_SHARE);
+        put_u32(buffer, self.partition.0);
+        put_u64(buffer, self.commit.0);
+        put_u64(buffer, self.data);
+        put_u64(buffer, self.free);
+        start
+    }
+
+    pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Ok(Self {
+            partition: PartitionId(reader.u32()?),
+            commit: Index(reader.u64()?),
+            data: reader.u64()?,
+            free: reader.u64()?,
+        })
+    }
+}
 
 pub(super) fn put(buffer: &mut Vec<u8>, room: &Occupancy) {
     let Usage { memory, data, largest, evictable, pending, snapshots, log } = room.used;

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::encode::put;
 use super::{
     Agreed, Answer, AppendEntries, AppendRefused, AppendReply, AudienceReport, ChangedKeys,
-    EventPlace, Fate, Finding, Forward, Handback, Handoff, Heartbeat, InstallSnapshot,
+    DiskShare, EventPlace, Fate, Finding, Forward, Handback, Handoff, Heartbeat, InstallSnapshot,
     InstallSnapshotReply, Lines, Memo, Message, Piece, Published, Query, QueryReply, Question,
     Relay, RequestVote, RequestVoteReply, Sequence, SubscriberList, Ticket, UserList, decode,
 };
@@ -429,4 +429,8 @@ fn a_report_of_room_comes_back_as_it_was() {
     check(&Message::Room(room, None));
     check(&Message::Room(room, Some(Serial { life: Life(9), number: 10 })));
     check(&Message::Memo(Memo::Room(NodeId(3), room)));
+    let share = DiskShare { partition: PARTITION, commit: Index(1), data: 2, free: 3 };
+    check(&Message::DiskShare(share));
+    check(&Message::NeedsDisks(PARTITION));
+    check(&Message::Memo(Memo::NeedsDisks(PARTITION)));
 }

@@ -4,6 +4,7 @@
 //! If the link between two nodes is broken, a third node that both reach is their relay. For
 //! partitions, a node heard through a relay is heard.
 
+mod allowance;
 mod contact;
 mod disks;
 mod drafts;
@@ -19,6 +20,7 @@ use crate::ring::Level;
 use crate::room::Serial;
 use crate::time::{Instant, Now, Span, WallTime};
 
+pub(crate) use allowance::Allowance;
 use contact::Contact;
 use disks::PeerDisk;
 pub(crate) use disks::{DiskReport, SnapshotStage};

@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 
 use crate::config::Timing;
 use crate::ids::{NodeId, PartitionId};
+use crate::peers::Allowance;
 use crate::peers::drafts::LongDrafts;
 use crate::room::{Drafted, Lack, Occupancy, Resource};
 use crate::time::{Instant, Span};
@@ -20,6 +21,9 @@ pub(crate) struct Rooms {
     pub(crate) storable: Option<u64>,
     /// The partition whose quota has room for a result of the largest size, and until when.
     pub(crate) favoured: Option<(PartitionId, Instant)>,
+    /// The partitions that need the full disks among their replicas, and until when that counts.
+    needing_disks: BTreeMap<PartitionId, Instant>,
+    pub(crate) allowance: Allowance,
     pub(crate) drafted: Drafted,
     pub(crate) long_drafts: LongDrafts,
 }
@@ -42,6 +46,8 @@ impl Default for Rooms {
             full: None,
             storable: None,
             favoured: None,
+            needing_disks: BTreeMap::new(),
+            allowance: Allowance::UNLIMITED,
             drafted: Drafted::default(),
             long_drafts: LongDrafts::default(),
         }
@@ -93,6 +99,22 @@ impl Rooms {
         })
     }
 
+    /// Whether a node lacks disk, and its own snapshots will not change that.
+    pub(crate) fn is_out_of_disk(&self, node: NodeId, now: Instant, patience: Span) -> bool {
+        self.of(node).is_some_and(Occupancy::is_out_of_disk)
+            || self.lack(node, now, patience) == Some(Lack::Full(Resource::Disk))
+    }
+
+    /// Whether the leader of a partition has said lately that it needs a full disk to commit.
+    pub(crate) fn needs_disks(&self, id: PartitionId, now: Instant) -> bool {
+        self.needing_disks.get(&id).is_some_and(|until| now < *until)
+    }
+
+    /// Takes that word. The leader repeats it in each `resend_every`.
+    pub(crate) fn note_need_of_disks(&mut self, id: PartitionId, now: Instant, timing: &Timing) {
+        self.needing_disks.insert(id, now.plus(Span(3 * timing.resend_every.0)));
+    }
+
     /// Takes the report of a node, which may be this one.
     pub(crate) fn note(&mut self, node: NodeId, room: Occupancy, now: Instant) {
         let is_stuck = |before: &&Report| {
@@ -116,6 +138,7 @@ impl Rooms {
     /// Forgets the reports from before `oldest`.
     pub(crate) fn forget_before(&mut self, oldest: Instant) {
         self.reports.retain(|_, report| report.at >= oldest);
+        self.needing_disks.retain(|_, until| *until >= oldest);
         let each = self.reports.values().map(|report| fitting(&report.room));
         self.surely_fits = each.min().unwrap_or(u64::MAX);
     }

@@ -8,7 +8,7 @@ use crate::event::{Event, StepDown};
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, AppendEntries, AppendRefused, AppendReply, Message};
 use crate::peers::Peers;
-use crate::raft::progress::{Progress, State};
+use crate::raft::progress::{Disk, Progress, State};
 use crate::raft::transfer::Transfer;
 use crate::raft::{Context, Journal, Raft, Role};
 use crate::time::{Instant, Span};
@@ -346,9 +346,10 @@ impl Raft {
             }
             State::Probe | State::Files | State::Snapshot => {
                 // A copy may be long in coming. The follower must not think that it lacks nothing.
-                let is_unaware = follower.state == State::Snapshot
-                    && follower.commit_sent == Index(0)
-                    && self.commit > Index(0)
+                let awaits_copy =
+                    follower.state == State::Snapshot && follower.commit_sent == Index(0);
+                let is_unaware = (awaits_copy || follower.is_spared())
+                    && follower.commit_sent < self.commit
                     && context.peers.connected(follower.node);
                 if follower.round_sent < round || is_unaware {
                     self.send_empty(follower, round, context);
@@ -360,6 +361,7 @@ impl Raft {
     /// Whether a follower can get more entries now.
     fn may_send(&self, follower: &Progress, config: &EngineConfig) -> bool {
         follower.state == State::Pipeline
+            && !follower.is_spared()
             && follower.next <= self.log.last()
             && self.in_flight(follower) < config.limits.in_flight_bytes as u64
     }
@@ -409,10 +411,10 @@ impl Raft {
         }
         let buffer = context.sends.buffer(follower.node.0);
         let start = message::begin_append(buffer, &append);
-        let most = context.config.limits.append_bytes;
+        let most = if follower.is_spared() { 0 } else { context.config.limits.append_bytes.max(1) };
         let mut bytes = 0;
         let mut next = follower.next;
-        while let Some((term, entry)) = self.log.entry(next).filter(|_| bytes < most.max(1)) {
+        while let Some((term, entry)) = self.log.entry(next).filter(|_| bytes < most) {
             message::push_entry(buffer, term, entry);
             bytes += entry.len();
             next = next.next();
@@ -450,6 +452,14 @@ impl Raft {
         }
     }
 
+    /// Notes the state of a follower's disk. A transfer to a follower ends only with its entries.
+    pub(crate) fn note_disk(&mut self, node: NodeId, disk: Disk) {
+        let leading = self.leading.as_mut().expect("only a leader spares followers");
+        let is_successor = leading.transfer.is_some_and(|transfer| transfer.to == node);
+        let disk = if is_successor && disk == Disk::Spared { Disk::Full } else { disk };
+        leading.of(node).expect("it is a follower").disk = disk;
+    }
+
     /// Whether a follower has reported that it should not lead.
     pub(crate) fn is_barred(&self, node: NodeId) -> bool {
         let leading = self.leading.as_ref();
@@ -467,12 +477,13 @@ impl Raft {
         self.config().quorum(Bug::None, heard) && !leading.progress.iter().any(may)
     }
 
-    /// The lowest `matchIndex`. No follower needs the entries before it.
+    /// The lowest `matchIndex` of the followers that get entries. None needs those before it.
     pub(crate) fn needed_from(&self) -> Index {
         let Some(leading) = self.leading.as_ref() else {
             return self.commit;
         };
-        leading.progress.iter().map(|follower| follower.matched).min().unwrap_or(self.commit)
+        let served = leading.progress.iter().filter(|follower| !follower.is_spared());
+        served.map(|follower| follower.matched).min().unwrap_or(self.commit)
     }
 
     /// Whether the leader commits entries, as far as this replica knows. It has committed one of

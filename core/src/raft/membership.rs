@@ -97,6 +97,7 @@ impl Raft {
             let lacks = self.lacks(node).map_or(u64::MAX, |it| it.saturating_sub(uncommitted));
             let knows = follower.counted() >= self.configs.last();
             follower.state == State::Pipeline
+                && !follower.is_spared()
                 && planted!(knows, context.config.bug, LearnerPromotedEarly => true)
                 && lacks <= context.config.limits.in_flight_bytes as u64
                 && context.peers.connected(node)

@@ -42,7 +42,7 @@ use crate::time::Instant;
 use crate::quorum::{Config, Configs};
 pub(crate) use lead::Leading;
 pub(crate) use log::Log;
-pub(crate) use progress::{Progress, State};
+pub(crate) use progress::{Disk, Progress, State};
 
 /// The role of a replica in its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,6 +17,16 @@ pub(crate) enum State {
     Snapshot,
 }
 
+/// What the disk of a follower means for its leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disk {
+    Free,
+    /// It gets entries, but should not lead.
+    Full,
+    /// It is full, and gets neither entries nor snapshots. Appends without entries go on.
+    Spared,
+}
+
 /// A leader's view of one follower.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Progress {
@@ -48,6 +58,7 @@ pub(crate) struct Progress {
     pub(super) contradicts: bool,
     /// It should not lead: see [`Raft::barred`].
     pub(crate) barred: bool,
+    pub(crate) disk: Disk,
 }
 
 impl Progress {
@@ -70,7 +81,14 @@ impl Progress {
             heals: false,
             contradicts: false,
             barred: false,
+            disk: Disk::Free,
         }
+    }
+
+    /// Whether it gets no entries, because its disk is full.
+    #[inline]
+    pub(crate) fn is_spared(&self) -> bool {
+        self.disk == Disk::Spared
     }
 
     /// Whether it is still damaged if it has the entries up to `matched`. A reply that says

@@ -22,9 +22,16 @@ impl Raft {
         let followers = self.leading().map_or(&[][..], |leading| &leading.progress);
         followers.iter().filter(|follower| {
             matches!(follower.state, State::Files | State::Snapshot)
+                && !follower.is_spared()
                 && peers.connected(follower.node)
                 && self.may_send_to(follower.node)
         })
+    }
+
+    /// Whether some follower gets no entries, because its disk is full.
+    #[inline]
+    pub(crate) fn spares_any(&self) -> bool {
+        self.leading().is_some_and(|leading| leading.progress.iter().any(Progress::is_spared))
     }
 
     /// Learners wait for the first commit: see the invariants of `membership`.
@@ -58,6 +65,7 @@ impl Raft {
         let round = leading.round;
         let follower = leading.of(node).expect("it is a follower");
         assert_eq!(follower.state, State::Files, "the logs agree, and memory cannot help");
+        assert!(!follower.is_spared(), "a spared follower has no feed");
         let previous = context.journal.stored_term(self.partition, follower.next.previous());
         let mut previous_term = previous.expect("the entries are stored");
         if follower.matched.next() == follower.next {

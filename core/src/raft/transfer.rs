@@ -3,7 +3,7 @@
 use crate::config::planted;
 use crate::ids::NodeId;
 use crate::message::{self, Message};
-use crate::raft::progress::{Progress, State};
+use crate::raft::progress::{Disk, Progress, State};
 use crate::raft::slow_disks::transfer_timeout;
 use crate::raft::{Context, Journal, Leading, Raft};
 use crate::time::Instant;
@@ -25,7 +25,8 @@ impl Transfer {
 }
 
 impl Raft {
-    /// Transfers leadership to the fit follower with the longest log; false if there is none.
+    /// Transfers leadership to the fit follower with the longest log, if possible to one with free
+    /// disk. Returns false if there is none.
     pub(crate) fn transfer<J: Journal>(&mut self, context: &mut Context<'_, J>) -> bool {
         let config = self.configs.current();
         let Some(leading) = self.leading.as_mut() else {
@@ -40,9 +41,11 @@ impl Raft {
                 && context.peers.connected(follower.node)
                 && !follower.damaged
                 && !follower.barred
+                && !follower.is_spared()
                 && follower.state == State::Pipeline
         };
-        let best = leading.progress.iter().filter(fit).max_by_key(|follower| follower.matched);
+        let rank = |follower: &&Progress| (follower.disk == Disk::Free, follower.matched);
+        let best = leading.progress.iter().filter(fit).max_by_key(rank);
         let Some(to) = best.map(|follower| follower.node) else {
             return false;
         };
@@ -72,6 +75,7 @@ impl Raft {
             && context.peers.connected(to)
             && !follower.damaged
             && !follower.barred
+            && follower.disk == Disk::Free
             && follower.state == State::Pipeline
             && lacks <= context.config.limits.append_bytes as u64;
         if ready {

@@ -114,6 +114,7 @@ impl Replica {
         let counts = |&Demand { bytes, node, .. }: &Demand| {
             bytes > 0
                 && is_fresh(node)
+                && self.raft.follower(node).is_none_or(|follower| !follower.is_spared())
                 && (self.eviction.goes_on_for(node) || self.has_evicted(node, context))
         };
         let demand = demands.filter(counts).max_by_key(|demand| demand.bytes);

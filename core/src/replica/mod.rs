@@ -43,6 +43,7 @@ mod retention;
 mod scripts;
 mod scrub;
 mod snapshot;
+pub(crate) mod sparing;
 mod state;
 pub(crate) mod submissions;
 mod touched;
@@ -147,6 +148,7 @@ pub(crate) struct Replica {
     pub(crate) demand: demand::Demand,
     pub(crate) snapshot: snapshot::Snapshots,
     pub(crate) feeds: feed::Feeds,
+    pub(crate) sparing: sparing::Sparing,
     scrub: scrub::Scrub,
     /// The data lost to damage, until a snapshot of the rest is on disk.
     loss: Option<recover::Loss>,
@@ -211,6 +213,7 @@ impl Replica {
             demand: demand::Demand::default(),
             snapshot: snapshot::Snapshots::default(),
             feeds: feed::Feeds::default(),
+            sparing: sparing::Sparing::default(),
             scrub: scrub::Scrub::default(),
             loss: None,
         }
@@ -298,6 +301,7 @@ impl Replica {
             Message::Digest { index, digest, corrupt, .. } => {
                 self.on_digest(from, *index, *digest, *corrupt, context);
             }
+            Message::DiskShare(share) => self.sparing.on_share(from, *share, context.now.mono),
             Message::Blank { ask, .. } => raft.on_blank(from, *ask, &mut context.raft()),
             other => unreachable!("the engine takes {other:?} itself"),
         }
@@ -311,7 +315,7 @@ impl Replica {
         append: &AppendEntries<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        if self.snapshot.installing() {
+        if self.snapshot.installing() || !sparing::takes(append, &self.raft, context) {
             return Ok(());
         }
         let mut reader = Reader::new(append.entries);
@@ -516,7 +520,9 @@ impl Replica {
         }
         let needed = self.raft.needed_from().min(done);
         // A few entries more than needed spare a follower that was just replaced a snapshot.
-        let spare = if self.memory.portion.keeps_spare_log { 64 } else { 0 };
+        // A follower with a full disk may need a copy instead, which memory must not hold up.
+        let keeps_more = self.memory.portion.keeps_spare_log && !self.raft.spares_any();
+        let spare = if keeps_more { 64 } else { 0 };
         self.raft.log.release(Index(needed.0.saturating_sub(spare)));
     }
 

@@ -63,7 +63,7 @@ impl Replica {
         }
         let within =
             planted!(self.is_within_entry(), context.config.bug, UsersReadWithinEntry => false);
-        if !question.needs_leader() && !self.is_corrupt() && !within {
+        if self.answers_as_follower(&question) && !self.is_corrupt() && !within {
             return self.list_users(from, query, context);
         }
         if let Question::Changes { after, .. } = question
@@ -109,6 +109,21 @@ impl Replica {
         let piece = (may_lack_piece && matches!(question, Question::Replicas { .. }))
             .then_some(AwaitedPiece::Missing);
         self.queries.push(WaitingQuery { from, query, index, round, until, piece });
+    }
+
+    /// Whether this replica may answer a question without leading.
+    pub(crate) fn answers_as_follower(&self, question: &Question<'_>) -> bool {
+        !question.needs_leader() && !self.sparing.is_behind()
+    }
+
+    /// Whether a write of the ack level `all` waits for its voters.
+    pub(super) fn awaits_all_voters(&self) -> bool {
+        self.queries.iter().any(|waiting| {
+            matches!(
+                waiting.query.question,
+                Question::Replicas { wanted: Question::ALL_VOTERS, .. }
+            )
+        })
     }
 
     /// Whether one more query may wait. Each kind counts apart, so that clients in WAIT cannot keep

@@ -1,7 +1,7 @@
 //! Compares the sizes of nodes with replies and limits, for
 //! [`FullRefuses`](crate::check::full_refuses) and [`HardLimit`](hard_limit).
 
-use driftless_core::ring::{Level, Ring};
+use driftless_core::ring::{Ack, Level, Ring};
 use driftless_core::{Key, NodeId};
 
 use crate::check::full_refuses::{NAME, needs_no_room};
@@ -27,6 +27,7 @@ impl Clients<'_> {
             self.machines.nodes[full].runs()
                 && sizes.stays_full(full, since)
                 && rings().all(|ring| has_replica(ring, id_of(full), key))
+                && !rings().any(|ring| self.may_spare(ring, (client, key), full, since))
                 && !Excuse::FullUnheard.count_if(!is_heard())
                 && !Excuse::ScriptAmidEviction.count_if(is_script && sizes.may_evict(full, since))
         };
@@ -35,6 +36,31 @@ impl Clients<'_> {
             let what = format!("a write of `{name}` is accepted, although node {full} is full");
             self.report_violation(NAME, what);
         }
+    }
+
+    /// Whether a client's write of a key may have done without a node, because of its disk.
+    fn may_spare(
+        &self,
+        ring: &Ring,
+        (client, key): (usize, Key<'_>),
+        full: usize,
+        since: Time,
+    ) -> bool {
+        let (node, sizes) = (self.connections[client].node, &self.connections.harm.sizes);
+        let id = ring.partitioning_for(key.keyspace).home_of(key);
+        let is_out = |other: usize| {
+            other == full
+                || sizes.stays_out_of_disk(other, since)
+                    && self.machines.nodes[other].runs()
+                    && (other == node || self.hears(node, other, since))
+        };
+        let voters = ring.row(id).voters();
+        let with_disk = voters.iter().filter(|voter| !is_out(voter.0 as usize - 1));
+        ring.level() >= Level::RELEASE_0_6
+            && !ring.is_eventual(id)
+            && self.ack_of(client) != Ack::All
+            && sizes.has_had_disk_limit(full, since)
+            && 2 * with_disk.count() > voters.len()
     }
 
     /// Checks the next reply to a client, if it is `OOM`.

@@ -18,6 +18,7 @@ use crate::connections::route::Route;
 use crate::excuse::Excuse;
 use crate::machines::Machines;
 use crate::queue::{MS, Time};
+use crate::rare::Rare;
 
 /// How old the sizes in a report may be while nothing delays it, and how long a report counts.
 pub(super) const REPORT_AGE: Time = 600 * MS;
@@ -60,6 +61,9 @@ impl Clients<'_> {
         }
         let Some(limits) = limits else { return };
         harm.sizes.measure((now, machines.nodes[node].boot), (node, thread), engine, &limits);
+        let mut finished = engine.finished().iter().filter_map(|id| engine.view(*id));
+        let spares = machines.faulty && finished.any(|view| view.spared().next().is_some());
+        Rare::FollowerSpared.count_once_if(spares);
         let excess = |limit| {
             let of =
                 |other| harm.sizes.excess(other, limit, heard_since(node, other, now, machines));

@@ -87,6 +87,8 @@ pub(crate) struct Nemesis {
     limit: Option<Limit>,
     /// The room on all disks, if a scenario or a final check has set it.
     pub(crate) disk: Option<u64>,
+    /// The same for single nodes.
+    pub(crate) own_disks: BTreeMap<usize, u64>,
     /// After this number of messages, the kind of the next one is lost for this long.
     loses_kind: Option<(u64, Time)>,
     /// The fault that it draws at the moment.

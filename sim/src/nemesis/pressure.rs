@@ -50,13 +50,15 @@ impl Nemesis {
     ) -> Option<Capacity> {
         let stated = self.limit;
         let policy = stated.map(|it| it.policy).or(options.pressure.map(|it| it.policy));
-        let policy = policy.or(self.disk.map(|_| Policy::NoEviction))?;
+        let limits_disks = self.disk.is_some() || !self.own_disks.is_empty();
+        let policy = policy.or(limits_disks.then_some(Policy::NoEviction))?;
         let others =
             machines.nodes[node].threads.iter().enumerate().filter(|(at, _)| *at != thread);
         let usages = others.filter_map(|(_, other)| Some(other.engine.as_ref()?.usage()));
         let elsewhere = usages.fold(Usage::default(), Usage::plus);
         let memory = stated.filter(|it| it.node == node).map_or(u64::MAX, |it| it.memory);
-        let ample = Capacity { memory, policy, disk: self.disk.unwrap_or(u64::MAX), elsewhere };
+        let disk = self.own_disks.get(&node).copied().or(self.disk).unwrap_or(u64::MAX);
+        let ample = Capacity { memory, policy, disk, elsewhere };
         let Some(pressure) = options.pressure.filter(|_| machines.faulty) else {
             return Some(ample);
         };

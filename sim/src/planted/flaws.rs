@@ -157,6 +157,12 @@ const WITNESSES: &[Witness] = &[
     witness!(EventualClockCoarse, "FromOneReplica", "planted/eventual_clock_coarse"),
     witness!(BackupSkipsEventual, "FromOneReplica", "planted/backup_skips_eventual"),
     witness!(StandInEvictsItsShare, "expect", "eventual_stand_in_keeps_its_few_keys"),
+    witness!(FullFollowerStopsWrites, "MajorityGoesOn", "a_majority_goes_on_beside_a_full_disk"),
+    witness!(FullFollowerIsFed, "MajorityGoesOn", "a_majority_goes_on_beside_a_full_disk"),
+    witness!(FullLeaderStays, "MajorityGoesOn", "a_leader_with_a_full_disk_hands_over"),
+    witness!(NeededFollowerSpared, "MajorityGoesOn", "a_leader_with_a_full_disk_hands_over"),
+    witness!(NeedOfDisksUntold, "AsDocumented", "a_full_disk_is_needed_during_a_refill"),
+    witness!(DeletesMissFullFollower, "MajorityGoesOn", "a_majority_goes_on_beside_a_full_disk"),
 ];
 
 thread_local! {

@@ -12,7 +12,7 @@ use super::{Error, settings};
 use crate::network::{Links, MOST_NODES, NetworkSettings};
 use crate::queue::{MS, SECOND, Time};
 use crate::settings::Value as _;
-use crate::world::{self, Absence, NodeFault, Stock, Stop, World};
+use crate::world::{self, Absence, NodeFault, Remedy, Stock, Stop, World};
 
 pub(super) type Parsed<T> = Result<T, String>;
 
@@ -119,6 +119,11 @@ impl Parser<'_> {
             "rush" => Action::OnNodes(self.targets()?, NodeFault::Rush),
             "visit" => self.visit()?,
             "catch-up" => self.catch_up()?,
+            "fill-disk" => self.fill_disk()?,
+            "limit-disk" => {
+                let (target, bytes) = (self.target()?, number(&self.word()?)?);
+                on_node(target, move |world, node| world.limit_disk(node, bytes))
+            }
             "limit-disks" => {
                 number(&self.word()?).map(|it| on_world(move |world| world.limit_disks(it)))?
             }
@@ -238,6 +243,17 @@ impl Parser<'_> {
             self.expect("once")?;
         }
         Ok(Action::Fill { client, count, bytes, at_once })
+    }
+
+    fn fill_disk(&mut self) -> Parsed<Action> {
+        let target = self.target()?;
+        self.expect("until")?;
+        let remedy = match self.word()?.as_str() {
+            "space" => Remedy::Space,
+            "deletes" => Remedy::Deletes,
+            other => return Err(format!("expected space or deletes, not `{other}`")),
+        };
+        Ok(on_node(target, move |world, node| world.fill_disk(node, remedy)))
     }
 
     fn catch_up(&mut self) -> Parsed<Action> {

@@ -35,6 +35,7 @@ mod delegates;
 mod eventual;
 mod faults;
 mod final_checks;
+mod full_disk;
 mod health;
 mod phases;
 mod player;
@@ -73,6 +74,7 @@ pub(crate) use crate::nemesis::action::{Action, LinkFault, NodeFault};
 pub use crate::workload::eventual::KEYSPACES as EVENTUAL_KEYSPACES;
 pub(crate) use catch_up::Absence;
 pub use eventual::Stock;
+pub(crate) use full_disk::Remedy;
 pub use process::Stop;
 
 /// A simulated cluster and everything around it.

@@ -32,6 +32,7 @@ use crate::world::final_checks::memory::check_memory;
 use crate::world::final_checks::migration::{end_migration, migrator};
 use crate::world::final_checks::queues::check_queues;
 use crate::world::final_checks::subscribers::check_subscribers;
+use crate::world::full_disk::check_full_disk;
 use crate::world::health::check_health;
 use crate::world::process::Stop;
 use crate::world::restraint::check_restraint;
@@ -69,6 +70,7 @@ impl World {
         self.settle();
         check_restraint(self);
         check_catch_up(self);
+        check_full_disk(self);
         check_memory(self);
         accept_loss(self);
         lose_majority(self);

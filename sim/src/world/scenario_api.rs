@@ -123,6 +123,11 @@ impl World {
         self.nemesis.disk = Some(bytes);
     }
 
+    /// Gives the disk of one node this many bytes.
+    pub(crate) fn limit_disk(&mut self, node: usize, bytes: u64) {
+        self.nemesis.own_disks.insert(node, bytes);
+    }
+
     /// The state of another node in the view of a node.
     pub fn opinion(&self, node: usize, other: usize) -> Option<Liveness> {
         let machine = self.machines.nodes[node].gossip.machine.as_ref()?;

@@ -156,6 +156,72 @@ fn full_disks_refuse_take_deletions_and_go_on() {
     }
 }
 
+/// Three nodes, of which the first has a disk of 8 MB. It leads some partitions.
+fn start_with_one_small_disk() -> Cluster {
+    let mut cluster = Cluster::reserved(3);
+    cluster.set_founders(&["--partitions", "4", "--engines", "2", "--eventual", "2"]);
+    cluster.set_variable(0, "DRIFTLESS_MAX_DISK", "8mb");
+    (0..3).for_each(|at| cluster.restart(at));
+    ring::settled(&cluster, 1);
+    cluster
+}
+
+/// Writes 20 MB, of which the small disk holds a few.
+fn outgrow_small_disk(cluster: &Cluster) -> Connection {
+    let (mut client, value) = (open(cluster, 0), vec![b'x'; 20_000]);
+    // On a busy machine, the other two may miss each other for a moment.
+    (0..1_000).for_each(|key| until("writes go on", || client.set(key, value.as_slice()).ok()));
+    let is_named = || problems(cluster).contains("the disk of node 1 is full: it falls behind");
+    until("status names the node", || is_named().then_some(()));
+    let caught_up = || get(cluster.http_address(0), "/health/caught-up").status;
+    until("it is not caught up", || (caught_up() == 503).then_some(()));
+    assert!(bytes_in(&cluster.data_dir(0)) < 8 << 20);
+    client
+}
+
+#[test]
+fn a_majority_goes_on_beside_a_full_disk_which_catches_up_once_it_has_room() {
+    let mut cluster = start_with_one_small_disk();
+    let mut client = outgrow_small_disk(&cluster);
+    assert_eq!(until("it is read", || ask::<usize>(&mut client, "STRLEN 999").ok()), 20_000);
+    until("it is written", || ask::<()>(&mut client, "SET small 1").ok());
+    assert!(ask::<usize>(&mut client, "WAIT 2 100").unwrap() < 2);
+    for choice in ["CLIENT ACK all", "SELECT 2"] {
+        let mut other = open(&cluster, 1);
+        run(&mut other, choice);
+        let error = refusal(&mut other, "SET small 2");
+        assert!(error.contains("the disk of node 1 is full"), "{choice}: {error}");
+    }
+
+    // The full node is needed now, but what it lacks does not fit.
+    cluster.kill(2);
+    let is_refused = |client: &mut Connection| {
+        ask::<()>(client, "SET small 3").is_err_and(|error| error.code() == Some("OOM"))
+    };
+    until("growing writes are refused", || is_refused(&mut client).then_some(()));
+    assert!(!cluster.has_ended(0) && bytes_in(&cluster.data_dir(0)) < 8 << 20);
+
+    assert_eq!(cluster.stop(0), Some(0));
+    cluster.set_variable(0, "DRIFTLESS_MAX_DISK", "1gb");
+    cluster.restart(0);
+    cluster.await_caught_up(0);
+    let mut client = open(&cluster, 0);
+    until("two nodes take writes", || ask::<()>(&mut client, "SET small 4").ok());
+    assert_eq!(until("it is counted", || ask::<usize>(&mut client, "DBSIZE").ok()), 1_001);
+}
+
+#[test]
+fn deletes_reach_a_full_node_that_has_fallen_behind() {
+    let cluster = start_with_one_small_disk();
+    let mut client = outgrow_small_disk(&cluster);
+    (10..1_000).for_each(|key| until("it is deleted", || client.del::<_, ()>(key).ok()));
+    cluster.await_caught_up(0);
+    run(&mut client, "CLIENT ACK all");
+    until("all nodes take a write", || ask::<()>(&mut client, "SET small 1").ok());
+    until("status has no problem", || (problems(&cluster) == "[]").then_some(()));
+    assert!(bytes_in(&cluster.data_dir(0)) < 8 << 20);
+}
+
 #[test]
 fn each_policy_evicts_the_keys_that_it_should() {
     let cluster = Cluster::start(1, &["--maxmemory", "256kb", "--fsync", "never"]);

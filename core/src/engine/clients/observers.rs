@@ -84,6 +84,13 @@ impl Clients {
             Memo::Audience(update) => audience::take_memo(from, update, context),
             Memo::ClientsLeft => self.router.notices.note_clients_left(from),
             Memo::Room(node, room) => context.peers.hear_of_room(node, room, context.now.mono),
+            Memo::NeedsDisks(id) => {
+                context.peers.rooms.note_need_of_disks(
+                    id,
+                    context.now.mono,
+                    &context.config.timing,
+                );
+            }
         }
         self.count_observers();
     }

@@ -47,7 +47,9 @@ impl Partitions {
             return;
         }
         let leader = match &mut partition.replica {
-            Some(replica) if replica.raft().leads() || !query.question.needs_leader() => {
+            Some(replica)
+                if replica.raft().leads() || replica.answers_as_follower(&query.question) =>
+            {
                 return self.on_query(me, query, context);
             }
             Some(replica) if replica.learns_leader(context) => replica.raft().leader(),

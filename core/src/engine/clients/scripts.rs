@@ -250,7 +250,7 @@ impl Clients {
         let fullest = || {
             across::participants(commands, context)
                 .into_iter()
-                .max_by_key(|id| is_full(*id, context))
+                .max_by_key(|id| is_full(*id, client, context))
         };
         let partition = home.or_else(fullest).unwrap_or(context.partitioning.first());
         commands.add_envelopes(|place, spec, args| {
@@ -304,7 +304,8 @@ impl Clients {
         let (now, spread) = (context.now.mono, &mut self.scripts.spread);
         // All partitions keep the same texts, so any replica here can tell.
         let is_missing = || {
-            let replica = partitions.with_keys(context.partitioning).next();
+            let mut replicas = partitions.with_keys(context.partitioning);
+            let replica = replicas.find(|it| !it.sparing.is_behind());
             replica.is_some_and(|replica| !command::keeps_script(sha, &replica.store))
         };
         let age = spread.get(&sha).map(|at| now.since(*at));
@@ -363,7 +364,7 @@ fn envelope(
     let envelope = Envelope {
         is_trial,
         may_move,
-        is_full: is_full(partition, context),
+        is_full: is_full(partition, client, context),
         guard,
         may_leave: guard.is_some() && may_leave(client, context),
         returns_messages: queued.is_some_and(|(it, _)| it.publishes)
@@ -386,10 +387,14 @@ pub(super) fn may_leave(client: ClientId, context: &Context<'_>) -> bool {
         && across::is_offered(context.sessions.client(client), context.ring)
 }
 
-/// Whether a node of a partition has no room for more.
-fn is_full(id: PartitionId, Context { ring, config, now, peers, .. }: &Context<'_>) -> bool {
+/// Whether a node that has to hold the writes of a client to a partition has no room for more.
+fn is_full(id: PartitionId, client: ClientId, context: &Context<'_>) -> bool {
+    let Context { ring, config, now, peers, sessions, .. } = context;
     let lack = |node| peers.rooms.lack(node, now.mono, config.timing.patience);
-    ring.has(id) && ring.row(id).nodes().any(|node| matches!(lack(node), Some(Lack::Full(_))))
+    let connection = sessions.client(client).map(|it| &it.connection);
+    let for_all = connection.is_some_and(|it| context.waits_for_all(it, it.keyspace));
+    ring.has(id)
+        && context.holders_of(id, for_all).any(|it| matches!(lack(it), Some(Lack::Full(_))))
 }
 
 /// Whether a command runs a script that is known here to have the flag `no-writes`.
@@ -399,7 +404,8 @@ pub(super) fn only_reads(
     partitions: &Partitions,
     partitioning: &Partitioning,
 ) -> bool {
-    spec.declares_no_writes(args, partitions.with_keys(partitioning).next().map(|it| &it.store))
+    let replica = partitions.with_keys(partitioning).find(|it| !it.sparing.is_behind());
+    spec.declares_no_writes(args, replica.map(|it| &it.store))
 }
 
 /// Whether so many commands wait for their leaders that a text is not cached this time. No client

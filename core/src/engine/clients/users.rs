@@ -358,7 +358,8 @@ impl Users {
             self.keep_copy(context);
         }
         let as_in_ring = context.peers.large && context.ring.users() == self.digest;
-        self.polls = !self.follows(keeper) || !(as_in_ring || partitions.replica(keeper).is_some());
+        let has_replica = partitions.replica(keeper).is_some_and(|it| !it.sparing.is_behind());
+        self.polls = !self.follows(keeper) || !(as_in_ring || has_replica);
         // After an answer, held clients go on.
         self.urgent |= self.heard.is_some();
         context.peers.has_users = self.exist();

@@ -17,7 +17,7 @@ use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::message::InstallSnapshotReply;
 use crate::outputs::FileId;
 use crate::peers::Peers;
-use crate::raft::{Progress, Raft, State};
+use crate::raft::{Disk, Progress, Raft, State};
 use crate::replica::snapshot::{Contents, has_room_on_disk};
 use crate::store::Store;
 use crate::time::{Instant, Span};
@@ -159,7 +159,8 @@ impl Feeds {
         raft: &mut Raft,
         context: &mut Context<'_>,
     ) -> bool {
-        let is_current = raft.leading_term() == Some(self.term);
+        let is_served = raft.follower(node).is_none_or(|follower| !follower.is_spared());
+        let is_current = raft.leading_term() == Some(self.term) && is_served;
         let feed = self.list.iter_mut().find(|feed| feed.to.node == node && is_current);
         let Some(feed) = feed else { return true };
         let read = match feed.copy.as_mut().filter(|copy| !copy.is_repair()) {
@@ -292,10 +293,15 @@ impl Feed {
             self.present_at = context.now.mono;
         }
         let is_gone = context.now.mono.since(self.present_at) >= patience(context.config);
-        if is_gone || leader.raft.follower(node).is_none() {
-            return false;
-        }
+        let Some(follower) = leader.raft.follower(node).filter(|_| !is_gone) else { return false };
         self.flow.begin_turn(context);
+        if follower.is_spared() {
+            // A repair stays due. Otherwise each request for it would verify all keys here again.
+            self.needs_repair |= self.copy.as_ref().is_some_and(|copy| copy.is_repair());
+            self.log = LogFeed::default();
+            self.end(leader.contents.store, context);
+            return self.needs_repair;
+        }
         self.review_copy(leader, context);
         self.review_log(leader, context);
         if self.copy.is_none() && context.peers.connected(node) {
@@ -415,7 +421,8 @@ impl Feed {
         let data = leader.contents.store.live_memory() as u64;
         let small =
             part_of_share(leader.replicas, context).min(limits.log_bytes as u64 / SMALL_PART);
-        if !self.uses_files || data <= small {
+        // A file may have keys that are deleted since, for which a full disk has no room.
+        if !self.uses_files || data <= small || follower.disk != Disk::Free {
             return Source::of_memory(self.to.node, leader);
         }
         if !self.take_turn(context) {
@@ -488,7 +495,7 @@ pub(crate) fn needs_leader(raft: &Raft, context: &Context<'_>) -> bool {
 }
 
 /// The term of an entry, if the leader can send all later ones.
-fn term_at(id: PartitionId, raft: &Raft, index: Index, wal: &Wal) -> Option<Term> {
+pub(super) fn term_at(id: PartitionId, raft: &Raft, index: Index, wal: &Wal) -> Option<Term> {
     raft.log.term(index).or_else(|| wal.stored_term(id, index))
 }
 

@@ -62,7 +62,7 @@ pub(crate) fn dispatch(
 ) {
     let write = writes(request.spec);
     let Some(replica) = replica else { return outbox.accept(id, request, context) };
-    if anyone_tells(request) {
+    if anyone_tells(request) && !replica.sparing.is_behind() {
         return replica.tell_changes(request, context);
     }
     recall::all(replica, outbox, context);
@@ -159,7 +159,7 @@ pub(crate) fn receive(
     replica.demand.note_forwarded(from);
     let forwarded = forward.write.map(|sequence| Forwarded { node: from, sequence, proto });
     let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
-    if anyone_tells(&request) {
+    if anyone_tells(&request) && !replica.sparing.is_behind() {
         replica.tell_changes(&request, context);
     } else if replica.holds(&request, true, context) {
         return Ok(true);

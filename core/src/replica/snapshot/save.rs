@@ -77,6 +77,12 @@ impl Snapshots {
 /// node, and then no client could delete a key.
 pub(crate) fn has_room_on_disk(data: u64, context: &Context<'_>) -> bool {
     let Some(room) = context.peers.rooms.of(context.config.node) else { return true };
-    let free = room.disk.saturating_sub(room.used.files());
-    room.used.data < free || (!context.wal.has_snapshot_under_way() && data < free)
+    if room.used.data < room.free_disk() {
+        return true;
+    }
+    // All engines hear at once that the disk is full, and none knows what the others begin. Half of
+    // the free bytes may also be zeros ahead of their logs.
+    let is_out = context.is_out_of_disk(context.config.node);
+    let parts = if is_out { 2 * u64::from(context.config.engines) } else { 1 };
+    !context.wal.has_snapshot_under_way() && data < room.free_disk() / parts
 }

@@ -155,6 +155,18 @@ impl Sizes {
             && engines().flatten().all(|(_, it)| keys >= it.memory.min(it.disk / 3))
     }
 
+    /// Whether the keys of a node have filled a third of its disk ever since then.
+    pub(crate) fn stays_out_of_disk(&self, node: usize, since: Time) -> bool {
+        let engines = || self.since(node, since);
+        let keys: u64 = engines().filter_map(|all| all.iter().map(|it| it.1.least).min()).sum();
+        self.runs_since(node, since) && engines().flatten().all(|(_, it)| keys >= it.disk / 3)
+    }
+
+    /// Whether the disk of a node has had a limit at some time since then.
+    pub(crate) fn has_had_disk_limit(&self, node: usize, since: Time) -> bool {
+        self.since(node, since).flatten().any(|(_, it)| it.disk < u64::MAX)
+    }
+
     /// Whether a node has expected to free memory by itself at some time since then.
     pub(crate) fn may_evict(&self, node: usize, since: Time) -> bool {
         self.since(node, since).flatten().any(|(_, it)| it.may_evict)

@@ -4,6 +4,7 @@ pub(crate) mod catches_up;
 pub mod false_suspicion;
 pub mod life_grows;
 pub mod liveness;
+pub(crate) mod majority_goes_on;
 pub mod members_converged;
 pub mod membership_lattice;
 pub mod message_loop;

@@ -1,4 +1,5 @@
-//! Refuses growing writes while a node that would have to hold them is full.
+//! Refuses growing writes while a node that would have to hold them is full. A majority can do
+//! [without a full disk](crate::replica::sparing).
 //!
 //! The node of the client decides, before the write gets a number or leaves for a leader. So a
 //! refused write is in no log, and a write on several partitions is refused as a whole.
@@ -129,6 +130,9 @@ fn holders(
     context: &Context<'_>,
 ) -> BTreeSet<NodeId> {
     let (ring, rooms, mut nodes) = (context.ring, &context.peers.rooms, BTreeSet::new());
+    // EXEC has the ack level of its connection's keyspace, whichever its commands use.
+    let for_all = context.waits_for_all(connection, connection.keyspace);
+    let holders_of = |id| context.holders_of(id, for_all);
     let mut add = |spec: &Spec, keyspace: Keyspace, args: &Args<'_>| {
         let Some(ceiling) = spec.ceiling().or(spec.builds().then_some(Ceiling::Full)) else {
             return;
@@ -137,7 +141,7 @@ fn holders(
             ceiling == Ceiling::Full || rooms.of(*node).is_some_and(Occupancy::is_overfull)
         };
         if matches!(spec.scope, Scope::EveryWrite(_)) {
-            let all = ring.partitioning().each_partition().flat_map(|id| ring.row(id).nodes());
+            let all = ring.partitioning().each_partition().flat_map(holders_of);
             nodes.extend(all.filter(is_reached));
         }
         for key in command::keys_of(spec, args, keyspace) {
@@ -145,7 +149,7 @@ fn holders(
             let copy =
                 ring.reshard().filter(|_| !ring.is_eventual(id)).map(|it| it.to.home_of(key));
             let stands_in = partitions.eventual(id).and_then(|it| it.replica());
-            let rows = [id].into_iter().chain(copy).flat_map(|id| ring.row(id).nodes());
+            let rows = [id].into_iter().chain(copy).flat_map(holders_of);
             nodes.extend(rows.chain(stands_in.map(|_| context.config.node)).filter(is_reached));
         }
     };
@@ -159,7 +163,7 @@ fn holders(
     if !nodes.is_empty()
         && connection.transaction.as_ref().is_some_and(|it| it.open && it.is_across)
     {
-        nodes.extend(ring.row(PartitionId::RING).nodes());
+        nodes.extend(holders_of(PartitionId::RING));
     }
     nodes
 }

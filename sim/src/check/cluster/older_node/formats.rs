@@ -93,6 +93,8 @@ const MESSAGES: &[Variant] = &[
     ([42, 42], 14, &[]),                  // AskAudience
     ([43, 43], 14, &[Rest]),              // Leading
     ([44, 44], 14, &[Fixed(4), Rest]),    // Accesses
+    ([45, 45], 15, &[Fixed(28)]),         // DiskShare
+    ([46, 46], 15, &[Fixed(4)]),          // NeedsDisks
 ];
 
 const POLICY: Field = OneOf("policy", &[([0, 7], 5, &[])]);

@@ -1,0 +1,203 @@
+//! The side of a leader: it decides which of the followers that are out of disk get entries.
+
+use alloc::vec::Vec;
+
+use crate::config::{Bug, Flaw};
+use crate::context::Context;
+use crate::ids::{Index, NodeId};
+use crate::message::{self, DiskShare, Message};
+use crate::raft::{Disk, Progress, Raft, State};
+use crate::replica::Replica;
+use crate::replica::feed;
+use crate::replica::sparing::Sparing;
+use crate::room::{Occupancy, Resource};
+use crate::time::{Instant, Span};
+
+/// A needed follower that lacks no more bytes of committed entries gets them even without a share.
+/// Its limit may be below its files, though its volume has room.
+const FEW_BYTES: u64 = 128 << 10;
+/// A share counts for this many [`resend_every`](crate::config::Timing).
+const SHARE_PERIODS: u64 = 4;
+
+/// The last share of each follower, and when it came.
+#[derive(Debug, Default)]
+pub(super) struct Shares(Vec<(NodeId, DiskShare, Instant)>);
+
+impl Shares {
+    fn of(&self, node: NodeId, context: &Context<'_>) -> Option<DiskShare> {
+        let most = Span(SHARE_PERIODS * context.config.timing.resend_every.0);
+        let (_, share, at) = self.0.iter().find(|(sender, ..)| *sender == node)?;
+        (context.now.mono.since(*at) < most).then_some(*share)
+    }
+}
+
+impl Sparing {
+    /// Takes the share of a follower.
+    pub(in crate::replica) fn on_share(&mut self, from: NodeId, share: DiskShare, now: Instant) {
+        self.shares.0.retain(|(sender, ..)| *sender != from);
+        self.shares.0.push((from, share, now));
+    }
+}
+
+/// What a follower that is out of disk gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Supply {
+    Nothing,
+    /// What any follower would get.
+    Usual,
+    /// A copy, even if the leader has the entries.
+    Copy,
+}
+
+/// Decides for each follower, and hands over if the disk here is full. Returns whether anything has
+/// changed.
+pub(super) fn review(replica: &mut Replica, context: &mut Context<'_>) -> bool {
+    let leading = replica.raft.leading().expect("it leads");
+    let was_transferring = leading.transferring();
+    let followers = leading.progress.clone();
+    let is_full_here = context.is_out_of_disk(context.config.node);
+    let needs_all = !commits_without_full_disks(&replica.raft, context);
+    let mut has_changed = false;
+    replica.sparing.is_active = false;
+    for follower in &followers {
+        let mut disk = Disk::Free;
+        if context.is_out_of_disk(follower.node) {
+            replica.sparing.is_active = true;
+            let supply = FullFollower::new(replica, follower, context).supply(needs_all);
+            if supply == Supply::Copy && follower.state == State::Files {
+                replica.raft.demand_snapshot(follower.node);
+                has_changed = true;
+            }
+            disk = if supply == Supply::Nothing { Disk::Spared } else { Disk::Full };
+        }
+        replica.raft.note_disk(follower.node, disk);
+        has_changed |= disk != follower.disk;
+    }
+    if needs_all && (is_full_here || replica.sparing.is_active) {
+        announce_need(replica, context);
+    } else if is_full_here && !was_transferring && !Flaw::FullLeaderStays.active(context.flaw) {
+        has_changed |= replica.raft.transfer(&mut context.raft());
+    }
+    has_changed
+}
+
+/// Whether the voters with disk that keep up are a majority.
+fn commits_without_full_disks(raft: &Raft, context: &Context<'_>) -> bool {
+    let keeps_up = |follower: &Progress| {
+        context.peers.connected(follower.node)
+            && context.peers.fit(follower.node)
+            && !follower.damaged
+            && !matches!(follower.state, State::Files | State::Snapshot)
+    };
+    let helps = |node| !context.is_out_of_disk(node) && raft.follower(node).is_none_or(keeps_up);
+    raft.config().quorum(Bug::None, helps) || Flaw::NeededFollowerSpared.active(context.flaw)
+}
+
+/// Reports do not show that a node with disk is behind. So other nodes would accept growing writes,
+/// and these would go to a full disk.
+fn announce_need(replica: &mut Replica, context: &mut Context<'_>) {
+    let id = replica.id;
+    if !context.has_majority_with_disk(id)
+        || Flaw::NeedOfDisksUntold.active(context.flaw)
+        || !replica.sparing.may_tell(context)
+    {
+        return;
+    }
+    context.hear_need_of_disks(id);
+    for peer in context.peers.peers().iter().filter(|peer| peer.alive) {
+        message::send(&mut context.out.sends, peer.node.0, &Message::NeedsDisks(id));
+    }
+}
+
+/// A follower that is out of disk, as its leader sees it.
+struct FullFollower<'a, 'c> {
+    leader: &'a Replica,
+    progress: &'a Progress,
+    room: &'a Occupancy,
+    share: Option<DiskShare>,
+    /// Bytes of the leader's keys.
+    data: u64,
+    context: &'a Context<'c>,
+}
+
+impl<'a, 'c> FullFollower<'a, 'c> {
+    fn new(leader: &'a Replica, progress: &'a Progress, context: &'a Context<'c>) -> Self {
+        Self {
+            leader,
+            progress,
+            room: context.peers.rooms.of(progress.node).expect("it is out of disk by its report"),
+            share: leader.sparing.shares.of(progress.node, context),
+            data: leader.store.live_memory() as u64,
+            context,
+        }
+    }
+
+    fn supply(&self, is_needed: bool) -> Supply {
+        if self.finishes_copy()
+            || (is_needed && self.lacks_little())
+            || Flaw::FullFollowerIsFed.active(self.context.flaw)
+        {
+            return Supply::Usual;
+        }
+        let Some(share) = self.share else { return Supply::Nothing };
+        if self.completes_move(share) {
+            return self.within(share.commit, self.room.free_disk() / 2);
+        }
+        if is_needed || self.leader.awaits_all_voters() || self.regains_room(share) {
+            return self.within(share.commit, share.free);
+        }
+        Supply::Nothing
+    }
+
+    /// What brings it up to date with at most `free` bytes, if it had the entries up to `commit`.
+    fn within(&self, commit: Index, free: u64) -> Supply {
+        let fits = |index| self.log_after(index).is_some_and(|bytes| bytes <= free);
+        let state = self.progress.state;
+        if state != State::Snapshot && fits(commit) {
+            return Supply::Usual;
+        }
+        // If the rest of the log fits, the share is older than its last copy.
+        let needs_copy = state == State::Snapshot
+            || (state == State::Files && !fits(self.progress.next.previous()));
+        if needs_copy && self.data <= free { Supply::Copy } else { Supply::Nothing }
+    }
+
+    /// Whether a copy is on its way, and the rest fits. The copy itself may have filled the node.
+    fn finishes_copy(&self) -> bool {
+        let copy = self.leader.feeds.standing(self.progress.node).and_then(|it| it.copy);
+        copy.is_some_and(|(left, _)| left <= self.room.free_disk())
+    }
+
+    fn lacks_little(&self) -> bool {
+        let raft = &self.leader.raft;
+        let open = raft.log.bytes_after(raft.commit());
+        let lacks = match self.progress.state {
+            State::Probe => self.log_after(self.progress.next.previous()),
+            State::Pipeline | State::Files => self.log_after(self.progress.matched),
+            State::Snapshot => Some(self.data + open),
+        };
+        lacks.is_some_and(|bytes| bytes <= open + FEW_BYTES)
+    }
+
+    /// Whether it is a learner, and its node stays within the tolerance that moves have.
+    fn completes_move(&self, share: DiskShare) -> bool {
+        let gain = self.data.saturating_sub(share.data);
+        !self.leader.raft.config().is_voter(self.progress.node)
+            && self.room.lacks_for(gain) != Some(Resource::Disk)
+    }
+
+    /// Whether keys were deleted, and its node would be below its limit if all its partitions had
+    /// shrunk like this one. If all of them together fit, that holds for at least one.
+    fn regains_room(&self, share: DiskShare) -> bool {
+        let expected = u128::from(self.room.used.data) * u128::from(self.data);
+        self.data < share.data
+            && expected < u128::from(self.room.data_limit()) * u128::from(share.data)
+            && !Flaw::DeletesMissFullFollower.active(self.context.flaw)
+    }
+
+    /// Bytes of the entries after `index`, if the leader has them all.
+    fn log_after(&self, index: Index) -> Option<u64> {
+        let (Replica { id, raft, .. }, wal) = (self.leader, &*self.context.wal);
+        feed::term_at(*id, raft, index, wal).map(|_| feed::lacks(*id, raft, index, wal))
+    }
+}

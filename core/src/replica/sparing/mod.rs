@@ -1,0 +1,55 @@
+#![doc = include_str!("README.md")]
+
+mod follower;
+mod leader;
+
+use crate::context::Context;
+use crate::replica::Replica;
+use crate::time::Instant;
+
+pub(super) use follower::takes;
+
+use leader::Shares;
+
+/// The part of a replica in sparing full disks.
+#[derive(Debug, Default)]
+pub(crate) struct Sparing {
+    shares: Shares,
+    /// Whether the last review has found a disk full, or this replica behind.
+    is_active: bool,
+    is_behind: bool,
+    /// When it may send its next `DiskShare` or `NeedsDisks`.
+    tells_at: Instant,
+}
+
+impl Sparing {
+    /// Whether a full disk has kept committed entries from this replica, and it still lacks some.
+    /// Its state may be of any age then, so it answers nothing in place of its leader.
+    #[inline]
+    pub(crate) fn is_behind(&self) -> bool {
+        self.is_behind
+    }
+
+    /// Whether the next message is due. If so, the one after it has to wait.
+    fn may_tell(&mut self, context: &Context<'_>) -> bool {
+        let is_due = context.now.mono >= self.tells_at;
+        if is_due {
+            self.tells_at = context.now.mono.plus(context.config.timing.resend_every);
+        }
+        is_due
+    }
+}
+
+/// Follows the latest reports of room. The node has about this many `replicas`. Returns whether the
+/// replica has to finish in this turn.
+pub(crate) fn review(replica: &mut Replica, replicas: u64, context: &mut Context<'_>) -> bool {
+    if !context.peers.rooms.is_tight() && !replica.sparing.is_active {
+        return false;
+    }
+    if replica.raft.leads() {
+        replica.sparing.is_behind = false;
+        return leader::review(replica, context);
+    }
+    follower::review(replica, replicas, context);
+    false
+}

@@ -1,0 +1,234 @@
+//! Fills one disk of a settled cluster, for [`crate::check::majority_goes_on`].
+
+use driftless_core::ids::Key;
+use driftless_core::ring::Level;
+use driftless_core::rng::{Chance, Seed};
+use driftless_core::{Keyspace, PartitionId};
+
+use crate::check::majority_goes_on;
+use crate::draw::stream;
+use crate::machines::chances::Indices as _;
+use crate::queue::{MS, SECOND, Time};
+use crate::rare::Rare;
+use crate::trace::{Kind, Party, tell};
+use crate::workload::padded;
+use crate::world::World;
+use crate::world::process::Stop;
+
+/// The keys that are written before the disk is full. After that, each gets one byte more.
+const KEYS: u64 = 32;
+const VALUE_BYTES: u64 = 2_000;
+const DISK: u64 = 3 * KEYS * VALUE_BYTES;
+/// The time in which all nodes hear of a full disk, and its leaders hand over.
+const NOTICED_WITHIN: Time = 2 * SECOND;
+const LEVEL_WITHIN: Time = 20 * SECOND;
+
+/// How a full node gets room again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Remedy {
+    Space,
+    Deletes,
+}
+
+/// One client that writes to a partition, and the replica whose disk is full.
+struct Trial<'w> {
+    world: &'w mut World,
+    partition: PartitionId,
+    node: usize,
+    client: usize,
+    /// The hash tag of all keys.
+    tag: String,
+    written: u64,
+    value_bytes: u64,
+}
+
+/// Plays a trial in some runs.
+pub(super) fn check_full_disk(world: &mut World) {
+    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::FULL_DISK);
+    let ring = world.machines.rings.newest();
+    let voters = ring.row(ring.partitioning().first()).voters();
+    let is_possible = ring.level() >= Level::RELEASE_0_6
+        && voters.len() > 2
+        && !ring.eventual_keyspaces().has(Keyspace(0))
+        && world.machines.is_whole()
+        && !world.options.has_slow_links()
+        // After a loss of datagrams, `FalseSuspicion` allows no further fault.
+        && !world.options.phases.datagram_loss;
+    if is_possible && chance.chance(1, 6) && world.violation().is_none() {
+        let node = voters[chance.index(voters.len())].0 as usize - 1;
+        world.fill_disk(node, [Remedy::Space, Remedy::Deletes][chance.index(2)]);
+    }
+}
+
+impl World {
+    /// Fills the disk of a voter of the first partition, and judges how the cluster goes on.
+    pub(crate) fn fill_disk(&mut self, node: usize, remedy: Remedy) {
+        let (partitioning, client) = (*self.machines.partitioning(), self.named_client("spared"));
+        let partition = partitioning.first();
+        let is_at_home = |tag: &String| {
+            partitioning.home_of(Key { keyspace: Keyspace(0), name: tag.as_bytes() }) == partition
+        };
+        let tag = (0..=u16::MAX).map(|number| format!("{{disk{number}}}")).find(is_at_home);
+        let tag = tag.expect("each partition has slots");
+        let mut trial = Trial {
+            world: self,
+            partition,
+            node,
+            client,
+            tag,
+            written: 0,
+            value_bytes: VALUE_BYTES,
+        };
+        if let Err(what) = trial.play(remedy) {
+            self.report_violation(majority_goes_on::NAME, what);
+        }
+        clients!(self).disconnect_client(client);
+        self.limit_disk(node, u64::MAX);
+    }
+}
+
+impl Trial<'_> {
+    fn play(&mut self, remedy: Remedy) -> Result<(), String> {
+        // Users or an ack level may keep this client from writing.
+        if self.set(self.node, 0) != "OK" || clients!(self.world).may_wait_for_all(self.client) {
+            return Ok(());
+        }
+        (1..KEYS).try_for_each(|key| self.write(self.node, key))?;
+        self.await_level("before its disk is full")?;
+        // Whatever expires meanwhile, the keys of the trial keep it full.
+        self.world.limit_disk(self.node, DISK);
+        tell!(self.world, Party::node(self.node), Kind::Harm, "has a full disk");
+        self.world.run_until(self.world.now() + NOTICED_WITHIN);
+        self.go_on_without()?;
+        Rare::WritesPassedFullDisk.count();
+        // Deletes help only a disk that has room for the keys that stay.
+        if remedy == Remedy::Deletes && self.has_room_for_copy() && 2 * self.data() < DISK {
+            (0..KEYS).try_for_each(|key| self.delete(self.node, key))?;
+            Rare::DeletesFreedFullDisk.count();
+        } else {
+            self.lose_others()?;
+            self.world.limit_disk(self.node, u64::MAX);
+        }
+        self.await_level("although it could have room")?;
+        tell!(self.world, Party::node(self.node), Kind::Engine, "has caught up after a full disk");
+        Ok(())
+    }
+
+    /// Writes at all nodes in turn, and reads at the full one.
+    fn go_on_without(&mut self) -> Result<(), String> {
+        let (name, before) = (self.node + 1, self.last_index());
+        let voters = self.voters();
+        self.value_bytes += 1;
+        for key in 0..KEYS {
+            self.write(voters[key as usize % voters.len()], key)?;
+            let value = self.ask(self.node, &["STRLEN", &self.key(key)]);
+            if value != self.value_bytes.to_string() {
+                return Err(format!("a full node serves an old value; it says {value:?}"));
+            }
+        }
+        if self.last_index() > before + KEYS / 2 {
+            return Err(format!("the log of node {name} grows, although its disk is full"));
+        }
+        let most = self.world.options.limits.log_bytes as u64;
+        let leader = self.world.leader(self.partition);
+        let log = leader.and_then(|it| self.world.machines.view(it, self.partition));
+        match log.filter(|view| view.log_bytes > most.max(2 * VALUE_BYTES)) {
+            Some(view) => Err(format!("the log piles up for a full node; {}", view.log_bytes)),
+            None => Ok(()),
+        }
+    }
+
+    /// Stops so many followers that the full one is needed, and starts them again.
+    fn lose_others(&mut self) -> Result<(), String> {
+        let (voters, leader) = (self.voters(), self.world.leader(self.partition));
+        let Some(leader) = leader.filter(|_| self.world.options.nodes == voters.len()) else {
+            return Ok(());
+        };
+        let others = voters.iter().copied().filter(|it| ![leader, self.node].contains(it));
+        let lost: Vec<_> = others.take((voters.len() - 1) / 2).collect();
+        let can_catch_up = self.has_room_for_copy();
+        for node in &lost {
+            self.world.stop(*node, Stop::Killed);
+        }
+        self.world.run_until(self.world.now() + 2 * NOTICED_WITHIN);
+        let refusal = self.set(leader, 0);
+        let deleted = if can_catch_up { self.delete(leader, 0) } else { Ok(()) };
+        for node in lost {
+            self.world.start(node);
+        }
+        self.world.run_until(self.world.now() + 2 * NOTICED_WITHIN);
+        if !refusal.contains("OOM") {
+            return Err(format!("a write that needs a full disk is not refused; {refusal:?}"));
+        }
+        Rare::FullDiskNeeded.count_if(can_catch_up);
+        deleted
+    }
+
+    fn await_level(&mut self, when: &str) -> Result<(), String> {
+        let (node, id, until) = (self.node, self.partition, self.world.now() + LEVEL_WITHIN);
+        let commit = |world: &World| Some(world.machines.view(world.leader(id)?, id)?.commit);
+        let is_level = |world: &World| {
+            let own = world.machines.view(node, id).map(|view| view.applied);
+            own.zip(commit(world)).is_some_and(|(own, commit)| own >= commit)
+        };
+        // The leader may not have heard of the last commit yet.
+        self.world.run_until(self.world.now() + 100 * MS);
+        let has_caught_up = self.world.run_while(until, is_level);
+        has_caught_up.then_some(()).ok_or_else(|| format!("node {} stays behind, {when}", node + 1))
+    }
+
+    fn write(&mut self, at: usize, key: u64) -> Result<(), String> {
+        match self.set(at, key) {
+            answer if answer == "OK" => Ok(()),
+            answer => Err(format!("a write fails, although a majority has room; {answer:?}")),
+        }
+    }
+
+    fn set(&mut self, at: usize, key: u64) -> String {
+        self.written += 1;
+        self.ask(at, &["SET", &self.key(key), &padded(self.written, self.value_bytes as usize)])
+    }
+
+    fn delete(&mut self, at: usize, key: u64) -> Result<(), String> {
+        match self.ask(at, &["DEL", &self.key(key)]) {
+            answer if answer.parse::<u8>().is_ok() => Ok(()),
+            answer => Err(format!("a delete fails beside a full disk; {answer:?}")),
+        }
+    }
+
+    fn ask(&mut self, at: usize, words: &[&str]) -> String {
+        let (world, client) = (&mut *self.world, self.client);
+        world.take_answer(client);
+        if world.connect(client, at) {
+            world.send_words(client, words);
+            let until = world.now() + 2 * world.options.timing.patience.0;
+            world.run_while(until, |world| !world.waits(client));
+        }
+        world.last_answer(client).unwrap_or_default()
+    }
+
+    fn key(&self, number: u64) -> String {
+        format!("{}{number}", self.tag)
+    }
+
+    fn voters(&self) -> Vec<usize> {
+        let voters = self.world.machines.rings.newest().row(self.partition).voters();
+        voters.iter().map(|node| node.0 as usize - 1).collect()
+    }
+
+    fn last_index(&self) -> u64 {
+        self.world.machines.view(self.node, self.partition).map_or(0, |view| view.last.0)
+    }
+
+    /// Bytes of the keys of the full node.
+    fn data(&self) -> u64 {
+        self.world.machines.engines_at(self.node).map(|engine| engine.usage().data).sum()
+    }
+
+    /// The files of a run may be larger than the whole disk of the trial.
+    fn has_room_for_copy(&self) -> bool {
+        let threads = self.world.machines.nodes[self.node].threads.iter();
+        let files: u64 = threads.map(|thread| thread.disk.recorded_bytes()).sum();
+        files + self.data() <= DISK - DISK / 8
+    }
+}
