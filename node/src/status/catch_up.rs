@@ -21,6 +21,7 @@ struct Findings {
     judge: Judge,
     verdict: Verdict,
     stalled_nodes: Vec<NodeId>,
+    is_spared: bool,
     feeds: Feeds,
 }
 
@@ -33,6 +34,7 @@ impl CatchUp {
         let findings = &mut *lock(&self.0[usize::from(id.0)]);
         findings.verdict = findings.judge.judge(engine);
         findings.stalled_nodes = engine.stalled_nodes().collect();
+        findings.is_spared = engine.is_spared();
         findings.feeds.update(engine);
     }
 
@@ -62,6 +64,11 @@ impl CatchUp {
     /// The nodes whose disks do not answer, by their heartbeats.
     pub(crate) fn stalled_nodes(&self) -> BTreeSet<NodeId> {
         self.0.iter().flat_map(|it| lock(it).stalled_nodes.clone()).collect()
+    }
+
+    /// Whether the disk of this node is full, and its partitions go on without it.
+    pub(crate) fn is_spared(&self) -> bool {
+        self.0.iter().all(|it| lock(it).is_spared)
     }
 
     /// The followers that are behind the leaders on this node.

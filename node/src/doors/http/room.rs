@@ -35,12 +35,19 @@ pub(super) fn own_stats(context: &Context, engines: &[EngineFacts]) -> Value {
             "disk_bytes": room.used.files(),
             "disk_limit": room.disk,
             "full": full.map(Resource::name),
+            "spared": context.status.catch_up.is_spared(),
         })
     })
 }
 
 /// The problem of a node, by the statistics that it has told.
 pub(super) fn problem(node: u32, stats: &Value) -> Option<String> {
+    if stats["room"]["spared"] == true {
+        return Some(format!(
+            "the disk of node {node} is full: it falls behind while the other replicas take the \
+             writes, so add space or delete keys"
+        ));
+    }
     let resource = stats["room"]["full"].as_str()?;
     let bytes = |name: &str| stats["room"][name].as_u64();
     let is_overfull =
