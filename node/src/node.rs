@@ -2,6 +2,7 @@
 
 mod config;
 mod engines;
+mod lost_files;
 mod ports;
 mod secrets;
 mod start;
@@ -86,6 +87,9 @@ pub async fn run_with(
     let found = disks.peek()?;
     // A founder of a cluster that has grown must not found it again, even if its log is lost.
     settings.membership.joined |= !disks.addresses().is_empty();
+    // Nor must several founders. A sole one finds its log damaged, and refuses.
+    let has_cofounders = settings.shared.total_nodes > 1;
+    settings.membership.joined |= disks.was_founded() && has_cofounders && !settings.accept_loss;
     secrets::check(&settings)?;
     let ports = Ports::bind(&settings, &extras).await?;
     let (publish, addresses) = watch::channel(Addresses::default());

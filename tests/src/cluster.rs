@@ -205,6 +205,11 @@ impl Cluster {
         self.nodes[at].gossip_port = port;
     }
 
+    /// Lets clients and founders reach a node at another address. Its arguments must bind that.
+    pub fn set_host(&mut self, at: usize, host: Ipv4Addr) {
+        self.nodes[at].host = host;
+    }
+
     /// Gives a node no HTTP port from its next start on.
     pub fn close_http(&mut self, at: usize) {
         self.nodes[at].http_port = 0;

@@ -13,5 +13,6 @@ pub mod launched;
 pub mod load;
 pub mod process;
 pub mod ring;
+pub mod slips;
 pub mod source;
 pub mod ulimit;

@@ -22,6 +22,7 @@ mod partitions;
 mod peers;
 mod prefetch;
 mod recovery;
+mod rewrite;
 mod ring;
 mod transactions;
 mod turn;

@@ -27,7 +27,7 @@ use crate::eventual::peers::{Merged, RowPeers};
 use crate::eventual::reads::{self, Loan};
 use crate::eventual::recover::{Recovered, new_actor};
 use crate::eventual::rounds::{Outcome, Rounds};
-use crate::eventual::snapshot::Snapshots;
+use crate::eventual::snapshot::{self, Snapshots};
 use crate::eventual::standing::Standing;
 use crate::eventual::sweep::Sweeper;
 use crate::eventual::waiters::Waiters;
@@ -36,7 +36,7 @@ use crate::message::{Eventual, Receipt, Summary, SummaryHead};
 use crate::peers::Peers;
 use crate::ring::{Ack, Row};
 use crate::time::{Instant, Span};
-use crate::wal::Durable;
+use crate::wal::{Durable, Rewrite};
 
 /// A batch of this size takes no more forwarded commands, so that heartbeats stay on time.
 const FORWARDED_BATCH_BYTES: usize = 8 << 20;
@@ -144,6 +144,23 @@ impl EventualReplica {
     /// Its records, unless they are corrupt.
     pub(super) fn trusted(&self) -> Option<&Crdt> {
         (!self.standing.is_corrupt()).then_some(&self.crdt)
+    }
+
+    /// Whether its records are all here, and are those after a whole entry.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        !self.crdt.is_busy() && !self.crdt.has_open_batch() && !self.loan.is_out()
+    }
+
+    /// Writes its records into a new log, unless they are wrong or half changed.
+    pub(crate) fn rewrite<E>(
+        &mut self,
+        config: &EngineConfig,
+        new: &mut Rewrite<'_, E>,
+    ) -> Result<(), E> {
+        if !self.is_at_rest() || self.standing.is_corrupt() {
+            return Ok(());
+        }
+        snapshot::rewrite(self.id, &mut self.crdt, self.log.last(), config.limits.chunk_bytes, new)
     }
 
     /// Whether it takes a command or a batch now. Otherwise long work or the disk is behind.

@@ -9,6 +9,7 @@ use crate::crdt::Crdt;
 use crate::event::Event;
 use crate::eventual::log::TERM;
 use crate::ids::{Index, PartitionId};
+use crate::wal::Rewrite;
 
 /// The snapshot that is being made.
 #[derive(Debug, Default)]
@@ -105,4 +106,26 @@ impl Snapshots {
         self.is_salvage = false;
         context.out.events.push(Event::SnapshotMade { partition: id, index });
     }
+}
+
+/// Writes the records into a new log. `crdt` is as the log up to `last` has left it.
+pub(super) fn rewrite<E>(
+    id: PartitionId,
+    crdt: &mut Crdt,
+    last: Index,
+    chunk_bytes: usize,
+    new: &mut Rewrite<'_, E>,
+) -> Result<(), E> {
+    if last > Index(0) {
+        crdt.abort_snapshot();
+        let mut is_header = true;
+        new.snapshot(id, last, TERM, |out| {
+            if core::mem::take(&mut is_header) {
+                crdt.begin_snapshot(out);
+                return false;
+            }
+            crdt.snapshot_chunk(out, chunk_bytes)
+        })?;
+    }
+    new.note_complete(id)
 }

@@ -40,6 +40,7 @@ mod recover;
 mod replay;
 mod reshard;
 mod retention;
+mod rewrite;
 mod scripts;
 mod scrub;
 mod snapshot;

@@ -1,9 +1,11 @@
 //! Reads the arguments and variables of the process, in the same way for all commands.
 
 use std::collections::BTreeSet;
-use std::env;
 use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
+use std::{env, process};
 
 use clap::builder::ValueParser;
 use clap::error::ErrorKind;
@@ -15,9 +17,13 @@ const PREFIX: &str = "DRIFTLESS_";
 const HISTORY: &str = "DRIFTLESS_HISTORY";
 /// Variables of the project's tests begin with this.
 const OF_TESTS: &str = "DRIFTLESS_TEST_";
+const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// Parses the command line, or ends the process with an error.
 pub(super) fn parse<T: Parser>() -> T {
+    if env::vars_os().any(|(name, value)| has_marks(&name, &value)) {
+        start_without_marks(T::command());
+    }
     let mut command = prepare(T::command());
     let words = with_host_name(with_subcommand(env::args_os().collect()));
     let matches = command.try_get_matches_from_mut(words);
@@ -55,6 +61,55 @@ pub(super) fn unknown_variables<T: Parser>() -> Vec<String> {
         (!is_link(&name, &value)).then(|| format!("ignores the unknown variable {name}: {advice}"))
     };
     env::vars_os().filter_map(warning).collect()
+}
+
+/// Whether a variable comes from a file of Windows: its line has ended with CRLF, or the file has
+/// begun with a byte order mark.
+fn has_marks(name: &OsStr, value: &OsStr) -> bool {
+    value.as_bytes().ends_with(b"\r") || name.as_bytes().starts_with(BYTE_ORDER_MARK.as_bytes())
+}
+
+/// Replaces this process by one whose own variables lack these marks, if any has them. So all
+/// readers of a variable agree, and so do the nodes that this process starts.
+fn start_without_marks(mut command: Command) {
+    let known = variables(&command);
+    let mut clean = Vec::new();
+    for (given, value) in env::vars_os().filter(|(name, value)| has_marks(name, value)) {
+        let Some(name) = given.to_str().map(|it| it.trim_start_matches(BYTE_ORDER_MARK)) else {
+            continue;
+        };
+        let is_own = name.starts_with(PREFIX) || known.iter().any(|it| it == name);
+        let trimmed = without_return(name, &value).to_owned();
+        if is_own && (given != name || trimmed != value) {
+            clean.push((given.clone(), name.to_owned(), trimmed));
+        }
+    }
+    if clean.is_empty() {
+        return;
+    }
+    let failure = env::current_exe().map(|program| {
+        let (mut again, mut words) = (process::Command::new(program), env::args_os());
+        again.arg0(words.next().unwrap_or_default()).args(words);
+        for (given, name, value) in &clean {
+            again.env_remove(given).env(name, value);
+        }
+        again.exec()
+    });
+    let (name, error) = (&clean[0].1, failure.unwrap_or_else(|error| error));
+    let text = format!("cannot drop the CR of {name} ({error}): give its file LF line ends");
+    command.error(ErrorKind::Io, text).exit()
+}
+
+/// A value without the CR at its end. Earlier releases have made directories with it, so a path
+/// that exists as it is written stays.
+fn without_return<'a>(name: &str, value: &'a OsStr) -> &'a OsStr {
+    let path = || value.to_str().map_or_else(|| Ok(value.into()), PathBuf::read);
+    if name.ends_with("_DIR") && path().is_ok_and(|path| path.try_exists().unwrap_or(true)) {
+        return value;
+    }
+    let bytes = value.as_bytes();
+    let end = bytes.iter().rposition(|byte| *byte != b'\r').map_or(0, |last| last + 1);
+    OsStr::from_bytes(&bytes[..end])
 }
 
 /// Gives `~` to all paths of a command, and the prefix to all its variables.

@@ -9,9 +9,9 @@ use std::{fs, io};
 use driftless_core::{Engine, EngineId, Event};
 
 use super::claim::replace;
-use super::{engine_folder, file_name};
+use super::{create_directory, engine_folder, file_name};
 
-const FILE: &str = "accepted-loss";
+pub(super) const FILE: &str = "accepted-loss";
 
 /// The file of one engine.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ pub(crate) struct AcceptedLoss {
 }
 
 impl AcceptedLoss {
-    /// Reads the file. An unreadable one excuses nothing.
+    /// Reads the file. A damaged one excuses nothing.
     pub(crate) fn read(data_dir: &Path, engine: EngineId) -> Self {
         let folder = data_dir.join(engine_folder(engine));
         Self { listed: fs::read_to_string(folder.join(FILE)).ok(), folder }
@@ -40,7 +40,7 @@ impl AcceptedLoss {
             return;
         }
         let text: String = events.iter().filter_map(describe).map(|line| line + "\n").collect();
-        match replace(&self.folder, FILE, &text) {
+        match create_directory(&self.folder).and_then(|()| replace(&self.folder, FILE, &text)) {
             Ok(()) => self.listed = Some(text),
             Err(error) => tracing::warn!(%error, "cannot store that the loss is accepted"),
         }

@@ -18,10 +18,15 @@ use driftless_core::{EngineId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::CLUSTER_FILE;
+use super::drafts::refuse_unfinished;
+use super::errors::check_access;
+use super::guard::Watched;
+use super::past::Past;
 use super::private::{create_directory, private_draft, private_file};
+use super::rescue::{Rescue, refuse_beside_rescue};
 use super::retention::{Policy, Retention};
-use super::synced::prepare_folders;
-use super::{Directory, Disk, Disks, Found, Keeping, engine_folder};
+use super::synced::{HadLog, prepare_folders};
+use super::{Directory, Disk, Disks, Found, Keeping, engine_folder, with_advice};
 use crate::error::NodeError;
 use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir};
 
@@ -31,7 +36,7 @@ const FIRST_FORMAT: u32 = 4;
 pub(super) const LOCK: &str = "lock";
 pub(crate) const IDENTITY: &str = "node.toml";
 /// The number and address of other nodes, one a line.
-const ADDRESSES: &str = "addresses";
+pub(super) const ADDRESSES: &str = "addresses";
 
 /// The part of an [`Identity`] that all versions have.
 #[derive(Deserialize)]
@@ -53,13 +58,16 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// Reads the identity of a directory, if it has one.
+    /// Reads the identity of a directory, if it has one. An emptied file counts as a deleted one.
     pub(crate) fn read(path: &Path) -> Result<Option<Self>, NodeError> {
         let problem = |problem| NodeError::Directory { path: path.to_owned(), problem };
         let text = match fs::read_to_string(path.join(IDENTITY)) {
+            Ok(text) if text.is_empty() => return Ok(None),
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(problem(format!("cannot read {IDENTITY}: {error}"))),
+            Err(error) => {
+                return Err(problem(format!("cannot read {IDENTITY}: {}", with_advice(&error))));
+            }
         };
         let unreadable = |error: toml::de::Error| {
             problem(format!("cannot read {IDENTITY}: {}", error.message()))
@@ -99,12 +107,19 @@ impl Identity {
     }
 }
 
+/// The number of the directory that the text of a `node.toml` belongs to.
+pub(super) fn instance_in(text: &str) -> Option<u64> {
+    toml::from_str(text).ok().map(|identity: Identity| identity.instance)
+}
+
 /// Completes the flags with the settings in the data directory. Fails if a flag differs from them.
 /// `None`: the directory is new.
 pub fn recall(flags: &Flags) -> Result<Option<(Flags, Membership)>, NodeError> {
-    let flags = flags.without_ring_settings();
+    let mut flags = flags.without_ring_settings();
     let path = flags.data_dir();
     let Some(kept) = Identity::read(&path)? else { return Ok(None) };
+    // Earlier releases have stored the CR of a variable as a part of the name.
+    flags.cluster.take_if(|given| kept.shared.cluster.strip_suffix('\r') == Some(given));
     for (name, kept) in kept.listed() {
         if let Some(given) = flags.given(name).filter(|given| *given != kept) {
             return Err(NodeError::Kept { name, path, kept, given });
@@ -176,6 +191,9 @@ pub struct Claim {
     retention: Option<Arc<Retention>>,
     set_engines: Option<SetEngines>,
     changes_engines: bool,
+    accepts_loss: bool,
+    past: Past,
+    watched: Option<Arc<Watched>>,
 }
 
 impl Claim {
@@ -198,6 +216,9 @@ impl Claim {
             retention: None,
             set_engines: None,
             changes_engines: false,
+            accepts_loss: settings.accept_loss,
+            past: Past::default(),
+            watched: None,
         }
     }
 
@@ -223,7 +244,7 @@ impl Claim {
         let what = what.to_owned();
         move |error| NodeError::Directory {
             path: path.clone(),
-            problem: format!("{what}: {error}"),
+            problem: format!("{what}: {}", with_advice(&error)),
         }
     }
 
@@ -257,6 +278,32 @@ impl Claim {
         Ok(true)
     }
 
+    /// Reads what the files say about the past. A new `node.toml` beside old logs would belong to
+    /// a new cluster, unless it comes from the old one.
+    fn check_past(&mut self) -> Result<(), NodeError> {
+        let kept = Identity::read(&self.path)?;
+        self.past = Past::read(&self.path, kept.as_ref()).map_err(self.failed("cannot list it"))?;
+        let has_lost_identity = kept.is_none() && self.past != Past::default();
+        if has_lost_identity && !self.identity.membership.joined && !self.accepts_loss {
+            return Err(self.problem(format!(
+                "it has belonged to a cluster, but its {IDENTITY} is missing or empty: put that \
+                 back, start this node while the others run, or start once with --accept-loss to \
+                 go on with the logs that are left. To begin anew, empty the directory"
+            )));
+        }
+        Ok(())
+    }
+
+    fn watched(&mut self) -> io::Result<Arc<Watched>> {
+        if let Some(watched) = &self.watched {
+            return Ok(watched.clone());
+        }
+        let history = self.retention().ledger.clone();
+        let rescue = Rescue::new(&self.path, self.identity.shared.engines, history)?;
+        let watched = Watched::new(&self.path, self.identity.instance, rescue);
+        Ok(self.watched.insert(Arc::new(watched)).clone())
+    }
+
     fn settle_engines(&self) -> Result<(), NodeError> {
         let Some(set_engines) = self.set_engines else { return Ok(()) };
         let tell = &mut |text: &str| tracing::warn!("{text}");
@@ -283,12 +330,19 @@ impl Disks for Claim {
         if self.path.join(LOCK).exists() {
             self.take_lock(false)?;
         }
+        check_access(&self.path)?;
+        refuse_beside_rescue(&self.path)?;
         let used = self.check_identity()?;
+        self.check_past()?;
         Ok(Found { instance: self.identity.instance, used })
     }
 
     fn changes_engines(&self) -> bool {
         self.changes_engines
+    }
+
+    fn was_founded(&self) -> bool {
+        self.past.had_ring || self.identity.membership.joined || !self.addresses().is_empty()
     }
 
     fn claim(&mut self) -> Result<(), NodeError> {
@@ -297,14 +351,17 @@ impl Disks for Claim {
         self.take_lock(true)?;
         let failed = self.failed("cannot write to it");
         self.check_identity()?;
-        let Some(kept) = Identity::read(&self.path)? else {
-            prepare_folders(&self.path, self.identity.shared.engines, false).map_err(&failed)?;
-            return self.identity.write(&self.path).map_err(failed);
-        };
-        // Earlier releases write the identity first.
-        let has_folders = kept.format >= format_of(Level::RELEASE_0_4);
-        prepare_folders(&self.path, kept.shared.engines, has_folders).map_err(failed)?;
-        self.settle_engines()
+        self.check_past()?;
+        let kept = Identity::read(&self.path)?;
+        // A folder that was lost stays so, until its engine begins.
+        if !self.past.had_ring {
+            let engines = kept.as_ref().unwrap_or(&self.identity).shared.engines;
+            prepare_folders(&self.path, engines).map_err(&failed)?;
+        }
+        match kept {
+            Some(_) => self.settle_engines(),
+            None => self.identity.write(&self.path).map_err(failed),
+        }
     }
 
     fn retain_for(&mut self, period: Duration, limit: u64) {
@@ -321,9 +378,13 @@ impl Disks for Claim {
     }
 
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError> {
-        let directory = Directory::open(&self.path.join(engine_folder(engine)))
-            .map_err(self.failed("cannot open it"))?;
-        Ok(Box::new(directory.retaining(self.retention())))
+        let failed = self.failed(&format!("cannot open {}", engine_folder(engine)));
+        let directory = Directory::as_it_is(&self.path.join(engine_folder(engine)))
+            .map_err(&failed)?
+            .retaining(self.retention())
+            .expecting(HadLog::of(engine, self.past.had_ring));
+        let watched = self.watched().map_err(&failed)?;
+        Ok(Box::new(directory.watched_by(watched, engine).map_err(failed)?))
     }
 
     fn addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
@@ -347,20 +408,6 @@ impl Disks for Claim {
     }
 }
 
-/// Refuses a directory whose `node.toml` names `engines` engines that are not all in place.
-pub(super) fn refuse_unfinished(path: &Path, engines: u8) -> Result<(), NodeError> {
-    if !draft_of(path, engines).exists() {
-        return Ok(());
-    }
-    let problem = "a change of its engines was interrupted: run `driftless serve` on it once";
-    Err(NodeError::Directory { path: path.to_owned(), problem: problem.into() })
-}
-
-/// The folder in which the logs for another number of engines are written.
-pub(crate) fn draft_of(path: &Path, engines: u8) -> PathBuf {
-    path.join(format!("for-{engines}-engines"))
-}
-
 /// Takes a directory for this process. `create`: whether its lock file may be missing.
 pub(crate) fn lock_directory(path: &Path, create: bool) -> Result<File, NodeError> {
     let opened = private_file().create(create).open(path.join(LOCK)).map_err(TryLockError::Error);
@@ -369,7 +416,7 @@ pub(crate) fn lock_directory(path: &Path, create: bool) -> Result<File, NodeErro
             TryLockError::WouldBlock => {
                 "another process uses it: stop that one, or choose another data-dir".to_owned()
             }
-            TryLockError::Error(error) => format!("cannot lock it: {error}"),
+            TryLockError::Error(error) => format!("cannot lock it: {}", with_advice(&error)),
         };
         NodeError::Directory { path: path.to_owned(), problem }
     })

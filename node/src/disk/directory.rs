@@ -11,16 +11,18 @@ use std::sync::Arc;
 
 use driftless_core::extra::SyncedEnd;
 use driftless_core::ring::Level;
-use driftless_core::{FileContent, FileId};
+use driftless_core::{DiskBatch, DiskOp, EngineId, FileContent, FileId};
 use rustix::io::{Errno, pwritev, retry_on_intr};
 
-use super::Disk;
 use super::claim::raise_format;
+use super::guard::{Guard, Watched};
+use super::inventory::{Head, Inventory};
 use super::names::{file_name, parse_name};
 use super::private::{create_directory, private_file};
 use super::retention::Retention;
 use super::sweeper::{Job, Sweeper};
-use super::synced::SyncedFile;
+use super::synced::{HadLog, SyncedFile};
+use super::{Disk, is_damage};
 use crate::system;
 
 /// Files that are open at a time.
@@ -34,6 +36,8 @@ const BLOCK: usize = 4 << 10;
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
+    /// Whether the folder was missing at the start, and no file has been written since.
+    lacks_folder: bool,
     open: BTreeMap<FileId, Arc<File>>,
     /// New files whose directory entry is not durable yet.
     new_files: BTreeSet<FileId>,
@@ -41,6 +45,8 @@ pub struct Directory {
     /// closing a file can lose a write error.
     dirty: BTreeMap<FileId, u64>,
     synced: SyncedFile,
+    had_log: HadLog,
+    guard: Option<Guard>,
     sweeper: Arc<Sweeper>,
     retention: Arc<Retention>,
 }
@@ -49,18 +55,51 @@ impl Directory {
     /// Opens the directory at `path`, and creates it if it does not exist.
     pub fn open(path: &Path) -> io::Result<Self> {
         create_directory(path)?;
-        for made in path.parent().into_iter().chain([path]) {
-            File::open(made)?.sync_all()?;
+        Self::as_it_is(path)
+    }
+
+    /// Opens the directory at `path`. If it does not exist, only the first write creates it.
+    pub(crate) fn as_it_is(path: &Path) -> io::Result<Self> {
+        let lacks_folder = !path.try_exists()?;
+        if !lacks_folder {
+            for made in path.parent().into_iter().chain([path]) {
+                File::open(made)?.sync_all()?;
+            }
         }
         Ok(Self {
             path: path.to_owned(),
+            lacks_folder,
             open: BTreeMap::new(),
             new_files: BTreeSet::new(),
             dirty: BTreeMap::new(),
             synced: SyncedFile::in_folder(path),
+            had_log: HadLog::Unknown,
+            guard: None,
             sweeper: Arc::new(Sweeper::start()?),
             retention: Arc::default(),
         })
+    }
+
+    /// Carries out all operations of a batch.
+    pub(crate) fn perform(&mut self, batch: &DiskBatch) -> io::Result<()> {
+        batch.steps().try_for_each(|(op, bytes)| match op {
+            DiskOp::Write { file, offset, .. } => self.write(*file, *offset, bytes),
+            DiskOp::Sync { file, .. } => self.sync(*file),
+            DiskOp::Report { .. } => Ok(()),
+            DiskOp::Remove { file } => self.remove(*file),
+        })
+    }
+
+    /// The same directory, which knows whether a missing log is a lost one.
+    pub(super) fn expecting(self, had_log: HadLog) -> Self {
+        Self { had_log, ..self }
+    }
+
+    /// The same directory, with a guard for the files that it has now and for all later ones.
+    pub(super) fn watched_by(mut self, node: Arc<Watched>, engine: EngineId) -> io::Result<Self> {
+        let files = Inventory::new(self.path.clone(), &self.list()?);
+        let guard = Guard::new(node, engine, files, self.sweeper.clone());
+        Ok(Self { guard: Some(guard), ..self })
     }
 
     /// The same directory, which passes removed files to `retention`.
@@ -87,12 +126,20 @@ impl Directory {
         Ok(all.filter(|path| is_engine(path) && path.is_dir() && *path != self.path).collect())
     }
 
-    /// Closes a file that is about to be removed. Returns its path.
-    fn forget(&mut self, file: FileId) -> PathBuf {
+    /// Closes a file that is about to be removed. Returns its path, unless the guard knows that
+    /// the engine has no such file.
+    fn forget(&mut self, file: FileId) -> io::Result<Option<PathBuf>> {
         self.open.remove(&file);
         self.new_files.remove(&file);
         self.dirty.remove(&file);
-        self.path.join(file_name(file))
+        if let Some(guard) = &self.guard {
+            if !guard.files.has(file) {
+                return Ok(None);
+            }
+            guard.admit(file)?;
+            guard.files.forget(file);
+        }
+        Ok(Some(self.path.join(file_name(file))))
     }
 
     /// Syncs a file, and its directory entry if that is new.
@@ -114,21 +161,45 @@ impl Directory {
                 let dirty = &self.dirty;
                 self.open.retain(|open, _| dirty.contains_key(open));
             }
-            let path = self.path.join(file_name(id));
-            if !path.exists() {
-                self.new_files.insert(id);
-            }
-            let file = private_file().open(path)?;
+            let file = self.open_for_writing(id).map_err(|error| self.named(id, &error))?;
             self.open.insert(id, Arc::new(file));
         }
         Ok(&self.open[&id])
+    }
+
+    fn open_for_writing(&mut self, id: FileId) -> io::Result<File> {
+        self.guard.as_ref().map_or(Ok(()), |guard| guard.admit(id))?;
+        if self.lacks_folder {
+            create_directory(&self.path)?;
+            self.lacks_folder = false;
+        }
+        let path = self.path.join(file_name(id));
+        let is_new = !path.try_exists()?;
+        let file = private_file().open(path)?;
+        if is_new {
+            self.new_files.insert(id);
+            self.guard.iter().for_each(|guard| guard.files.note_content(id, 0));
+        }
+        Ok(file)
+    }
+
+    /// The same error, with the path of its file.
+    fn named(&self, file: FileId, error: &io::Error) -> io::Error {
+        let path = self.path.join(file_name(file));
+        io::Error::new(error.kind(), format!("{}: {error}", path.display()))
     }
 }
 
 impl Disk for Directory {
     fn list(&mut self) -> io::Result<Vec<(FileId, u64)>> {
         let mut files = Vec::new();
-        for entry in fs::read_dir(&self.path)? {
+        let entries = match fs::read_dir(&self.path) {
+            Err(error) if self.lacks_folder && error.kind() == io::ErrorKind::NotFound => {
+                return Ok(files);
+            }
+            entries => entries?,
+        };
+        for entry in entries {
             let entry = entry?;
             if let Some(id) = entry.file_name().to_str().and_then(parse_name) {
                 files.push((id, entry.metadata()?.len()));
@@ -180,6 +251,11 @@ impl Disk for Directory {
         *from = offset.min(*from);
         let open = Arc::clone(self.file(file)?);
         IoSlice::advance_slices(&mut pieces, 0);
+        let start = offset;
+        let head = Head::of(pieces.first().map_or(&[], |piece| piece));
+        if let Some(guard) = self.guard.as_ref().filter(|_| start == 0) {
+            guard.files.note_content(file, 0);
+        }
         while !pieces.is_empty() {
             let write = || retry_on_intr(|| pwritev(&open, pieces, offset));
             let count = match write() {
@@ -187,15 +263,19 @@ impl Disk for Directory {
                 Err(Errno::NOSPC | Errno::DQUOT) => {
                     self.prune_retained(0, 0);
                     self.sweeper.finish();
-                    write()?
+                    write()
                 }
-                outcome => outcome?,
+                outcome => outcome,
             };
+            let count = count.map_err(|error| self.named(file, &error.into()))?;
             if count == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
             IoSlice::advance_slices(&mut pieces, count);
             offset += count as u64;
+        }
+        if let Some(guard) = &self.guard {
+            guard.files.note_write(file, start, head, offset);
         }
         Ok(())
     }
@@ -223,22 +303,41 @@ impl Disk for Directory {
     }
 
     fn second_handle(&self) -> Option<Box<dyn Disk>> {
-        let (open, new_files, dirty) = Default::default();
-        let (sweeper, retention) = (self.sweeper.clone(), self.retention.clone());
-        let (path, synced) = (self.path.clone(), SyncedFile::in_folder(&self.path));
-        Some(Box::new(Self { path, open, new_files, dirty, synced, sweeper, retention }))
+        Some(Box::new(Self {
+            path: self.path.clone(),
+            // The log is written first.
+            lacks_folder: false,
+            open: BTreeMap::new(),
+            new_files: BTreeSet::new(),
+            dirty: BTreeMap::new(),
+            synced: SyncedFile::in_folder(&self.path),
+            had_log: self.had_log,
+            guard: self.guard.clone(),
+            sweeper: self.sweeper.clone(),
+            retention: self.retention.clone(),
+        }))
+    }
+
+    fn guard(&self) -> Option<Guard> {
+        self.guard.clone()
     }
 
     fn store_synced_end(&mut self, end: SyncedEnd) -> io::Result<()> {
+        // The folder may hold another log by now.
+        if self.guard.as_ref().is_some_and(Guard::is_alarmed) {
+            return Ok(());
+        }
         self.synced.write(end)
     }
 
     fn synced_end(&self) -> Option<SyncedEnd> {
-        self.synced.read()
+        // The peek has reported a file that may not be read.
+        self.synced.read(self.had_log).ok()?
     }
 
     fn room(&mut self) -> io::Result<u64> {
-        let free = crate::usage::volume(&self.path).map_or(u64::MAX, |volume| volume.free);
+        let existing = self.path.parent().filter(|_| self.lacks_folder).unwrap_or(&self.path);
+        let free = crate::usage::volume(existing).map_or(u64::MAX, |volume| volume.free);
         let mut used: u64 = self.list()?.iter().map(|(_, size)| size).sum();
         for other in self.other_engines()? {
             // That engine may remove a file meanwhile.
@@ -261,11 +360,16 @@ impl Disk for Directory {
 
     fn cut_unsynced(&mut self) {
         for (file, from) in std::mem::take(&mut self.dirty) {
-            let cut = self.file(file).and_then(|open| {
-                open.set_len(from)?;
-                open.sync_all()
-            });
-            match cut {
+            // A file that could not be opened has no unsynced bytes.
+            let Some(open) = self.open.get(&file) else { continue };
+            if let Some(guard) = &self.guard {
+                // The file may be somebody else's by now.
+                if guard.admit(file).is_err() {
+                    continue;
+                }
+                guard.files.note_content(file, 0);
+            }
+            match open.set_len(from).and_then(|()| open.sync_all()) {
                 Ok(()) => tracing::info!(?file, from, "cut off what was not synced"),
                 Err(error) => {
                     tracing::warn!(?file, from, %error, "cannot cut off the unsynced end");
@@ -275,14 +379,11 @@ impl Disk for Directory {
     }
 
     fn remove(&mut self, file: FileId) -> io::Result<()> {
-        match fs::remove_file(self.forget(file)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        self.forget(file)?.map_or(Ok(()), |path| remove_file(&path))
     }
 
     fn remove_soon(&mut self, file: FileId) -> io::Result<()> {
-        let path = self.forget(file);
+        let Some(path) = self.forget(file)? else { return Ok(()) };
         if self.retention.keep(&self.path, file) {
             // Measuring also drops the retained files that no longer fit.
             _ = self.room();
@@ -295,12 +396,19 @@ impl Disk for Directory {
         // The name of a snapshot may be used again at once. The system frees its bytes only when
         // it is closed.
         let is_large = |open: &File| open.metadata().is_ok_and(|it| it.len() >= LARGE_FILE);
-        let large = File::open(path).ok().filter(is_large);
-        self.remove(file)?;
+        let large = File::open(&path).ok().filter(is_large);
+        remove_file(&path)?;
         if let Some(open) = large {
             self.sweeper.give(Job::Close(open));
         }
         Ok(())
+    }
+}
+
+fn remove_file(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
     }
 }
 
@@ -314,7 +422,7 @@ pub(super) fn read_piece(
     let rest = opened.metadata()?.len().saturating_sub(from) as usize;
     let (mut bytes, is_last) = (vec![0; rest.min(most)], rest <= most);
     if let Err(error) = opened.read_exact_at(&mut bytes, from) {
-        let read = read_blocks(bytes.len(), |block, at| opened.read_exact_at(block, from + at));
+        let read = read_blocks(bytes.len(), |block, at| opened.read_exact_at(block, from + at))?;
         let until = read.unreadable.map(|end| from + end);
         tracing::warn!(?file, %error, until, "parts of a file cannot be read");
         return Ok((read, is_last));
@@ -322,23 +430,26 @@ pub(super) fn read_piece(
     Ok((bytes.into(), is_last))
 }
 
-/// Reads all blocks that can be read.
+/// Reads all blocks that are not damaged.
 fn read_blocks(
     length: usize,
     mut read: impl FnMut(&mut [u8], u64) -> io::Result<()>,
-) -> FileContent<'static> {
+) -> io::Result<FileContent<'static>> {
     let mut bytes = vec![0; length];
     let mut unreadable = None;
     let mut at = 0;
     for block in bytes.chunks_mut(BLOCK) {
         let end = at + block.len() as u64;
-        if read(block, at).is_err() {
-            block.fill(0);
-            unreadable = Some(end);
+        match read(block, at) {
+            Err(error) if is_damage(&error) => {
+                block.fill(0);
+                unreadable = Some(end);
+            }
+            outcome => outcome?,
         }
         at = end;
     }
-    FileContent { bytes: bytes.into(), unreadable }
+    Ok(FileContent { bytes: bytes.into(), unreadable })
 }
 
 #[cfg(test)]
@@ -359,8 +470,10 @@ mod tests {
         let read = read_blocks(8 * BLOCK - 1, |block, at| {
             block.fill(7);
             let fails = broken.contains(&(at as usize / BLOCK));
-            if fails { Err(io::ErrorKind::Other.into()) } else { Ok(()) }
+            if fails { Err(Errno::IO.into()) } else { Ok(()) }
         });
+        let read = read.unwrap();
+        assert!(read_blocks(BLOCK, |_, _| Err(Errno::NOMEM.into())).is_err(), "that is no damage");
         for (number, block) in read.bytes.chunks(BLOCK).enumerate() {
             let expected = if broken.contains(&number) { 0 } else { 7 };
             assert!(block.iter().all(|byte| *byte == expected), "block {number}");

@@ -10,10 +10,11 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::claim::replace;
+use super::with_advice;
 use crate::error::NodeError;
 use crate::settings::{ExtraFlags, Extras, Flags, Settings, find};
 
-const KEEPING: &str = "keeping.toml";
+pub(super) const KEEPING: &str = "keeping.toml";
 
 /// Those of the settings that differ from their defaults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +37,7 @@ impl Keeping {
         match fs::read_to_string(path.join(KEEPING)) {
             Ok(text) => toml::from_str(&text).map_err(|error| problem(error.message())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
-            Err(error) => Err(problem(&error.to_string())),
+            Err(error) => Err(problem(&with_advice(&error))),
         }
     }
 

@@ -1,7 +1,7 @@
 //! The folders of a data directory that hold a log.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use driftless_core::EngineId;
 
@@ -24,12 +24,29 @@ impl LogFolder {
         (0..engines).map(|it| Self::Engine(EngineId(it))).chain(Self::former_in(path))
     }
 
-    pub(crate) fn former_in(path: &Path) -> Vec<Self> {
-        let entries = fs::read_dir(path).into_iter().flatten().flatten();
-        let mut all: Vec<_> =
-            entries.filter_map(|it| Self::parse_former(it.file_name().to_str()?)).collect();
+    /// Those that a data directory has, which need not exist.
+    pub(super) fn found_in(path: &Path) -> io::Result<Vec<Self>> {
+        let entries = match fs::read_dir(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let parse = |entry: fs::DirEntry| Self::parse(entry.file_name().to_str()?);
+        let all = entries.filter_map(|entry| entry.map(parse).transpose());
+        let mut all = all.collect::<io::Result<Vec<_>>>()?;
         all.sort_unstable();
+        Ok(all)
+    }
+
+    /// The former ones. Whoever asks has listed the directory before, and reported any error.
+    pub(crate) fn former_in(path: &Path) -> Vec<Self> {
+        let mut all = Self::found_in(path).unwrap_or_default();
+        all.retain(|log| matches!(log, Self::Former(_)));
         all
+    }
+
+    fn parse(name: &str) -> Option<Self> {
+        let engine = name.strip_prefix("engine-").and_then(|number| number.parse().ok());
+        engine.map(EngineId).map(Self::Engine).or_else(|| Self::parse_former(name))
     }
 
     pub(crate) fn parse_former(name: &str) -> Option<Self> {

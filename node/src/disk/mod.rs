@@ -3,12 +3,18 @@
 mod accepted_loss;
 mod claim;
 mod directory;
+mod drafts;
+mod errors;
+mod guard;
+mod inventory;
 mod keeping;
 pub mod live;
 mod log_folder;
 mod names;
+mod past;
 mod private;
 mod reader;
+mod rescue;
 mod retention;
 mod stopped;
 mod sweeper;
@@ -28,8 +34,11 @@ use driftless_core::{EngineId, FileContent, FileId, NodeId};
 
 pub(crate) use accepted_loss::AcceptedLoss;
 pub use claim::{Claim, SetEngines, recall, vacant_directory};
-pub(crate) use claim::{IDENTITY, Identity, draft_of, format_of, lock_directory};
+pub(crate) use claim::{IDENTITY, Identity, format_of, lock_directory};
 pub use directory::Directory;
+pub(crate) use drafts::{draft_of, finish_drafts, sync};
+pub(crate) use errors::{is_damage, with_advice};
+pub use guard::Guard;
 pub use keeping::Keeping;
 pub(crate) use log_folder::LogFolder;
 pub use names::{file_name, parse_name};
@@ -37,8 +46,8 @@ pub use private::{create_directory, private_draft, private_file};
 pub(crate) use reader::FileReader;
 pub(crate) use retention::Ledger;
 pub use retention::Retention;
-pub(crate) use stopped::engine_folder;
 pub use stopped::{Owner, Stopped, directories_in};
+pub(crate) use stopped::{doubtful_in, engine_folder};
 pub use worker::DiskQueue;
 
 use crate::error::NodeError;
@@ -99,6 +108,11 @@ pub trait Disk: Send {
         None
     }
 
+    /// What notices that its files are lost while an engine runs. A simulated disk has none.
+    fn guard(&self) -> Option<Guard> {
+        None
+    }
+
     /// Stores how far the log is synced, without a sync. A simulated disk need not.
     fn store_synced_end(&mut self, _end: SyncedEnd) -> io::Result<()> {
         Ok(())
@@ -148,6 +162,11 @@ pub trait Disks: Send {
     fn peek(&mut self) -> Result<Found, NodeError>;
     /// Whether the claim will give the directory another number of engines. Known after the peek.
     fn changes_engines(&self) -> bool {
+        false
+    }
+    /// Whether the directory shows that it has belonged to a founded cluster, whatever else it has
+    /// lost. Known after the peek. A first start that has ended before the founding does not count.
+    fn was_founded(&self) -> bool {
         false
     }
     /// Claims the directory for this node, and creates missing files.

@@ -26,7 +26,9 @@ use super::names::file_name;
 use super::private::create_directory;
 use crate::clock;
 use crate::throttle::Throttle;
+pub(super) use ledger::LEDGER;
 pub(crate) use ledger::Ledger;
+pub(super) use pins::PINS;
 use pins::Pins;
 
 /// The retained files of all engines of a node.

@@ -14,9 +14,12 @@ use serde::Deserialize;
 
 use super::claim::{Claim, IDENTITY, Identity, LOCK};
 use super::directory::read_piece;
+use super::live::names_in;
 use super::log_folder::LogFolder;
 use super::names::{file_name, parse_name};
-use super::synced::{SyncedFile, is_blank};
+use super::past::Past;
+use super::synced::{HadLog, SyncedFile};
+use super::with_advice;
 use crate::error::NodeError;
 use crate::settings::{Flags, Keyspaces, Membership, Settings, Shared};
 
@@ -99,14 +102,15 @@ impl Stopped {
         // A copy of a directory may lack this file.
         let lock = match File::open(path.join(LOCK)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            opened => Some(opened.map_err(|error| problem(format!("cannot lock it: {error}")))?),
+            Err(error) => return Err(problem(format!("cannot lock it: {}", with_advice(&error)))),
+            Ok(lock) => Some(lock),
         };
         lock.as_ref().map_or(Ok(()), File::try_lock_shared).map_err(|error| match error {
             TryLockError::WouldBlock => problem("its node runs: stop that first".to_owned()),
             TryLockError::Error(error) => problem(format!("cannot lock it: {error}")),
         })?;
         let owner = Owner::read(path)?.ok_or_else(|| problem(format!("it has no {IDENTITY}")))?;
-        super::claim::refuse_unfinished(path, owner.shared.engines)?;
+        super::drafts::refuse_unfinished(path, owner.shared.engines)?;
         Ok(Self { path: path.to_owned(), owner, _lock: lock })
     }
 
@@ -122,10 +126,16 @@ impl Stopped {
     }
 
     /// See [`super::Disk::synced_end`].
-    pub(crate) fn synced_end(&self, engine: EngineId) -> Option<SyncedEnd> {
+    pub(crate) fn synced_end(&self, engine: EngineId) -> io::Result<Option<SyncedEnd>> {
         let folder = self.path.join(engine_folder(engine));
-        let lost = is_blank(&folder).then_some(SyncedEnd::FIRST_BYTE);
-        lost.or_else(|| SyncedFile::in_folder(&folder).read())
+        let had_log = if Past::read(&self.path, None)?.had_ring {
+            HadLog::of(engine, true)
+        } else if names_in(&folder)?.is_empty() {
+            HadLog::UnlessDenied
+        } else {
+            HadLog::Unknown
+        };
+        SyncedFile::in_folder(&folder).read(had_log)
     }
 
     fn list_in(&self, folder: &Path) -> io::Result<Vec<(FileId, u64)>> {
@@ -157,9 +167,13 @@ impl Stopped {
         most: usize,
     ) -> io::Result<(FileContent<'static>, bool)> {
         let ([folder, retained], name) = (log.paths(&self.path), self.file_name(file));
-        let path = Some(folder.join(&name)).filter(|path| path.exists());
-        let path = path.unwrap_or_else(|| retained.join(name));
-        read_piece(&File::open(path)?, file, from, most)
+        let opened = match File::open(folder.join(&name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                File::open(retained.join(name))
+            }
+            opened => opened,
+        };
+        read_piece(&opened?, file, from, most)
     }
 
     fn snapshot_suffix(&self) -> &'static str {
@@ -179,4 +193,23 @@ pub fn directories_in(folder: &Path) -> Vec<PathBuf> {
     found.retain(|path| path.join(IDENTITY).exists());
     found.sort();
     found
+}
+
+/// A sentence for each other entry of a folder that may be a data directory.
+pub(crate) fn doubtful_in(folder: &Path) -> io::Result<Vec<String>> {
+    let mut doubts = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        if !path.is_dir() || path.join(IDENTITY).exists() || path.ends_with("lost+found") {
+            continue;
+        }
+        let why = match Past::read(&path, None) {
+            Ok(past) if past == Past::default() => continue,
+            Ok(_) => format!("it has lost its {IDENTITY}"),
+            Err(error) => with_advice(&error),
+        };
+        doubts.push(format!("leaves out {}: {why}", path.display()));
+    }
+    doubts.sort();
+    Ok(doubts)
 }

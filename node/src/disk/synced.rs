@@ -10,15 +10,35 @@ use driftless_core::EngineId;
 use driftless_core::extra::SyncedEnd;
 use tokio::time::Instant;
 
+use super::live::names_in;
 use super::private::{create_directory, private_draft, private_file};
-use super::{Disk, engine_folder, parse_name};
+use super::{Disk, engine_folder, is_damage};
 
-const NAME: &str = "synced";
+pub(super) const NAME: &str = "synced";
 /// The content of that file until the log is first synced.
 const NO_END: &[u8] = b"nothing\n";
 /// How often the end of a busy log is stored. The mark behind the last sync comes a little later
 /// than this, and wakes the worker once more.
 const STORE_EVERY: Duration = Duration::from_millis(4);
+
+/// Whether an engine has synced a log, by the other files of its data directory.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum HadLog {
+    Unknown,
+    /// Its node has a ring, but this engine may have been slower than the first one.
+    UnlessDenied,
+    Certainly,
+}
+
+impl HadLog {
+    pub(super) fn of(engine: EngineId, had_ring: bool) -> Self {
+        match engine {
+            _ if !had_ring => Self::Unknown,
+            EngineId(0) => Self::Certainly,
+            EngineId(_) => Self::UnlessDenied,
+        }
+    }
+}
 
 /// That file in the folder of an engine.
 #[derive(Debug)]
@@ -32,9 +52,21 @@ impl SyncedFile {
         Self { path: folder.join(NAME), open: None }
     }
 
-    /// `None` if the file is missing or torn. Releases before 0.4.0 do not write it.
-    pub(super) fn read(&self) -> Option<SyncedEnd> {
-        SyncedEnd::decode(&fs::read(&self.path).ok()?).ok()
+    /// The stored end. `had_log`: the engine is known to have synced a log. So if the file says
+    /// nothing, the end still shows recovery that a missing log was lost.
+    pub(super) fn read(&self, had_log: HadLog) -> io::Result<Option<SyncedEnd>> {
+        let bytes = match fs::read(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound || is_damage(&error) => {
+                Vec::new()
+            }
+            read => read?,
+        };
+        let is_expected = match had_log {
+            HadLog::Unknown => false,
+            HadLog::UnlessDenied => bytes != NO_END,
+            HadLog::Certainly => true,
+        };
+        Ok(SyncedEnd::decode(&bytes).ok().or(is_expected.then_some(SyncedEnd::FIRST_BYTE)))
     }
 
     /// Overwrites the file, without a sync.
@@ -54,27 +86,16 @@ impl SyncedFile {
     }
 }
 
-/// Whether the folder of an engine has neither a log nor a valid file `synced`.
-pub(super) fn is_blank(folder: &Path) -> bool {
-    let has_log = fs::read_dir(folder).map_or_else(
-        // Recovery reports a folder that cannot be listed.
-        |_| folder.exists(),
-        |files| files.flatten().any(|it| parse_name(&it.file_name().to_string_lossy()).is_some()),
-    );
-    let is_whole = |bytes: Vec<u8>| bytes == NO_END || SyncedEnd::decode(&bytes).is_ok();
-    !has_log && !fs::read(folder.join(NAME)).is_ok_and(is_whole)
-}
-
-/// Gives each engine a folder with the file `synced`, before any engine runs. `was_done`: an
-/// earlier start has done so. A blank folder then counts as lost, as it does beside a synced log.
-/// Its new file has a synced end, so recovery reports damage.
-pub(super) fn prepare_folders(path: &Path, engines: u8, was_done: bool) -> io::Result<()> {
-    let folders: Vec<_> = (0..engines).map(|id| path.join(engine_folder(EngineId(id)))).collect();
-    let has_run = folders.iter().any(|folder| SyncedFile::in_folder(folder).read().is_some());
-    for folder in folders.iter().filter(|folder| is_blank(folder)) {
-        create_directory(folder)?;
-        let (file, lost) = (private_draft(&folder.join(NAME))?, SyncedEnd::FIRST_BYTE.encode());
-        file.write_all_at(if was_done || has_run { &lost } else { NO_END }, 0)?;
+/// Gives each engine without a log a folder with the file `synced`, before a first start.
+pub(super) fn prepare_folders(path: &Path, engines: u8) -> io::Result<()> {
+    for folder in (0..engines).map(|id| path.join(engine_folder(EngineId(id)))) {
+        let has_end = SyncedFile::in_folder(&folder).read(HadLog::Unknown)?.is_some();
+        if has_end || !names_in(&folder)?.is_empty() {
+            continue;
+        }
+        create_directory(&folder)?;
+        let file = private_draft(&folder.join(NAME))?;
+        file.write_all_at(NO_END, 0)?;
         file.sync_all()?;
         File::open(folder)?.sync_all()?;
     }

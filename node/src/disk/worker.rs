@@ -17,8 +17,8 @@ use driftless_core::ring::Level;
 use driftless_core::{DiskBatch, DiskOp, FileId, Span, SyncToken};
 use tokio::sync::Notify;
 
-use super::Disk;
 use super::synced::StoredEnd;
+use super::{Disk, Guard};
 use crate::log_end::LogEnd;
 
 /// The most bytes that the thread of an engine writes by itself, while they are in its caches: all
@@ -32,7 +32,7 @@ const WRITEBACK_BYTES: u64 = 1 << 20;
 const SPARE: usize = 4;
 /// A larger buffer is freed after use.
 const KEEP_BYTES: usize = 8 << 20;
-/// How often the worker looks at the volume, which other programs may fill or free.
+/// How often the worker looks at the volume and the files, which other programs may change.
 const ROOM_EVERY: Duration = Duration::from_millis(500);
 
 /// How often a write is tried on a full volume, and the time between two tries.
@@ -42,6 +42,7 @@ const PAUSE_IF_FULL: Duration = Duration::from_millis(50);
 /// The disk of an engine, and the queue of requests to its worker.
 pub struct DiskQueue {
     disk: Mutex<Box<dyn Disk>>,
+    guard: Option<Guard>,
     log_end: Arc<LogEnd>,
     state: Mutex<State>,
     work: Notify,
@@ -111,9 +112,11 @@ impl DiskQueue {
     fn in_order(mut disk: Box<dyn Disk>) -> Self {
         let (log_end, state, work, idle, reports_unsynced, level) = Default::default();
         let room = AtomicU64::new(disk.room().unwrap_or(u64::MAX));
+        let guard = disk.guard();
         let (disk, snapshots, writes_at_once) = (Mutex::new(disk), None, false);
         Self {
             disk,
+            guard,
             log_end,
             state,
             work,
@@ -126,6 +129,12 @@ impl DiskQueue {
             has_sibling: false,
             writes_at_once,
         }
+    }
+
+    /// See [`Disk::guard`].
+    #[inline]
+    pub(crate) fn guard(&self) -> Option<&Guard> {
+        self.guard.as_ref()
     }
 
     /// [`Disk::room`], as the worker has last seen it.
@@ -328,11 +337,8 @@ impl DiskQueue {
         let mut stored = StoredEnd::default();
         loop {
             if look.deadline() <= tokio::time::Instant::now() {
-                // The last figure stays if there is no new one. A broken disk shows in its writes.
-                if self.snapshots.is_none()
-                    && let Ok(room) = self.disk()?.room()
-                {
-                    self.room.store(room, Ordering::Relaxed);
+                if self.snapshots.is_none() {
+                    self.look_around()?;
                 }
                 look.as_mut().reset(tokio::time::Instant::now() + ROOM_EVERY);
             }
@@ -360,6 +366,16 @@ impl DiskQueue {
                 self.recycle(batch);
             }
         }
+    }
+
+    /// Checks the files, and measures the room.
+    fn look_around(&self) -> io::Result<()> {
+        self.guard.as_ref().map_or(Ok(()), Guard::check)?;
+        // The last figure stays if there is no new one. A broken disk shows in its writes.
+        if let Ok(room) = self.disk()?.room() {
+            self.room.store(room, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     /// Syncs all files, and then the end that says so.

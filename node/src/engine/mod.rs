@@ -19,6 +19,7 @@ mod rdb_transfer;
 mod recover;
 mod reporting;
 mod requests;
+mod rescue;
 mod saturation;
 mod stream;
 
@@ -39,7 +40,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Sleep;
 
 pub(crate) use io_threads::IoThreads;
-pub(crate) use recover::{explain, recover_recorded};
+pub(crate) use recover::{explain, lost_file, recover_recorded};
 pub use recover::{plant, recover};
 
 use crate::clock::Clock;
@@ -132,6 +133,9 @@ pub(crate) async fn drive_recorded(
     loop {
         driver.wait().await;
         driver.gather();
+        if driver.has_lost_files() {
+            return driver.end();
+        }
         let now = driver.clock.now();
         if driver.has_input() || driver.due.is_some_and(|due| due <= now.mono) {
             let before = driver.measure_turn(None);
@@ -152,13 +156,13 @@ pub(crate) async fn drive_recorded(
             loss.remove_if_saved(&driver.engine);
         }
         driver.refresh_status();
-        if let Some(error) = driver.disk_error.take() {
-            return Err(NodeError::Disk { engine: driver.id.0, problem: error });
+        if driver.disk_error.is_some() {
+            return driver.fail();
         }
         if driver.has_retired(now) {
             driver.changes.report(driver.id, &driver.status);
             driver.stop_disk().await;
-            return Ok(());
+            return driver.end();
         }
         driver.arm();
     }

@@ -1,5 +1,6 @@
 //! Recovery of an engine from its files.
 
+use std::io;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 
@@ -14,7 +15,7 @@ use driftless_core::{Engine, Event, FileContent, FileId, Outputs, Recovery, Span
 use driftless_recording::{EngineStart, Entry, Recorder};
 
 use crate::clock::Clock;
-use crate::disk::{Disk, file_name};
+use crate::disk::{Disk, file_name, is_damage, with_advice};
 use crate::memory::KeyRoom;
 
 /// Segments of the log that fit on a volume, unless that makes them smaller than this.
@@ -59,7 +60,7 @@ pub(crate) fn recover_recorded(
     clock: &mut Clock,
     recorder: &mut Recorder,
 ) -> Result<(Engine, Outputs), String> {
-    let listing = disk.list().map_err(|error| format!("cannot list its files: {error}"))?;
+    let listing = list(disk)?;
     let room =
         disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
     extra.synced_end = disk.synced_end();
@@ -95,8 +96,8 @@ pub(crate) fn recover_recorded(
         }
     };
     while let Some(file) = recovery.wants() {
-        feed(file, disk, &mut recovery, recorder, &mut note_progress)
-            .map_err(|error| explain(&error))?;
+        let is_listed = listing.iter().any(|(listed, _)| *listed == file);
+        feed(file, is_listed, disk, &mut recovery, recorder, &mut note_progress)?;
     }
     if let Some(own) = recovery.needed_for_keys() {
         let others = room.others();
@@ -113,24 +114,46 @@ pub(crate) fn recover_recorded(
     Ok((engine, outputs))
 }
 
+/// A file that the events of a recovery call damaged, and that is missing or empty.
+pub(crate) fn lost_file(disk: &mut dyn Disk, events: &[Event]) -> Result<Option<FileId>, String> {
+    let listing = list(disk)?;
+    let has_bytes = |file| listing.iter().any(|&(listed, bytes)| listed == file && bytes > 0);
+    Ok(events.iter().find_map(|event| match *event {
+        Event::Damaged { file, .. } if !has_bytes(file) => Some(file),
+        _ => None,
+    }))
+}
+
+fn list(disk: &mut dyn Disk) -> Result<Vec<(FileId, u64)>, String> {
+    disk.list().map_err(|error| format!("cannot list its files: {}", with_advice(&error)))
+}
+
 /// Reads a file into the recovery: a segment at once, and a snapshot in pieces.
 fn feed(
     file: FileId,
+    is_listed: bool,
     disk: &mut dyn Disk,
     recovery: &mut Recovery,
     recorder: &mut Recorder,
     note_progress: &mut impl FnMut(usize, &mut Recovery),
-) -> Result<(), WalError> {
+) -> Result<(), String> {
     let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };
     let mut from = 0;
     loop {
-        let (piece, is_last) = disk.read_piece(file, from, most).unwrap_or_else(|error| {
-            tracing::warn!(file = file_name(file), %error, "cannot read a file");
-            (FileContent::from(None), true)
-        });
+        let is_missing = |error: &io::Error| !is_listed && error.kind() == io::ErrorKind::NotFound;
+        let (piece, is_last) = match disk.read_piece(file, from, most) {
+            Ok(read) => read,
+            Err(error) if is_damage(&error) || is_missing(&error) => {
+                tracing::warn!(file = file_name(file), %error, "cannot read a file");
+                (FileContent::from(None), true)
+            }
+            Err(error) => {
+                return Err(format!("cannot read {}: {}", file_name(file), with_advice(&error)));
+            }
+        };
         note_progress(piece.bytes.len(), recovery);
         from += piece.bytes.len() as u64;
-        recorder.feed_piece(recovery, piece, is_last)?;
+        recorder.feed_piece(recovery, piece, is_last).map_err(|error| explain(&error))?;
         if is_last {
             return Ok(());
         }
@@ -172,8 +195,9 @@ pub(crate) fn explain(error: &WalError) -> String {
             )
         }
         WalError::Lost(partition) => format!(
-            "damage has destroyed data of partition {}, and no other node has a copy: restore a backup, or start once \
-             with --accept-loss to continue with all readable data",
+            "damage has destroyed data of partition {}, and no other node has a copy: put back \
+             missing files, restore a backup, or start once with --accept-loss to continue with \
+             all readable data",
             partition.0
         ),
     }

@@ -11,6 +11,7 @@ mod join;
 mod label;
 mod lookup;
 mod proof;
+mod repairers;
 mod returning;
 mod secret;
 mod survivors;

@@ -14,6 +14,7 @@ use driftless_recording::Recorder;
 use futures_util::future::{FutureExt as _, try_join_all};
 use tokio::sync::{mpsc, oneshot};
 
+use super::lost_files::Repair;
 use super::{Node, config};
 use crate::clock::Clock;
 use crate::disk::{AcceptedLoss, Disk, DiskQueue, Disks};
@@ -78,6 +79,7 @@ impl Node {
                 port,
                 all_keys: Arc::clone(&all_keys),
                 disk: disks.open(id)?,
+                repair: Repair::new(&self.settings, &self.links, disks),
                 recorder: recording.of_engine(id),
                 passwords: passwords.clone(),
                 long_commands: long_commands.clone(),
@@ -136,6 +138,7 @@ struct StartingEngine {
     /// Bytes of the keys that all engines have recovered.
     all_keys: Arc<AtomicUsize>,
     disk: Box<dyn Disk>,
+    repair: Repair,
     recorder: Recorder,
     passwords: Passwords,
     long_commands: LongCommands,
@@ -168,6 +171,7 @@ impl StartingEngine {
             loss.accept(&outputs.events);
         } else {
             loss.check(&outputs.events).map_err(refusal)?;
+            self.repair.wait(id, engine.ring(), disk, &outputs.events).await.map_err(refusal)?;
         }
         status.update_ring(engine.ring());
         links.check_alone(engine.ring())?;

@@ -70,6 +70,9 @@ fn refused(name: &'static str, address: SocketAddr) -> impl Fn(io::Error) -> Nod
                  --first-port moves all of them"
                     .into()
             }
+            io::ErrorKind::AddrNotAvailable => {
+                format!("{error}: start again once the network is up, or bind another address")
+            }
             _ => error.to_string(),
         };
         NodeError::Listen { name, address, problem }

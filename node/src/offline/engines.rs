@@ -13,11 +13,10 @@ use driftless_core::ring::Level;
 use driftless_core::wal::{RegroupError, Regrouping};
 use driftless_core::{EngineId, FileId, NodeId, PartitionId};
 
-use super::migration::perform;
 use super::{PIECE_BYTES, Tell};
 use crate::disk::{
-    Directory, Disk as _, Identity, LogFolder, draft_of, engine_folder, file_name, format_of,
-    lock_directory,
+    Directory, Disk as _, Identity, draft_of, engine_folder, file_name, finish_drafts, format_of,
+    lock_directory, sync, with_advice,
 };
 use crate::engine::explain;
 use crate::error::NodeError;
@@ -39,9 +38,9 @@ pub fn set_engines(
     let before = identity.shared.engines;
     let failed = |error: io::Error| NodeError::Directory {
         path: path.to_owned(),
-        problem: format!("cannot change the number of engines: {error}"),
+        problem: format!("cannot change the number of engines: {}", with_advice(&error)),
     };
-    finish(path, before).map_err(failed)?;
+    finish_drafts(path, before).map_err(failed)?;
     if engines == before {
         return Ok(());
     }
@@ -57,11 +56,11 @@ pub fn set_engines(
     tell(&format!("changing the number of engines from {before} to {engines}"));
     if let Err(error) = write_draft(path, &identity, engines, tell) {
         // The draft may have filled the disk. The next start removes what stays.
-        _ = finish(path, before);
+        _ = finish_drafts(path, before);
         return Err(failed(error));
     }
     identity.shared.engines = engines;
-    identity.write(path).and_then(|()| finish(path, engines)).map_err(failed)
+    identity.write(path).and_then(|()| finish_drafts(path, engines)).map_err(failed)
 }
 
 fn write_draft(path: &Path, old: &Identity, engines: u8, tell: Tell<'_>) -> io::Result<()> {
@@ -72,11 +71,11 @@ fn write_draft(path: &Path, old: &Identity, engines: u8, tell: Tell<'_>) -> io::
     let disks = (0..engines).map(|engine| Directory::open(&folder(EngineId(engine))));
     let mut disks = disks.collect::<io::Result<Vec<_>>>()?;
     let mut write = |logs: &mut Regrouping| {
-        logs.write(|engine, batch| perform(batch, &mut disks[usize::from(engine.0)]))
+        logs.write(|engine, batch| disks[usize::from(engine.0)].perform(batch))
     };
     for engine in (0..old.shared.engines).map(EngineId) {
         let refused = |error| refusal(&error, engine, old.shared.engines);
-        let (mut disk, mut from) = (Directory::open(&path.join(engine_folder(engine)))?, 0);
+        let (mut disk, mut from) = (Directory::as_it_is(&path.join(engine_folder(engine)))?, 0);
         logs.begin_engine(engine, &disk.list()?);
         logs.note_synced_end(disk.synced_end());
         while let Some(file) = logs.wants() {
@@ -118,46 +117,4 @@ fn refusal(error: &RegroupError, engine: EngineId, before: u8) -> io::Error {
             engine_folder(engine)
         ),
     })
-}
-
-/// Puts the draft for the `engines` of `node.toml` in place, if there is one. Removes all drafts.
-fn finish(path: &Path, engines: u8) -> io::Result<()> {
-    // A process that was killed may have left its last step unsynced.
-    sync(path)?;
-    let draft = draft_of(path, engines);
-    let is_committed = draft.try_exists()?;
-    for engine in (0..u8::MAX).filter(|_| is_committed) {
-        let [new, old] = [&draft, path].map(|it| it.join(engine_folder(EngineId(engine))));
-        if new.try_exists()? {
-            set_aside(path, &old)?;
-            fs::rename(&new, &old)?;
-            sync(path).and_then(|()| sync(&draft))?;
-        } else if engine >= engines {
-            set_aside(path, &old)?;
-        }
-    }
-    (1..=u8::MAX).try_for_each(|count| remove(&draft_of(path, count)))
-}
-
-/// Makes the folder of an engine a former one, if it exists. The node retains its files or deletes
-/// them, like all that an engine has removed.
-fn set_aside(path: &Path, folder: &Path) -> io::Result<()> {
-    if !folder.try_exists()? {
-        return Ok(());
-    }
-    let mut names = (0..u32::MAX).map(|number| path.join(LogFolder::Former(number).name()));
-    fs::rename(folder, names.find(|it| !it.exists()).expect("no directory has them all"))?;
-    sync(path)
-}
-
-/// Removes a folder durably, if it exists.
-fn remove(folder: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(folder) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed.and_then(|()| folder.parent().map_or(Ok(()), sync)),
-    }
-}
-
-fn sync(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
 }

@@ -7,9 +7,8 @@ use std::path::{Path, PathBuf};
 
 use driftless_core::config::Server;
 use driftless_core::offline::{Choice, Content, Installation, Keys, nodes_in_format_1};
-use driftless_core::outputs::DiskBatch;
 use driftless_core::placement::Placement;
-use driftless_core::{DiskOp, EngineId, NodeId};
+use driftless_core::{EngineId, NodeId};
 
 use super::{Sources, Tell, by_node, listed, problem, switch};
 use crate::disk::{Directory, Disk as _, Owner, Stopped, directories_in, engine_folder};
@@ -171,7 +170,7 @@ fn write_drafts(sources: &Sources, mut settings: Settings) -> Result<(), NodeErr
         for at in voters.iter().map(|node| node.0 as usize - 1) {
             let (log, disk) = &mut drafts[at].0[usize::from(id.engine(settings.shared.engines).0)];
             let added =
-                log.add((id, voters), (&mut *store, stamp), last, &mut |it| perform(it, disk));
+                log.add((id, voters), (&mut *store, stamp), last, &mut |it| disk.perform(it));
             added.map_err(cannot_write(&directories[at].path))?;
         }
         Ok(())
@@ -191,7 +190,7 @@ impl Draft {
             let mut disk = Directory::open(&path.join(engine_folder(engine)))?;
             let config = engine_config(settings, &Server::default(), engine);
             let peers = placement.factor() > 1;
-            let log = Installation::begin(&config, peers, &mut |batch| perform(batch, &mut disk))?;
+            let log = Installation::begin(&config, peers, &mut |batch| disk.perform(batch))?;
             engines.push((log, disk));
         }
         fs::write(path.join(ORIGIN), origin_of(old)?)?;
@@ -203,18 +202,6 @@ impl Draft {
     fn sync(&mut self) -> io::Result<()> {
         self.0.iter_mut().try_for_each(|(_, disk)| disk.sync_all())
     }
-}
-
-/// Carries out all operations of a batch.
-pub(super) fn perform(batch: &DiskBatch, disk: &mut Directory) -> io::Result<()> {
-    batch.ops.iter().try_for_each(|op| match op {
-        DiskOp::Write { file, offset, bytes } => {
-            disk.write(*file, *offset, &batch.bytes[bytes.start as usize..bytes.end as usize])
-        }
-        DiskOp::Sync { file, .. } => disk.sync(*file),
-        DiskOp::Report { .. } => Ok(()),
-        DiskOp::Remove { file } => disk.remove(*file),
-    })
 }
 
 /// Switches directories to their drafts.

@@ -20,7 +20,10 @@ pub use copies::{Copies, Remote};
 pub use engines::set_engines;
 pub use migration::migrate;
 
-use crate::disk::{IDENTITY, LogFolder, Owner, Stopped, directories_in};
+use crate::disk::{
+    IDENTITY, LogFolder, Owner, Stopped, directories_in, doubtful_in, engine_folder, is_damage,
+    with_advice,
+};
 use crate::engine::explain;
 use crate::error::NodeError;
 use crate::node::{first_ring, placement};
@@ -49,9 +52,13 @@ impl Sources {
     pub fn open(paths: &[PathBuf], tell: Tell<'_>) -> Result<Self, NodeError> {
         let mut directories: BTreeMap<PathBuf, Stopped> = BTreeMap::new();
         for given in paths {
-            let within = || directories_in(given);
-            let found = if given.join(IDENTITY).exists() { vec![given.clone()] } else { within() };
-            given.read_dir().map_err(|error| problem(given, error.to_string()))?;
+            let unreadable = |error| problem(given, with_advice(&error));
+            let found = if given.join(IDENTITY).try_exists().map_err(unreadable)? {
+                vec![given.clone()]
+            } else {
+                doubtful_in(given).map_err(unreadable)?.iter().for_each(|doubt| tell(doubt));
+                directories_in(given)
+            };
             if found.is_empty() {
                 return Err(problem(
                     given,
@@ -243,23 +250,29 @@ fn read(
     wanted: Wanted,
 ) -> Result<(Survey, BTreeMap<PartitionId, Keys>), NodeError> {
     let Stopped { path, owner, .. } = directory;
-    let listing = directory.list(engine);
-    let listing = listing.map_err(|error| problem(path, format!("cannot list it: {error}")))?;
+    let unreadable = |name: &str, error| {
+        problem(
+            path,
+            format!("cannot read {}{name}: {}", engine_folder(engine), with_advice(&error)),
+        )
+    };
+    let listing = directory.list(engine).map_err(|error| unreadable("", error))?;
+    let synced_end = directory.synced_end(engine).map_err(|error| unreadable("/synced", error))?;
     let config = engine_config(owner, engine);
-    let mut reading = Reading::new(config, owner.format, &listing, wanted)
-        .with_synced_end(directory.synced_end(engine));
+    let mut reading =
+        Reading::new(config, owner.format, &listing, wanted).with_synced_end(synced_end);
     let mut from = 0;
     while let Some(file) = reading.wants() {
         let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };
         let (piece, is_last) =
             match directory.read_piece((LogFolder::Engine(engine), file), from, most) {
                 Ok(read) => read,
-                // This is no damage: with other rights, the file can be read.
-                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                    let name = directory.file_name(file);
-                    return Err(problem(path, format!("cannot read {name}: {error}")));
+                Err(error) if is_damage(&error) || error.kind() == io::ErrorKind::NotFound => {
+                    (FileContent::from(None), true)
                 }
-                Err(_) => (FileContent::from(None), true),
+                Err(error) => {
+                    return Err(unreadable(&format!("/{}", directory.file_name(file)), error));
+                }
             };
         from = if is_last { 0 } else { from + piece.bytes.len() as u64 };
         reading.feed_piece(&piece, is_last).map_err(|error| problem(path, explain(&error)))?;

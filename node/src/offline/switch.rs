@@ -3,15 +3,14 @@
 //! **Invariant: the first new `node.toml` commits a migration for all its directories.** All drafts
 //! are synced before it, and no old file is touched before it. Each later step can be repeated.
 
-use std::fs::{self, File};
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use driftless_core::EngineId;
 use driftless_core::offline::Format;
 
 use super::problem;
-use crate::disk::{IDENTITY, Owner, create_directory, engine_folder};
+use crate::disk::{IDENTITY, Owner, create_directory, engine_folder, sync};
 use crate::error::NodeError;
 
 /// The folder of a data directory in which its new files are written.
@@ -56,10 +55,10 @@ pub(super) fn commit(path: &Path) -> io::Result<()> {
 pub(super) fn exchange(path: &Path, engines: u8) -> io::Result<()> {
     let (draft, kept) = (draft_of(path), path.join(KEPT));
     for name in (0..engines).map(|engine| engine_folder(EngineId(engine))) {
-        if !draft.join(&name).exists() {
+        if !draft.join(&name).try_exists()? {
             continue;
         }
-        if path.join(&name).exists() {
+        if path.join(&name).try_exists()? {
             rename(&path.join(&name), &kept.join(&name), path)?;
         }
         rename(&draft.join(&name), &path.join(&name), &kept)?;
@@ -72,8 +71,4 @@ fn rename(from: &Path, to: &Path, after: &Path) -> io::Result<()> {
     sync(after)?;
     fs::rename(from, to)?;
     [to, from].into_iter().filter_map(Path::parent).try_for_each(sync)
-}
-
-fn sync(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
 }

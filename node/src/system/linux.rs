@@ -13,6 +13,7 @@ use driftless_core::Span;
 use driftless_core::command::connection::Process;
 use rustix::event::{Timespec, epoll};
 use rustix::fs::{Advice, fadvise, statvfs};
+use rustix::io::Errno;
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 
@@ -20,6 +21,9 @@ use super::{Bound, Buffered, Counted, Held, Memory, Volume};
 
 /// The directory that lists the open files of this process.
 pub(crate) const OPEN_FILES: &str = "/proc/self/fd";
+/// The errors of a bad sector, and of a file system that has found its own data damaged.
+pub(crate) const MEDIUM_ERRORS: &[Errno] =
+    &[Errno::IO, Errno::BADMSG, Errno::ILSEQ, Errno::NODATA, Errno::UCLEAN];
 /// Whether the system distributes connections over the sockets that share a port.
 pub(crate) const BALANCES_SHARED_PORTS: bool = true;
 

@@ -16,11 +16,13 @@ use std::{io, mem, ptr};
 
 use driftless_core::Span;
 use driftless_core::command::connection::Process;
+use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 pub(crate) use super::disconnects::DisconnectQueue;
 use super::{Bound, Buffered, Counted, Held, Memory, Volume};
 
+pub(crate) const MEDIUM_ERRORS: &[Errno] = &[Errno::IO, Errno::BADMSG, Errno::ILSEQ];
 pub(crate) const OPEN_FILES: &str = "/dev/fd";
 /// With `SO_REUSEPORT`, one socket would get all connections.
 pub(crate) const BALANCES_SHARED_PORTS: bool = false;

@@ -217,3 +217,40 @@ fn nodes_and_http_may_share_a_port() {
     let _ = stream.read_to_end(&mut answer);
     assert_eq!(answer, b"");
 }
+
+#[test]
+fn variables_lose_their_cr_but_a_directory_that_has_it_stays_in_use() {
+    let place = place("crlf");
+    let (plain, with_return) = (place.0.join("data"), place.0.join("data\r"));
+    let port = free_port();
+    let variables = [
+        ("\u{feff}DATA_DIR", with_return.display().to_string()),
+        ("DRIFTLESS_CLUSTER", "shop\r".to_owned()),
+        ("DRIFTLESS_PASSWORD", "secret\r".to_owned()),
+        ("DRIFTLESS_REJOIN", "true\r".to_owned()),
+        ("DRIFTLESS_PORT", format!("{port}\r")),
+        ("GOSSIP_PORT", format!("{}\r", free_port())),
+        ("GRPC_PORT", "0\r".to_owned()),
+        ("DRIFTLESS_HTTP_PORT", "0\r".to_owned()),
+    ];
+    let cli = |words: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_driftless"));
+        command.env_clear().args(["cli", "-p", &port.to_string(), "-a", "secret"]).args(words);
+        String::from_utf8(command.output().unwrap().stdout).unwrap().trim().to_owned()
+    };
+    let node = start(&variables);
+    assert_eq!(cli(&["set", "key", "new"]), "OK");
+    assert!(plain.exists() && !with_return.exists());
+    drop(node);
+
+    // The directory of a release that has kept each CR.
+    let mut older = Command::new(env!("CARGO_BIN_EXE_driftless"));
+    older.env_clear().envs(variables.clone()).args(["serve", "--cluster=shop\r", "--data-dir"]);
+    older.arg(&with_return).args(["--lines-port=0", "--cluster-port=0", "--log-level=off"]);
+    let mut older = Running(older.stdout(Stdio::piped()).spawn().unwrap());
+    BufReader::new(older.0.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
+    assert_eq!(cli(&["set", "key", "old"]), "OK");
+    drop(older);
+    let _node = start(&variables);
+    assert_eq!(cli(&["get", "key"]), "old");
+}

@@ -51,6 +51,7 @@ mod restore;
 mod room;
 mod routine;
 mod settings;
+mod slips;
 mod statistics;
 mod status_page;
 mod tls;

@@ -85,7 +85,7 @@ pub(in crate::engine) struct Users {
     pub(super) urgent: bool,
     /// When a leader should have answered.
     loaded_by: Instant,
-    stored: UsersCopy,
+    pub(in crate::engine) stored: UsersCopy,
     /// Whether the copy in use is from a disk. Any answer of a leader replaces it.
     uses_stored: bool,
 }

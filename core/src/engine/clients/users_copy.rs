@@ -71,6 +71,11 @@ impl UsersCopy {
         Self { is_news: newest.is_some(), newest, ..Self::default() }
     }
 
+    /// The bytes of the newest copy, as the disk holds them.
+    pub(in crate::engine) fn encode(&self) -> Option<Vec<u8>> {
+        self.newest.as_ref().map(Stored::encode)
+    }
+
     /// Whether it knows of users.
     pub(super) fn has_users(&self) -> bool {
         self.newest.as_ref().is_some_and(|stored| !stored.kept.is_empty())
@@ -97,7 +102,7 @@ impl UsersCopy {
 
     /// Sends the copy to a node that has asked.
     pub(super) fn tell(&self, to: NodeId, context: &mut Context<'_>) {
-        if let Some(bytes) = self.newest.as_ref().map(Stored::encode) {
+        if let Some(bytes) = self.encode() {
             context.send_any_length(to, &Message::StoredUsers(&bytes), bytes.len());
         }
     }

@@ -16,6 +16,7 @@ mod malformed;
 mod order;
 mod pace;
 mod pipelines;
+mod rewrites;
 mod rights;
 mod scripts;
 mod scrub;

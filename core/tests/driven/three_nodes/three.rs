@@ -183,6 +183,23 @@ impl Three {
         self.start(at);
     }
 
+    /// Restarts a node from files that its engine writes into an empty folder.
+    pub(crate) fn start_from_memory(&mut self, at: usize) {
+        let (ring, limits) = ((&self.placement, &self.ring), (&self.limits, self.budget));
+        let empty = Node::start(at, Files::new(), ring, limits, (self.now, 0));
+        let (old, mut files) = (std::mem::replace(&mut self.nodes[at], empty), Files::new());
+        let written = old.engine.rewrite_files(&mut |batch| {
+            for (op, bytes) in batch.steps() {
+                if let DiskOp::Write { file, offset, .. } = op {
+                    put(files.entry(*file).or_default(), *offset, bytes);
+                }
+            }
+            Ok::<_, ()>(())
+        });
+        written.expect("this disk never fails");
+        self.start_from(at, files);
+    }
+
     /// A copy of a node's files.
     pub(crate) fn files(&self, at: usize) -> Files {
         self.nodes[at].files.clone()
@@ -402,10 +419,7 @@ impl Node {
                     if matches!(file, FileId::Snapshot { .. }) {
                         snapshots += bytes.len();
                     }
-                    let content = self.files.entry(*file).or_default();
-                    let end = *offset as usize + bytes.len();
-                    content.resize(content.len().max(end), 0);
-                    content[*offset as usize..end].copy_from_slice(bytes);
+                    put(self.files.entry(*file).or_default(), *offset, bytes);
                 }
                 DiskOp::Sync { token, .. } | DiskOp::Report { token } => {
                     self.synced.push_back((when, *token));
@@ -415,6 +429,12 @@ impl Node {
         }
         self.most_snapshots = self.most_snapshots.max(snapshots);
     }
+}
+
+fn put(content: &mut Vec<u8>, offset: u64, bytes: &[u8]) {
+    let end = offset as usize + bytes.len();
+    content.resize(content.len().max(end), 0);
+    content[offset as usize..end].copy_from_slice(bytes);
 }
 
 fn now(mono: u64, wall_ahead: i64) -> Now {

@@ -18,7 +18,7 @@ use crate::disk::private_draft;
 use crate::overview::FlushFacts;
 use crate::system::SMALL_STACK;
 
-const LEDGER: &str = "history.json";
+pub(in crate::disk) const LEDGER: &str = "history.json";
 /// A snapshot may hide a flush, so it serves only for times that are this much later.
 const UNCERTAIN_MS: u64 = 1_000;
 

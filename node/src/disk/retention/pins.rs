@@ -21,7 +21,7 @@ use crate::disk::live::{names_in, segment_number};
 use crate::disk::names::{file_name, parse_name};
 
 /// Each line has the name of a file, and the Unix time of the last flush that needs it.
-const PINS: &str = "pins";
+pub(in crate::disk) const PINS: &str = "pins";
 
 #[derive(Debug)]
 pub(super) struct Pins {

@@ -30,6 +30,7 @@ mod restart;
 mod s3;
 mod same_as_redis;
 mod same_lua;
+mod slips;
 mod table;
 mod traces;
 mod types;
@@ -92,6 +93,12 @@ enum Command {
     /// Cuts the power of a volume while nodes write to it, and checks the promise of each `--fsync`
     /// setting. It needs `mkfs.ext4`, and the permission to mount a volume.
     PowerCuts(power_cuts::PowerCuts),
+    /// Takes files, rights, volumes and networks from stopped and running nodes. No key may be
+    /// lost. It needs `ip`, and the permission to make namespaces.
+    Slips(slips::Slips),
+    /// A cell of `slips`, in a process of its own.
+    #[command(hide = true)]
+    OneSlip(slips::OneSlip),
     /// Starts two nodes with addresses of IPv6. The machine needs the address `::1`.
     Ipv6,
     /// Makes the certificates of the manual, and checks them strictly. It needs `openssl`.
@@ -188,6 +195,8 @@ impl Command {
             | Self::Traces(_)
             | Self::Transfers(_)
             | Self::PowerCuts(_)
+            | Self::Slips(_)
+            | Self::OneSlip(_)
             | Self::Ipv6
             | Self::Certificates
             | Self::DumpRestore(_)
@@ -240,6 +249,8 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Traces(arguments) => traces::run(&arguments),
         Command::Channels(preset) => preset.run(),
         Command::PowerCuts(arguments) => power_cuts::run(&arguments),
+        Command::Slips(table) => table.run(),
+        Command::OneSlip(cell) => cell.run(),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
         Command::Instructions(arguments) => instructions::run(&arguments),
         Command::Copies(arguments) => copies::run(&arguments),
