@@ -17,6 +17,7 @@ mod lookup;
 mod membership;
 mod order;
 mod proof;
+mod repairers;
 mod secret;
 mod switch;
 mod traffic;

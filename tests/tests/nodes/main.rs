@@ -52,6 +52,7 @@ mod restore;
 mod room;
 mod routine;
 mod settings;
+mod slips;
 mod statistics;
 mod status_page;
 mod tls;
