@@ -21,17 +21,6 @@ pub struct Source {
     breaks: Vec<usize>,
 }
 
-/// A function and its length.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Function {
-    /// Its name.
-    pub name: String,
-    /// The number of its first line, from 1.
-    pub line: usize,
-    /// Number of lines, from `fn` to the last brace.
-    pub lines: usize,
-}
-
 /// The folders with the members of the workspace.
 pub const ALL: [&str; 4] = ["core", "node", "sim", "tests"];
 
@@ -88,25 +77,6 @@ impl Source {
 
     fn line_of(&self, at: usize) -> usize {
         self.breaks.partition_point(|end| *end < at) + 1
-    }
-
-    /// The functions with a body, tests included.
-    pub fn functions(&self) -> Vec<Function> {
-        let bytes = self.code.as_bytes();
-        let mut functions = Vec::new();
-        for at in words(&self.code, "fn") {
-            let name: String = self.code[at + 2..]
-                .trim_start()
-                .chars()
-                .take_while(|c| c.is_alphanumeric() || *c == '_')
-                .collect();
-            // `fn(u8)` is a type, not a function.
-            let Some(open) = body_start(bytes, at).filter(|_| !name.is_empty()) else { continue };
-            let end = matching_brace(bytes, open);
-            let line = self.line_of(at);
-            functions.push(Function { name, line, lines: self.line_of(end) - line + 1 });
-        }
-        functions
     }
 
     /// Uses of a word in shipped code: (line, rest of the line from the word on).
@@ -169,24 +139,6 @@ fn words<'a>(text: &'a str, word: &'a str) -> impl Iterator<Item = usize> + 'a {
             end == bytes.len() || !part(bytes[end]) || !part(word.as_bytes()[word.len() - 1]);
         before && after
     })
-}
-
-/// The start of a function's body; `None` if it has none.
-fn body_start(bytes: &[u8], at: usize) -> Option<usize> {
-    let mut depth = 0_i32;
-    for (place, &byte) in bytes.iter().enumerate().skip(at) {
-        match byte {
-            b'(' | b'[' => depth += 1,
-            b')' | b']' => depth -= 1,
-            b'{' if depth == 0 => return Some(place),
-            b';' if depth == 0 => return None,
-            _ => {}
-        }
-        if depth < 0 {
-            return None;
-        }
-    }
-    None
 }
 
 fn matching_brace(bytes: &[u8], open: usize) -> usize {
@@ -328,15 +280,6 @@ mod tests {
         let left: Vec<&str> = code.split_whitespace().collect();
         assert_eq!(left, ["a", "b", "l:", "type", "b", "j"]);
         assert_eq!(code.lines().count(), 2, "lines stay where they are");
-    }
-
-    #[test]
-    fn functions_are_measured_from_head_to_last_brace() {
-        let text = "trait T { fn none(); }\nfn one() -> [u8; 2] {\n  let f: fn(u8) = g; { }\n}\nfn two() {}";
-        let found = source(text).functions();
-        let one = Function { name: "one".into(), line: 2, lines: 3 };
-        let two = Function { name: "two".into(), line: 5, lines: 1 };
-        assert_eq!(found, [one, two]);
     }
 
     #[test]

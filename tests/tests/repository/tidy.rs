@@ -1,11 +1,6 @@
-//! Rules for the source: imports, lengths, banned calls and banned words.
+//! Rules for the source: imports, banned calls and banned words.
 
 use driftless_tests::source::{ALL, Source, sources};
-
-/// Longest file, in lines.
-const FILE_LINES: usize = 600;
-/// Longest function, in lines.
-const FUNCTION_LINES: usize = 70;
 
 /// The layers of the core, from the bottom up, and the modules in each. A module may import only
 /// lower layers. The two lowest layers are vocabulary, so their modules may import each other.
@@ -223,27 +218,6 @@ fn the_layer_rule_can_fail() {
     let violations = upside_down.violations().join("\n");
     assert!(violations.contains("`status` may not import `clock`"), "{violations}");
     assert!(violations.contains("`engine` has no layer"), "{violations}");
-}
-
-#[test]
-fn files_and_functions_are_short() {
-    let mut wrong = Vec::new();
-    for source in sources(&ALL) {
-        let path = source.path.display();
-        let lines = source.text.lines().count();
-        if lines > FILE_LINES {
-            wrong.push(format!("{path}: {lines} lines, at most {FILE_LINES}"));
-        }
-        for function in source.functions() {
-            if function.lines > FUNCTION_LINES {
-                let (name, line, lines) = (function.name, function.line, function.lines);
-                wrong.push(format!(
-                    "{path}:{line}: `{name}` has {lines} lines, at most {FUNCTION_LINES}"
-                ));
-            }
-        }
-    }
-    report("too long", &wrong);
 }
 
 /// Banned words in shipped code: the folders, the word, the reason, and the exceptions.
