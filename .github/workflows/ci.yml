@@ -12,6 +12,11 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: true
 
+env:
+  CARGO_INCREMENTAL: "0"
+  INSTA_UPDATE: "no"
+  RUSTUP_TOOLCHAIN: "1.95"
+
 jobs:
   checks:
     runs-on: ubuntu-latest
@@ -19,20 +24,39 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - name: Install Rust
-        run: |
-          rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt
-          rustup default 1.95
+        run: rustup toolchain install 1.95 --profile minimal --component rustfmt
       # The power cuts mount a volume, which needs root.
-      - name: Run all checks
-        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - name: Run all checks that have no job of their own
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run clippy rustdoc madsim
+
+  clippy-and-rustdoc:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - name: Install Rust
+        run: rustup toolchain install 1.95 --profile minimal --component clippy
+      - name: Lint the code
+        run: cargo clippy --locked --workspace --all-targets -- -D warnings
+      - name: Build the reference
+        if: ${{ !cancelled() }}
+        run: cargo doc --locked --workspace --no-deps
+        env:
+          RUSTDOCFLAGS: -D warnings
+
+  madsim:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - name: Install Rust
+        run: rustup toolchain install 1.95 --profile minimal
+      - name: Test the node in a simulated network
+        run: cargo madsim --locked
 
   macos:
     runs-on: macos-15
     timeout-minutes: 60
-    env:
-      CARGO_INCREMENTAL: "0"
-      INSTA_UPDATE: "no"
-      RUSTUP_TOOLCHAIN: "1.95"
     steps:
       - uses: actions/checkout@v4
       - name: Install Rust

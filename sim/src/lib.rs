@@ -36,6 +36,8 @@ pub mod settings;
 pub mod shrink;
 pub mod swarm;
 mod tally;
+#[doc(hidden)]
+pub mod testing;
 pub mod trace;
 pub mod window;
 mod workload;

@@ -14,9 +14,10 @@ use crate::options::Options;
 const RELEASE_0_2: Level = Level(11);
 const RELEASE_0_3: Level = Level(12);
 const RELEASE_0_4: Level = Level(13);
+const RELEASE_0_5: Level = Level(14);
 
 /// Seeds at this distance choose the same older nodes, with the same release.
-pub(crate) const SEED_PERIOD: u64 = 5 * 7 * Level::SPOKEN.0 as u64;
+pub(crate) const SEED_PERIOD: u64 = 10 * 7 * Level::SPOKEN.0 as u64;
 
 /// The releases of a run.
 #[derive(Debug)]
@@ -32,12 +33,14 @@ pub(crate) struct Releases {
 impl Releases {
     /// The remainders of the seed choose the level and the nodes, so scenarios can choose too.
     pub(super) fn new(options: &Options) -> Self {
-        let level = match options.seed % 5 {
-            0 => RELEASE_0_2,
+        let level = match options.seed % 10 {
             1 => Level::FIRST,
-            2 => Level((options.seed / 5 % u64::from(Level::SPOKEN.0)) as u8),
+            5 => RELEASE_0_2,
             3 => RELEASE_0_3,
-            _ => RELEASE_0_4,
+            4 => RELEASE_0_4,
+            2 | 7 => Level((options.seed / 5 % u64::from(Level::SPOKEN.0)) as u8),
+            // Most upgrades start from the last release.
+            _ => RELEASE_0_5,
         };
         let level = if options.eventual.is_empty() { level } else { level.max(Level::EVENTUAL) };
         // Without an older founder, the cluster is too new for an older node that joins.

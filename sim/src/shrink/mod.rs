@@ -168,10 +168,11 @@ mod tests {
     use super::*;
     use crate::draw::{draw, draw_with};
     use crate::run::run;
+    use crate::testing::by_volume;
 
     #[test]
     fn the_actions_of_a_seed_repeat_its_run() {
-        for options in (0..12).map(draw) {
+        for options in (0..by_volume(3, 12)).map(draw) {
             let (seed, drawn) = (options.seed, Draft::of_run(&options));
             let played = attempt(&drawn.text(), Bug::None).expect("it parses");
             assert_eq!(played.hash, run(options).hash, "seed {seed}");

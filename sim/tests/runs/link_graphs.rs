@@ -1,12 +1,10 @@
-//! Five nodes, with every possible set of permanently broken links between them.
-
-use std::num::NonZero;
-use std::thread;
+//! Five nodes, with permanently broken links between them: at full volume every possible set.
 
 use driftless_core::PartitionId;
 use driftless_sim::network::Links;
 use driftless_sim::options::Options;
 use driftless_sim::queue::{MS, SECOND, Time};
+use driftless_sim::testing::{by_volume, on_all_cores};
 use driftless_sim::world::World;
 
 const NODES: usize = 5;
@@ -79,20 +77,11 @@ fn play(number: u16) -> Option<String> {
 
 #[test]
 fn if_any_node_reaches_a_majority_there_is_a_leader_that_serves_all_nodes_near_it() {
-    let jobs = thread::available_parallelism().map_or(1, NonZero::get) as u16;
-    let wrong: Vec<String> = thread::scope(|scope| {
-        let job = |first: u16| {
-            let mine = (first..1 << 10).step_by(jobs.into());
-            let live = mine.filter(|&number| {
-                graph(number).iter().any(|links| links.count_ones() as usize > NODES / 2)
-            });
-            live.filter_map(|number| Some(format!("{number}: {}", play(number)?))).collect()
-        };
-        let jobs: Vec<_> = (0..jobs).map(|first| scope.spawn(move || job(first))).collect();
-        jobs.into_iter()
-            .flat_map(|job| -> Vec<String> { job.join().expect("a job ends") })
-            .collect()
-    });
+    let reaches_majority = |links: &u8| links.count_ones() as usize > NODES / 2;
+    let numbers = (0..1 << 10).step_by(by_volume(7, 1));
+    let live: Vec<u16> = numbers.filter(|it| graph(*it).iter().any(reaches_majority)).collect();
+    let results = on_all_cores(&live, |&number| Some(format!("{number}: {}", play(number)?)));
+    let wrong: Vec<String> = results.into_iter().flatten().collect();
     assert!(
         wrong.is_empty(),
         "{} graphs, such as {:#?}",

@@ -6,13 +6,24 @@ use std::path::Path;
 
 use driftless_sim::planted::record::{REFRESH, Record};
 use driftless_sim::planted::{check_scenario, flaws, select};
+use driftless_sim::testing::on_all_cores;
 
-/// Fails with all bugs that their witnesses miss.
-fn assert_shown(checks: impl Iterator<Item = (impl Debug, Result<(), String>)>, advice: &str) {
-    let missed = checks.filter_map(|(bug, check)| Some(format!("{bug:?}: {}\n", check.err()?)));
-    let missed: String = missed.collect();
+/// Checks witnesses on all cores, and fails with all bugs that they miss.
+fn assert_shown<W: Sync, B: Debug>(
+    witnesses: &[W],
+    check: impl Fn(&W) -> (B, Result<(), String>) + Sync,
+    advice: &str,
+) {
+    let missed = on_all_cores(witnesses, |witness| {
+        let begun = std::time::Instant::now(); let cpu = cpu_ns(); // TIMING
+        let (bug, shown) = check(witness);
+        eprintln!("TIME {} {bug:?} {:?}", (cpu_ns() - cpu) / 1_000_000, begun.elapsed()); // TIMING
+        shown.err().map(|why| format!("{bug:?}: {why}\n"))
+    });
+    let missed: String = missed.into_iter().flatten().collect();
     assert!(missed.is_empty(), "{missed}\nOther seeds do not show these bugs either. {advice}");
 }
+fn cpu_ns() -> u64 { std::fs::read_to_string("/proc/thread-self/schedstat").unwrap().split(' ').next().unwrap().parse().unwrap() } // TIMING
 
 const REPLAY: &str = "`driftless-sim replay SCENARIO --bug NAME` shows what happens instead.";
 
@@ -20,18 +31,17 @@ const REPLAY: &str = "`driftless-sim replay SCENARIO --bug NAME` shows what happ
 fn a_checker_finds_each_planted_bug() {
     let record = Record::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
     let record = record.expect("the record is well formed");
-    let bugs = select(None).into_iter().filter(|planted| planted.scenario.is_none());
+    let mut bugs = select(None);
+    bugs.retain(|planted| planted.scenario.is_none());
     let advice = format!("This finds new witnesses, unless a checker has gone blind: {REFRESH}");
-    assert_shown(bugs.map(|it| (it.bug, record.check(it.bug))), &advice);
+    assert_shown(&bugs, |it| (it.bug, record.check(it.bug)), &advice);
 }
 
 #[test]
 fn scenarios_fail_with_their_bugs() {
     let bugs = select(None).into_iter();
-    assert_shown(
-        bugs.filter_map(|it| Some((it.bug, check_scenario(it.bug, it.scenario?)))),
-        REPLAY,
-    );
+    let bugs: Vec<_> = bugs.filter_map(|it| Some((it.bug, it.scenario?))).collect();
+    assert_shown(&bugs, |&(bug, scenario)| (bug, check_scenario(bug, scenario)), REPLAY);
 }
 
 #[test]
@@ -40,5 +50,5 @@ fn a_scenario_shows_each_flaw() {
     for (place, witness) in witnesses.iter().enumerate() {
         assert_eq!(witness.flaw as usize, place + 1, "a flaw before {:?} has no row", witness.flaw);
     }
-    assert_shown(witnesses.iter().map(|it| (it.flaw, it.check())), REPLAY);
+    assert_shown(&witnesses, |it| (it.flaw, it.check()), REPLAY);
 }

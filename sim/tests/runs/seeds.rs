@@ -2,10 +2,11 @@
 
 use driftless_sim::draw::draw;
 use driftless_sim::run::run;
+use driftless_sim::testing::by_volume;
 
 #[test]
 fn a_trace_changes_nothing() {
-    for seed in 0..4 {
+    for seed in 0..by_volume(1, 4) {
         let mut traced = draw(seed);
         traced.trace = true;
         let (plain, traced) = (run(draw(seed)), run(traced));

@@ -8,6 +8,7 @@ use driftless_core::NodeId;
 use driftless_core::config::Bug;
 use driftless_sim::draw::draw;
 use driftless_sim::run::{run, run_traced};
+use driftless_sim::testing::by_volume;
 use driftless_sim::trace::{Delivery, Filter, Kind, Trace};
 
 const STORY: &str = "cluster nodes=3 seed=7
@@ -120,7 +121,7 @@ fn a_bad_flag_gets_a_clear_error() {
 
 #[test]
 fn details_and_dumps_change_no_hash() {
-    for seed in 0..3 {
+    for seed in 0..by_volume(1, 3) {
         let mut trace = Trace::detailed();
         trace.dump_state_at(1_000_000_000);
         assert_eq!(run(draw(seed)).hash, run_traced(draw(seed), trace).0.hash, "seed {seed}");

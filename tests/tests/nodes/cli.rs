@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
 use driftless::answer::Answer;
+use driftless_sim::testing::by_volume;
 use driftless_tests::cluster::{Cluster, SEVERAL, binary, until};
 use driftless_tests::launched::{Launched, Row, ports_in_a_row};
 use serde_json::Value;
@@ -506,7 +507,7 @@ fn commands_of_a_file_are_pipelined() {
     let port = cluster.address(0).port();
     let lines: Vec<_> = (0..50_000).map(|at| format!("set key:{at} \"value {at}\"\n")).collect();
     // Each time, the client has to wait at other places of the file.
-    for _ in 0..5 {
+    for _ in 0..by_volume(1, 5) {
         let (said, complaints, well) = load(port, lines.concat().as_bytes(), &[]);
         assert!(said.starts_with("50000 commands: 50000 done, 0 failed, in "), "{said}");
         assert_eq!((complaints.as_str(), well), ("", true));

@@ -13,6 +13,7 @@ use driftless::proto::{DeleteRequest, GetRequest, SetRequest};
 use driftless_core::rng::{Chance, Seed};
 use driftless_sim::check::search::{Verdict, search};
 use driftless_sim::check::{Call, History, Kind, Moment, Reply};
+use driftless_sim::testing::by_volume;
 use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, until};
 use driftless_tests::http::Kept;
 use serde_json::{Value, json};
@@ -21,7 +22,8 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Operations of a run, and the environment variable that changes their number.
+/// Operations of a run, those at full volume, and the environment variable that sets their number.
+const FEW_OPERATIONS: u64 = 400;
 const OPERATIONS: u64 = 1_500;
 const OPERATIONS_NAME: &str = "DRIFTLESS_TEST_OPERATIONS";
 /// Few keys, so that many operations use the same one.
@@ -219,7 +221,8 @@ impl Door {
 
 fn operations() -> u64 {
     let given = std::env::var(OPERATIONS_NAME).ok();
-    given.map_or(OPERATIONS, |number| number.parse().expect("a number of operations"))
+    let default = by_volume(FEW_OPERATIONS, OPERATIONS);
+    given.map_or(default, |number| number.parse().expect("a number of operations"))
 }
 
 #[test]

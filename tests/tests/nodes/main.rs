@@ -53,6 +53,7 @@ mod routine;
 mod settings;
 mod statistics;
 mod status_page;
+mod threads;
 mod tls;
 mod transfers;
 mod two_keyspaces;

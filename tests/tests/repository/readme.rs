@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use driftless_sim::testing::VOLUME;
 use driftless_tests::cargo::{build, root};
 use driftless_tests::cluster::binary;
 use driftless_tests::source::sources;
@@ -14,7 +15,7 @@ const SKIPPED: [&str; 3] = [".git", "data", "target"];
 /// Most of these commands would run for long or change the machine. So a test only compares their
 /// flags with their help.
 const NODE: [&str; 2] = ["cargo run --release -- ", "driftless "];
-const SIMULATOR: [&str; 2] = ["cargo run --release -p driftless-sim -- ", "driftless-sim "];
+const SIMULATOR: [&str; 3] = ["cargo run --release -p driftless-sim -- ", "target/debug/driftless-sim ", "driftless-sim "];
 const MEASURE: [&str; 2] =
     ["cargo run --release -p driftless-tests -- ", "cargo run -p driftless-tests -- "];
 /// The README is a front page. All else belongs into the manual.
@@ -203,11 +204,15 @@ fn items_in_the_pages_of_the_core_exist() {
 fn the_readme_quotes_the_scenario_that_it_replays() {
     let read = |file: &str| fs::read_to_string(root().join(file)).expect("the file exists");
     let readme = read("README.md");
-    let file =
-        readme.lines().find_map(|line| line.split_once(" -- replay ")).expect("it replays").1;
+    let replay = "target/debug/driftless-sim replay ";
+    let file = readme.lines().find_map(|line| line.strip_prefix(replay)).expect("it replays");
     let scenario = read(file);
     let steps: Vec<_> = scenario.lines().filter(|line| !line.starts_with('#')).collect();
     assert!(readme.contains(&format!("```text\n{}\n```", steps.join("\n"))), "{file} has changed");
+
+    let mut simulator = Command::new(build("driftless-sim"));
+    let output = simulator.args(["replay", file]).current_dir(root()).output().expect("it starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
 }
 
 #[test]
@@ -232,4 +237,5 @@ fn ci_runs_the_readme_s_test_command() {
     assert!(readme.lines().any(|line| line == test), "the README says how to test");
     let ci = fs::read_to_string(root().join(".ci/run")).expect("there is a CI script");
     assert!(ci.lines().any(|line| line == format!("step {test}")), "CI runs exactly that");
+    assert!(ci.contains(&format!("\nexport {VOLUME}=full\n")), "CI plays the whole volume");
 }

@@ -144,6 +144,7 @@ const SIM: ImportRule = ImportRule {
         "shrink_command",
         "swarm",
         "swarm_command",
+        "testing",
         "view",
     ],
 };
@@ -461,14 +462,15 @@ fn the_core_has_no_standard_library() {
     }
 }
 
-/// These files call C: the allocator, and the functions of macOS that rustix lacks. The last one
-/// replaces functions of C.
-const UNSAFE: [&str; 5] = [
+/// These files call C: the allocator, and the functions of macOS that rustix lacks. Of those of
+/// the tests, one replaces functions of C, and the runtime of C calls the other.
+const UNSAFE: [&str; 6] = [
     "node/src/app/allocator.rs",
     "node/src/system/linux.rs",
     "node/src/system/macos.rs",
     "sim/src/memory.rs",
     "tests/src/bin/measure/harness/disk/preload.rs",
+    "tests/tests/nodes/threads.rs",
 ];
 
 #[test]

@@ -1,11 +1,14 @@
-//! Plays every scenario in `scenarios/` twice. It must succeed, and both runs must be equal. Its
-//! snapshot is the transcript of its scripted clients, or the whole trace if it is a story.
+//! Plays every scenario in `scenarios/`, which must succeed. Its snapshot is the transcript of its
+//! scripted clients, or the whole trace if it is a story. A second run of each story must equal the
+//! first, and at full volume that of each scenario.
 //! Those in `scenarios/planted/` have no snapshot: `sim/tests/runs/planted.rs` plays them.
 
+use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use driftless_sim::scenario::{replay, replay_traced};
+use driftless_sim::testing::{is_full_volume, on_all_cores};
 use driftless_sim::trace::Trace;
 use driftless_tests::cargo::root;
 
@@ -41,27 +44,40 @@ fn read(path: impl AsRef<Path>) -> String {
     fs::read_to_string(root().join(path)).expect("it is a text file")
 }
 
+fn scenario_files() -> Vec<PathBuf> {
+    let entries = fs::read_dir(root().join("scenarios")).expect("it is a folder");
+    let paths = entries.map(|entry| entry.expect("it is readable").path());
+    paths.filter(|path| path.extension().is_some_and(|it| it == "scn")).collect()
+}
+
 /// Returns the text for the snapshot of a scenario.
 fn play(name: &str, text: &str) -> Result<String, String> {
+    let cpu = cpu_ns(); // TIMING
     let played = replay_traced(text, None, Trace::new(true));
+    eprintln!("TIME {} {name}", (cpu_ns() - cpu) / 1_000_000); // TIMING
     let (report, trace) = played.map_err(|error| error.to_string())?;
     if let Some(what) = report.failed {
         return Err(what);
     }
-    if replay(text).as_ref() != Ok(&report) {
+    let is_story = STORIES.contains(&name);
+    let is_repeated = is_story || is_full_volume();
+    if is_repeated && replay(text).as_ref() != Ok(&report) {
         return Err("it differs the second time".into());
     }
-    Ok(if STORIES.contains(&name) { report.trace } else { trace.transcript() })
+    Ok(if is_story { report.trace } else { trace.transcript() })
 }
 
 #[test]
 fn scenarios_succeed_and_match_their_snapshots() {
+    let files = scenario_files();
+    let results = on_all_cores(&files, |path| play(name_of(path), &read(path)));
+    let results: BTreeMap<_, _> = files.iter().map(|path| name_of(path)).zip(results).collect();
     let mut failed = Vec::new();
     insta::with_settings!({ omit_expression => true, prepend_module_to_snapshot => false }, {
         insta::glob!("../../../scenarios", "*.scn", |path| {
             let name = name_of(path);
             let file = root().join(format!("tests/tests/seeded/snapshots/scenario@{name}.scn.snap"));
-            match play(name, &read(path)) {
+            match &results[name] {
                 Ok(text) if text.is_empty() && !file.exists() => {}
                 Ok(text) => insta::assert_snapshot!("scenario", text),
                 Err(what) => {
@@ -93,18 +109,13 @@ fn each_scenario_of_the_readme_is_a_story() {
 fn each_timeline_shows_that_it_reaches_its_state() {
     let lists = ["planted.txt", "src/planted/flaws.rs", "src/check/planted/scenarios.rs"];
     let witnesses = lists.map(|list| read(Path::new("sim").join(list))).concat();
-    for entry in fs::read_dir(root().join("scenarios")).expect("it is a folder") {
-        let path = entry.expect("it is readable").path();
-        if path.extension().is_some_and(|it| it == "scn") {
-            let (name, text) = (name_of(&path), read(&path));
-            let asserts = ["expect reached", "expect seen", " -> :"].map(|it| text.contains(it));
-            assert!(
-                !text.contains("cluster timeline")
-                    || asserts.contains(&true)
-                    || witnesses.contains(name),
-                "{name} needs `expect reached`, or a planted bug that it shows"
-            );
-        }
+    for path in scenario_files() {
+        let (name, text) = (name_of(&path), read(&path));
+        let asserts = ["expect reached", "expect seen", " -> :"].map(|it| text.contains(it));
+        assert!(
+            !text.contains("cluster timeline") || asserts.contains(&true) || witnesses.contains(name),
+            "{name} needs `expect reached`, or a planted bug that it shows"
+        );
     }
 }
 
@@ -125,3 +136,4 @@ fn a_scenario_can_fail() {
         assert!(play("", &text).is_err_and(|what| what.starts_with("line 4: `expect")), "{unmet}");
     }
 }
+fn cpu_ns() -> u64 { std::fs::read_to_string("/proc/thread-self/schedstat").unwrap().split(' ').next().unwrap().parse().unwrap() } // TIMING

@@ -1,4 +1,5 @@
-//! Plays a few hundred seeds of the simulator. `driftless-sim swarm` plays many more.
+//! Plays a few seeds of the simulator, or a few hundred at full volume. `driftless-sim swarm` plays
+//! many more.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,14 +14,18 @@ use driftless_sim::coverage::{Coverage, Situation};
 use driftless_sim::draw::draw;
 use driftless_sim::rows::RowCounts;
 use driftless_sim::run::{Outcome, run};
+use driftless_sim::testing::{by_volume, is_full_volume};
 
+/// The seeds of `cargo test`, and how many of them are played twice.
+const FEW_SEEDS: u64 = 20;
+const FEW_TWICE: usize = 4;
+/// The same at full volume. It takes this many seeds to reach each situation.
 const SEEDS: u64 = driftless_sim::meetings::ENOUGH_SEEDS;
+const TWICE: usize = 20;
 /// Seeds that are added at a time, until each command was applied.
 const MORE: u64 = 25;
 /// Less than one seed in a hundred hits these, so only long swarms have to.
 const RARE_WINDOWS: [&str; 4] = ["StandIn+", "SwitchUnknown+", "Sealed+", "LevelRises+"];
-/// Seeds that are played twice.
-const TWICE: u64 = 20;
 /// If no seed ends within this time, one never will. Most take a fraction of a second.
 const TIME_LIMIT: Duration = Duration::from_mins(4);
 
@@ -72,26 +77,44 @@ fn reproduce(seed: u64) -> String {
 
 #[test]
 fn no_seed_violates_an_invariant() {
-    let (mut searched, mut coverage) = (Searched::default(), Coverage::default());
-    let (mut outcomes, mut rows) = (play(0..SEEDS), RowCounts::default());
-    assert_eq!(outcomes.len() as u64, SEEDS);
-    check_determinism(&outcomes[..TWICE as usize]);
+    let outcomes = play_without_violation(0..by_volume(FEW_SEEDS, SEEDS));
+    check_determinism(&outcomes[..by_volume(FEW_TWICE, TWICE)]);
+    if is_full_volume() {
+        check_coverage(outcomes);
+    }
+}
+
+fn play_without_violation(seeds: Range<u64>) -> Vec<Outcome> {
+    let outcomes = play(seeds.clone());
+    assert_eq!(outcomes.len() as u64, seeds.end - seeds.start);
+    for (seed, outcome) in seeds.zip(&outcomes) {
+        if let Some(finding) = &outcome.failed {
+            panic!("seed {seed}: {}: {}\n{}", finding.checker, finding.what, reproduce(seed));
+        }
+    }
+    outcomes
+}
+
+/// The first seeds together reach each situation, command, window and pair of features.
+fn check_coverage(mut outcomes: Vec<Outcome>) {
+    let mut rows = RowCounts::default();
     for outcome in &outcomes {
         rows.add(&outcome.counts.rows);
     }
     // The rarest commands may need more seeds.
-    let mut next = SEEDS;
+    let mut next = outcomes.len() as u64;
     while !rows.missing().is_empty() && next < driftless_sim::rows::ENOUGH_SEEDS {
-        outcomes
-            .extend(play(next..next + MORE).into_iter().inspect(|it| rows.add(&it.counts.rows)));
+        for outcome in play_without_violation(next..next + MORE) {
+            rows.add(&outcome.counts.rows);
+            outcomes.push(outcome);
+        }
         next += MORE;
     }
-    for (seed, outcome) in (0..).zip(outcomes) {
+    let mut searched = Searched::default();
+    let mut coverage = Coverage::default();
+    for outcome in outcomes {
         searched.add(outcome.counts.searched);
         coverage.add(&outcome.counts.coverage);
-        if let Some(finding) = outcome.failed {
-            panic!("seed {seed}: {}: {}\n{}", finding.checker, finding.what, reproduce(seed));
-        }
     }
     let given_up = searched.percent_given_up();
     // The search gives up 0.4 % in 100,000 seeds. In a few hundred, one long history can be 2 %.
@@ -108,7 +131,7 @@ fn no_seed_violates_an_invariant() {
 
 /// Plays the first seeds again: equal seeds give equal hashes, and different ones do not.
 fn check_determinism(first: &[Outcome]) {
-    let second = play(0..TWICE);
+    let second = play(0..first.len() as u64);
     for (seed, (first, second)) in (0..).zip(first.iter().zip(&second)) {
         assert_eq!(first.hash, second.hash, "seed {seed} gave two hashes; {}", reproduce(seed));
         assert_eq!(first.failed, second.failed, "seed {seed}");
@@ -116,5 +139,5 @@ fn check_determinism(first: &[Outcome]) {
     let mut hashes: Vec<u64> = first.iter().map(|outcome| outcome.hash).collect();
     hashes.sort_unstable();
     hashes.dedup();
-    assert_eq!(hashes.len() as u64, TWICE, "different seeds give different hashes");
+    assert_eq!(hashes.len(), first.len(), "different seeds give different hashes");
 }

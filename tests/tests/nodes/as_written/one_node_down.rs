@@ -1,6 +1,6 @@
 //! A new cluster that has lost a node before its first command replies as a whole one does. Both
 //! get each row of the command table, with arguments from the grammar of the simulator, and the
-//! commands of operators.
+//! commands of operators. Below full volume, each of the five clusters gets a fifth of the rows.
 
 use std::net::SocketAddr;
 
@@ -8,6 +8,7 @@ use driftless_core::command::spec::flag;
 use driftless_core::rng::{Chance, Seed};
 use driftless_sim::generate::grammar::{GRAMMAR, Sender};
 use driftless_sim::generate::{Command, Generator, spec_of};
+use driftless_sim::testing::is_full_volume;
 use driftless_tests::cluster::{PATIENCE, until};
 use driftless_tests::info::connect;
 use redis::{Connection, Value};
@@ -63,35 +64,48 @@ const VARYING: [&str; 9] =
 /// The generator takes this for the present, so that no Unix time of its commands has passed.
 const YEAR_2100: u64 = 4_102_444_800_000;
 
+/// The part of the table that a cluster gets: the rows with this remainder.
+#[derive(Clone, Copy)]
+struct Share(usize);
+
+impl Share {
+    const COUNT: usize = 5;
+
+    fn has(self, row: usize) -> bool {
+        is_full_volume() || row % Self::COUNT == self.0
+    }
+}
+
 #[test]
 fn the_default_cluster() {
     let line = |node| format!("serve --node-num {node} --total-nodes 3");
-    compare(&[1, 2, 3].map(line), (6_380, 8_002), &[0]);
+    compare(&[1, 2, 3].map(line), (6_380, 8_002), &[0], Share(0));
 }
 
 #[test]
 fn the_always_writable_store() {
-    compare(&lines_of("An always-writable store"), (6_380, 8_002), &[0]);
+    compare(&lines_of("An always-writable store"), (6_380, 8_002), &[0], Share(1));
 }
 
 #[test]
 fn the_primary_with_two_secondaries() {
-    compare(&lines_of("A primary with two secondaries"), (6_380, 8_002), &[0]);
+    compare(&lines_of("A primary with two secondaries"), (6_380, 8_002), &[0], Share(2));
 }
 
 #[test]
 fn the_sharded_cache() {
-    compare(&lines_of("A sharded cache"), (6_380, 8_002), &[0]);
+    compare(&lines_of("A sharded cache"), (6_380, 8_002), &[0], Share(3));
 }
 
 #[test]
 fn the_gateways_before_stores() {
-    compare(&lines_of("Gateways before stores"), (8_001, 8_001), &[0, 4]);
+    compare(&lines_of("Gateways before stores"), (8_001, 8_001), &[0, 4], Share(4));
 }
 
 #[test]
 fn the_walk_has_each_row_that_clients_send() {
-    let sent = conversations().concat();
+    let shares = (0..Share::COUNT).map(Share);
+    let sent: Vec<Command> = shares.flat_map(conversations).flatten().collect();
     let is_sent = |name: &str| {
         sent.iter().any(|command| spec_of(command).is_some_and(|spec| spec.name == name))
             || OPERATOR.iter().any(|line| line.starts_with(&name.replace('|', " ")))
@@ -102,10 +116,10 @@ fn the_walk_has_each_row_that_clients_send() {
 }
 
 /// `ports`: those of one surviving node, for Redis clients and for HTTP.
-fn compare(lines: &[String], ports: (u16, u16), victims: &[usize]) {
+fn compare(lines: &[String], ports: (u16, u16), victims: &[usize], share: Share) {
     let [whole, broken] = std::thread::scope(|scope| {
         let walks =
-            [&[][..], victims].map(|victims| scope.spawn(move || walk(lines, ports, victims)));
+            [&[][..], victims].map(|victims| scope.spawn(move || walk(lines, ports, victims, share)));
         walks.map(|walk| walk.join().unwrap())
     });
     let errors = whole.iter().filter(|(_, reply)| reply.starts_with('-')).count();
@@ -119,7 +133,7 @@ fn compare(lines: &[String], ports: (u16, u16), victims: &[usize]) {
 }
 
 /// Founds a cluster, kills some nodes, and returns each command with its reply.
-fn walk(lines: &[String], (port, http): (u16, u16), victims: &[usize]) -> Vec<(String, String)> {
+fn walk(lines: &[String], (port, http): (u16, u16), victims: &[usize], share: Share) -> Vec<(String, String)> {
     // Up to twelve nodes share the machine. Only the killed ones may count as failed.
     let variables = &[
         ("DRIFTLESS_GRACE_S", "600"),
@@ -145,7 +159,7 @@ fn walk(lines: &[String], (port, http): (u16, u16), victims: &[usize]) -> Vec<(S
     let (address, mut replies) = (nodes.at(port), Vec::new());
     // In three recipes, these keyspaces are of different kinds.
     for keyspace in [0, 1] {
-        for conversation in conversations() {
+        for conversation in conversations(share) {
             replies.extend(talk(address, keyspace, &conversation));
         }
     }
@@ -173,12 +187,13 @@ fn await_verdict(nodes: &mut Nodes, http: u16) {
     assert!(problem.contains("under-replicated: start node"), "{problem}");
 }
 
-fn conversations() -> Vec<Vec<Command>> {
+fn conversations(share: Share) -> Vec<Vec<Command>> {
     let chance = &mut Chance::new(Seed::from_number(1), 0);
     let generator = Generator::new(chance, |_| true);
     let rows = GRAMMAR.rows.values();
     let rows = rows.filter(|row| matches!(row.sender, Sender::Any | Sender::Fails | Sender::Last));
     let generated = rows.map(|row| among_keys(generator.of_row(row, chance, YEAR_2100)));
+    let generated = generated.enumerate().filter_map(|(row, it)| share.has(row).then_some(it));
     generated.chain(CONVERSATIONS.map(|line| line.split("; ").map(words).collect())).collect()
 }
 

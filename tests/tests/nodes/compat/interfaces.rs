@@ -11,7 +11,7 @@ use driftless_tests::http::{get, request};
 use driftless_tests::info::{Info, connect};
 use redis::cmd;
 
-const RELEASES: [&str; 5] = ["0c079ce", "d6d92da3", "9b75d1cf", "359cee96", "b460a1a0"];
+const RELEASES: [&str; 6] = ["0c079ce", "d6d92da3", "9b75d1cf", "359cee96", "b460a1a0", "55df6919"];
 
 /// Names by their topic, such as `flags serve` or `info memory`.
 type Names = BTreeMap<String, BTreeSet<String>>;

@@ -1,6 +1,7 @@
 //! Programs and scripts that were written for an earlier release still work.
 
 mod client_0c079ce;
+mod client_55df6919;
 mod client_b460a1a0;
 mod client_d6d92da3;
 mod interfaces;
@@ -30,4 +31,9 @@ fn a_client_of_d6d92da3_works() {
 #[test]
 fn a_client_of_b460a1a0_works() {
     run(client_b460a1a0::main);
+}
+
+#[test]
+fn a_client_of_55df6919_works() {
+    run(client_55df6919::main);
 }

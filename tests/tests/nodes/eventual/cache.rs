@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use driftless_sim::testing::by_volume;
 use driftless_tests::cluster::Cluster;
 use driftless_tests::info::Info;
 use redis::{Commands as _, Connection};
@@ -10,12 +11,10 @@ use crate::eventual::{answer, await_equal_digests, await_healthy, open, urls};
 
 const MAXMEMORY: u64 = 4 << 20;
 const VALUE: [u8; 4_096] = [b'x'; _];
-/// The values of this many keys are ten times the limit.
-const KEYS: u64 = 10 * MAXMEMORY / VALUE.len() as u64;
 const PIPELINE: usize = 32;
 
 #[test]
-fn the_sharded_cache_takes_ten_times_its_memory_also_with_a_node_down() {
+fn the_sharded_cache_takes_many_times_its_memory_also_with_a_node_down() {
     let limit = MAXMEMORY.to_string();
     let flags = ["--recipe", "sharded", "--maxmemory", &limit, "--maxmemory-policy", "allkeys-lru"];
     let mut cluster = Cluster::start(3, &flags);
@@ -29,10 +28,11 @@ fn the_sharded_cache_takes_ten_times_its_memory_also_with_a_node_down() {
         }
     }
 
-    fill(&cluster, 0..KEYS, &mut readers);
+    let keys = by_volume(3, 10) * MAXMEMORY / VALUE.len() as u64;
+    fill(&cluster, 0..keys, &mut readers);
     await_equal_digests(&urls(&cluster), 2);
     cluster.kill(2);
-    fill(&cluster, KEYS..2 * KEYS, &mut readers[..1]);
+    fill(&cluster, keys..2 * keys, &mut readers[..1]);
     cluster.restart(2);
     await_healthy(&cluster);
     await_equal_digests(&urls(&cluster), 2);

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use driftless::proto::SetRequest;
+use driftless_sim::testing::by_volume;
 use driftless_tests::cluster::{binary, free_port, until};
 use driftless_tests::http::{Kept, Response};
 use futures_util::future::join_all;
@@ -19,7 +20,7 @@ const MISMATCH: &str = "[anti-entropy] MISMATCH";
 
 #[test]
 fn a_store_that_variables_describe_survives_any_one_node() {
-    survive_any_one_node(Store::start(Setup::Variables), 1_000);
+    survive_any_one_node(Store::start(Setup::Variables), by_volume(100, 1_000));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use driftless_tests::ring;
 use redis::{Commands as _, Connection, FromRedisValue, RedisResult, Value, cmd};
 use sha1_smol::Sha1;
 
-use crate::releases::{KEYSPACES, Unpacked, keys, load};
+use crate::releases::{KEYSPACES, Unpacked, keys, load, run};
 
 /// The lists show a longer value by its hash.
 const LONGEST_VALUE: usize = 500;
@@ -48,6 +48,13 @@ pub(super) fn loaded(backup: &Path) -> String {
     assert_eq!(keys(&cluster, 0), "");
     load(&cluster, backup);
     contents(&cluster, 0)
+}
+
+/// The contents of an export with these arguments.
+pub(super) fn exported(unpacked: &Unpacked, arguments: &[&str]) -> String {
+    let (said, code) = run(&unpacked.0, &[&["export", "--output", "backup"], arguments].concat());
+    assert_eq!(code, 0, "{said}");
+    loaded(&unpacked.0.join("backup"))
 }
 
 /// All that a node serves, in the form of the lists beside the samples.

@@ -10,7 +10,7 @@ use driftless_tests::info::connect;
 use driftless_tests::ring;
 use redis::cmd;
 
-use crate::releases::contents::{check, loaded};
+use crate::releases::contents::{check, exported, loaded};
 use crate::releases::{KEYS, Unpacked, keys, run, sample};
 
 const ONE_NODE: &str = include_str!("../../../releases/0.4.0/one-node.txt");
@@ -73,11 +73,4 @@ fn a_migration_is_finished_with_the_true_deadlines() {
     let mut node = connect(&cluster.url(0)).unwrap();
     cmd("DEL").arg("driftless:follow").exec(&mut node).expect("the node takes writes");
     assert_eq!(keys(&cluster, 0), expected);
-}
-
-/// The contents of an export with these arguments.
-fn exported(unpacked: &Unpacked, arguments: &[&str]) -> String {
-    let (said, code) = run(&unpacked.0, &[&["export", "--output", "backup"], arguments].concat());
-    assert_eq!(code, 0, "{said}");
-    loaded(&unpacked.0.join("backup"))
 }

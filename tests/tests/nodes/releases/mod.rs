@@ -2,6 +2,7 @@
 //! `tests/releases/`.
 
 mod contents;
+mod fifth;
 mod fourth;
 mod second;
 mod third;
