@@ -37,6 +37,8 @@ pub mod shrink;
 pub mod starts;
 pub mod swarm;
 mod tally;
+#[doc(hidden)]
+pub mod testing;
 pub mod trace;
 pub mod window;
 mod workload;

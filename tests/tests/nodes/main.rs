@@ -55,6 +55,7 @@ mod settings;
 mod slips;
 mod statistics;
 mod status_page;
+mod threads;
 mod tls;
 mod transfers;
 mod two_keyspaces;
