@@ -97,6 +97,9 @@ pub async fn run_with(
     let (publish, addresses) = watch::channel(Addresses::default());
     let (fatal, mut failed) = mpsc::channel(4);
     let node = Node::new(settings, extras, found, tls, addresses.clone(), fatal);
+    if disks.was_founded() && !node.settings.accept_loss {
+        node.links.recall_past();
+    }
     let lobby = node.open_lobby(&ports)?;
 
     // Nodes compare their settings before they serve. A node that does not fit into the cluster

@@ -79,6 +79,8 @@ pub struct RingFacts {
     pub epoch: u64,
     /// The highest number that a member ever had.
     pub last_node: u32,
+    /// The replication factor.
+    pub factor: u32,
     /// Whether node 1 is a member.
     pub has_first: bool,
 }

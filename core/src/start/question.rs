@@ -120,6 +120,11 @@ impl Answer {
         }
     }
 
+    /// `None`: its name does not resolve.
+    pub(super) fn first_address(&self) -> Option<SocketAddr> {
+        self.replies.first().map(|it| it.at)
+    }
+
     /// Whether no node has replied.
     pub(super) fn is_silent(&self) -> bool {
         self.greetings().next().is_none()

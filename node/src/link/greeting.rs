@@ -34,6 +34,7 @@ pub(super) fn facts_of(ring: &RingSummary) -> RingFacts {
     facts.id = ring.id;
     facts.epoch = ring.epoch;
     facts.last_node = ring.last_node;
+    facts.factor = ring.factor;
     facts.has_first = ring.has_first;
     facts
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use driftless_core::ring::Ring;
 use driftless_core::start::{
-    Action, Claim, Difference, Facts, Notice, Question, Refusal, Statement, Vetting,
+    Action, Answer, Claim, Difference, Facts, Notice, Question, Refusal, Statement, Vetting,
 };
 use driftless_core::{EngineId, NodeId, Span};
 use tokio::sync::Notify;
@@ -209,14 +209,19 @@ impl Links {
     }
 
     async fn ask_and_pass_on(self: Arc<Self>, question: Question) {
+        let answer = self.answer(question).await;
+        self.vet(|it| it.answered(answer));
+    }
+
+    /// Carries out a question of the machine.
+    pub(super) async fn answer(&self, question: Question) -> Answer {
         let asker = Asker {
             guard: &self.guard,
             tls: &self.tls,
             limit: self.connect_timeout,
             peers: &self.vetting.peers,
         };
-        let asked = asker.ask(question, &self.hello(None, None)).await;
-        self.vet(|it| it.answered(asked.answer));
+        asker.ask(question, &self.hello(None, None)).await.answer
     }
 
     fn carry_out(&self, action: Action) {

@@ -15,7 +15,8 @@ const SKIPPED: [&str; 3] = [".git", "data", "target"];
 /// Most of these commands would run for long or change the machine. So a test only compares their
 /// flags with their help.
 const NODE: [&str; 2] = ["cargo run --release -- ", "driftless "];
-const SIMULATOR: [&str; 3] = ["cargo run --release -p driftless-sim -- ", "target/debug/driftless-sim ", "driftless-sim "];
+const SIMULATOR: [&str; 3] =
+    ["cargo run --release -p driftless-sim -- ", "target/debug/driftless-sim ", "driftless-sim "];
 const MEASURE: [&str; 2] =
     ["cargo run --release -p driftless-tests -- ", "cargo run -p driftless-tests -- "];
 /// The README is a front page. All else belongs into the manual.

@@ -113,7 +113,9 @@ fn each_timeline_shows_that_it_reaches_its_state() {
         let (name, text) = (name_of(&path), read(&path));
         let asserts = ["expect reached", "expect seen", " -> :"].map(|it| text.contains(it));
         assert!(
-            !text.contains("cluster timeline") || asserts.contains(&true) || witnesses.contains(name),
+            !text.contains("cluster timeline")
+                || asserts.contains(&true)
+                || witnesses.contains(name),
             "{name} needs `expect reached`, or a planted bug that it shows"
         );
     }
@@ -136,4 +138,12 @@ fn a_scenario_can_fail() {
         assert!(play("", &text).is_err_and(|what| what.starts_with("line 4: `expect")), "{unmet}");
     }
 }
-fn cpu_ns() -> u64 { std::fs::read_to_string("/proc/thread-self/schedstat").unwrap().split(' ').next().unwrap().parse().unwrap() } // TIMING
+fn cpu_ns() -> u64 {
+    std::fs::read_to_string("/proc/thread-self/schedstat")
+        .unwrap()
+        .split(' ')
+        .next()
+        .unwrap()
+        .parse()
+        .unwrap()
+} // TIMING

@@ -7,11 +7,13 @@
 //! | `survivors` | whether a caller's cluster has lost its founders; the founding waits for that |
 //! | `rivals` | which of two founders takes the secret of the other |
 //! | `agreement` | which of two nodes ends, if their settings differ or their numbers are equal |
+//! | `repair` | whether a node that lacks files may begin |
 //! | `returning` | whether the directory still stands for a member |
 
 mod agreement;
 mod base;
 mod callers;
+mod repair;
 mod returning;
 mod rivals;
 mod survivors;
@@ -22,7 +24,7 @@ use core::net::SocketAddr;
 
 use super::config::StartConfig;
 use super::greeting::{Directory, Greeting, RingFacts};
-use super::question::{Answer, Question};
+use super::question::{Answer, Form, Question, Target};
 use super::reasons::{Notice, Refusal};
 use crate::ids::NodeId;
 use crate::ring::State;
@@ -161,6 +163,20 @@ impl Vetting {
     /// Takes the state of this node in a founded ring. Fails if it was removed, and has to stay out.
     pub fn check_member(&mut self, state: Option<State>) -> Result<(), Refusal> {
         self.returning.check_member(state)
+    }
+
+    /// The questions of a node that lacks files. `kept`: the addresses that its directory has of
+    /// other nodes.
+    pub fn ask_for_repairers(&self, kept: &[SocketAddr]) -> Vec<Question> {
+        let peers = self.base.config.peers.iter().cloned().map(Target::Peer);
+        let all = peers.chain(kept.iter().copied().map(Target::Node));
+        all.map(|to| Question { to, form: Form::Inquiry }).collect()
+    }
+
+    /// Whether the answers to those questions show enough members to repair this node. Until then,
+    /// it has to leave its files as they are.
+    pub fn has_repairers(&self, answers: &[Answer]) -> bool {
+        repair::has_repairers(answers, &self.base)
     }
 
     /// Lets this node join again if it was removed.

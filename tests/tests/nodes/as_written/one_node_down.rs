@@ -118,8 +118,8 @@ fn the_walk_has_each_row_that_clients_send() {
 /// `ports`: those of one surviving node, for Redis clients and for HTTP.
 fn compare(lines: &[String], ports: (u16, u16), victims: &[usize], share: Share) {
     let [whole, broken] = std::thread::scope(|scope| {
-        let walks =
-            [&[][..], victims].map(|victims| scope.spawn(move || walk(lines, ports, victims, share)));
+        let walks = [&[][..], victims]
+            .map(|victims| scope.spawn(move || walk(lines, ports, victims, share)));
         walks.map(|walk| walk.join().unwrap())
     });
     let errors = whole.iter().filter(|(_, reply)| reply.starts_with('-')).count();
@@ -133,7 +133,12 @@ fn compare(lines: &[String], ports: (u16, u16), victims: &[usize], share: Share)
 }
 
 /// Founds a cluster, kills some nodes, and returns each command with its reply.
-fn walk(lines: &[String], (port, http): (u16, u16), victims: &[usize], share: Share) -> Vec<(String, String)> {
+fn walk(
+    lines: &[String],
+    (port, http): (u16, u16),
+    victims: &[usize],
+    share: Share,
+) -> Vec<(String, String)> {
     // Up to twelve nodes share the machine. Only the killed ones may count as failed.
     let variables = &[
         ("DRIFTLESS_GRACE_S", "600"),

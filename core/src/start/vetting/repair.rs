@@ -1,0 +1,25 @@
+//! Holds the start of a node that lacks files, until the other nodes can replace them.
+//!
+//! An engine that begins gives up the lost part of its log for good, and deletes what depends on
+//! it. So files that an operator has only moved away would be useless once they are back.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use super::base::Base;
+use crate::start::question::Answer;
+
+/// Whether enough members serve to repair this node, by the answers of all nodes that it knows.
+pub(super) fn has_repairers(answers: &[Answer], base: &Base) -> bool {
+    let silent = answers.iter().filter(|it| it.is_silent());
+    let silent: BTreeSet<_> = silent.filter_map(Answer::first_address).collect();
+    let greetings = answers.iter().flat_map(Answer::greetings);
+    let others: Vec<_> =
+        greetings.filter(|it| it.node != base.config.node && !base.is_stranger(it)).collect();
+    let known = silent.len() + others.iter().map(|it| it.node).collect::<BTreeSet<_>>().len();
+    let members = others.iter().filter(|it| it.is_serving && it.ring.is_founded());
+    let serving: BTreeSet<_> = members.clone().map(|it| it.node).collect();
+    // A repair takes both other replicas of three. One peer may be all that this node knows.
+    let needed = if members.clone().any(|it| it.ring.factor >= 3) { 2 } else { 1 };
+    serving.len() >= known.clamp(1, needed)
+}
