@@ -191,12 +191,13 @@ fn flushed_keys_stay_for_the_longer_retention_unless_it_is_turned_off() {
 fn flushed_keys_give_way_to_new_ones() {
     let cluster = Cluster::start(1, &SMALL);
     let mut client = client(&cluster, 0);
-    until("they go early", || {
+    // The first file to go may be a snapshot, which can make room enough for a while.
+    until("the oldest segment goes early", || {
         _ = client.set::<_, _, ()>("filler", vec![7_u8; 512 << 10]);
         _ = cmd("FLUSHALL").exec(&mut client);
-        cluster.log(0).find("retains less than flush-retention-s")
+        cluster.log(0).find("retains less than flush-retention-s")?;
+        fs::metadata(retained(&cluster, 1)).err()
     });
-    until("the oldest is deleted", || fs::metadata(retained(&cluster, 1)).err());
     until("there is room", || client.set::<_, _, ()>("a", 1).ok());
 }
 
