@@ -12,6 +12,7 @@ use driftless::link::{Admission, Hello};
 use driftless::settings::{Flags, RingSummary, Settings};
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{EngineId, NodeId};
+use driftless_sim::testing::by_volume;
 use driftless_tests::cluster::{Cluster, PATIENCE, until};
 use driftless_tests::info::connect;
 use driftless_tests::process::peak_bytes;
@@ -19,7 +20,9 @@ use redis::Commands as _;
 
 /// Bytes by which the peak memory of a node may grow. A single command may have 64 MiB.
 const MOST_MEMORY: u64 = 256 << 20;
-/// Concurrent connections that send the same bytes.
+/// Concurrent connections that send the same bytes, and those at full volume. Even the few would
+/// pass that growth if the node reserved the greatest length for each.
+const FEW_AT_ONCE: usize = 5;
 const AT_ONCE: usize = 20;
 
 /// A normal client that must not be affected.
@@ -130,7 +133,7 @@ fn first_lines(bytes: &[u8]) -> &[u8] {
 /// Sends the same bytes on many connections, and keeps all of them open.
 fn send(address: SocketAddr, bytes: &[u8]) -> Vec<TcpStream> {
     let mut streams = Vec::new();
-    for _ in 0..AT_ONCE {
+    for _ in 0..by_volume(FEW_AT_ONCE, AT_ONCE) {
         let mut stream = TcpStream::connect(address).expect("the node takes connections");
         stream.set_write_timeout(Some(Duration::from_secs(5))).expect("a timeout can be set");
         stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
