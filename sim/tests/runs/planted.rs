@@ -15,24 +15,12 @@ fn assert_shown<W: Sync, B: Debug>(
     advice: &str,
 ) {
     let missed = on_all_cores(witnesses, |witness| {
-        let begun = std::time::Instant::now();
-        let cpu = cpu_ns(); // TIMING
         let (bug, shown) = check(witness);
-        eprintln!("TIME {} {bug:?} {:?}", (cpu_ns() - cpu) / 1_000_000, begun.elapsed()); // TIMING
         shown.err().map(|why| format!("{bug:?}: {why}\n"))
     });
     let missed: String = missed.into_iter().flatten().collect();
     assert!(missed.is_empty(), "{missed}\nOther seeds do not show these bugs either. {advice}");
 }
-fn cpu_ns() -> u64 {
-    std::fs::read_to_string("/proc/thread-self/schedstat")
-        .unwrap()
-        .split(' ')
-        .next()
-        .unwrap()
-        .parse()
-        .unwrap()
-} // TIMING
 
 const REPLAY: &str = "`driftless-sim replay SCENARIO --bug NAME` shows what happens instead.";
 

@@ -52,9 +52,7 @@ fn scenario_files() -> Vec<PathBuf> {
 
 /// Returns the text for the snapshot of a scenario.
 fn play(name: &str, text: &str) -> Result<String, String> {
-    let cpu = cpu_ns(); // TIMING
     let played = replay_traced(text, None, Trace::new(true));
-    eprintln!("TIME {} {name}", (cpu_ns() - cpu) / 1_000_000); // TIMING
     let (report, trace) = played.map_err(|error| error.to_string())?;
     if let Some(what) = report.failed {
         return Err(what);
@@ -138,12 +136,3 @@ fn a_scenario_can_fail() {
         assert!(play("", &text).is_err_and(|what| what.starts_with("line 4: `expect")), "{unmet}");
     }
 }
-fn cpu_ns() -> u64 {
-    std::fs::read_to_string("/proc/thread-self/schedstat")
-        .unwrap()
-        .split(' ')
-        .next()
-        .unwrap()
-        .parse()
-        .unwrap()
-} // TIMING
