@@ -11,12 +11,11 @@ use driftless_tests::ring;
 use redis::{Commands as _, cmd};
 
 use crate::releases::contents::{check, contents, exported, loaded};
-use crate::releases::{Unpacked, keys_at, sample};
+use crate::releases::{KEYS, Unpacked, keys_at, sample};
 use crate::restore::{client, expect, run};
 
 const ONE_NODE: &str = include_str!("../../../releases/0.5.0/one-node.txt");
 const THREE_NODES: &str = include_str!("../../../releases/0.5.0/three-nodes.txt");
-const PASSWORD_KEYS: &str = include_str!("../../../releases/0.5.0/password.txt");
 const FORMAT: u32 = 18;
 /// The logs of all samples end before this time.
 const WRITTEN_BY: WallTime = WallTime(1_798_858_900_000);
@@ -69,8 +68,9 @@ fn both_stored_passwords_count_whatever_the_settings_say() {
 }
 
 fn check_passwords(cluster: &Cluster) {
+    let expected = KEYS.replace("0 after-snapshot: string \"1\"\n", "");
     for password in ["first", "second"] {
-        assert_eq!(keys_at(&format!("redis://:{password}@{}/", cluster.address(0))), PASSWORD_KEYS);
+        assert_eq!(keys_at(&format!("redis://:{password}@{}/", cluster.address(0))), expected);
     }
     let mut stranger = connect(&cluster.url(0)).unwrap();
     let login = cmd("AUTH").arg("third").exec(&mut stranger);
