@@ -256,6 +256,8 @@ pub enum Flaw {
     PastForgotten,
     /// A founder whose peers are silent trusts any caller.
     SilentPeerCountsAsRemoved,
+    /// Wiped founders found anew while they still check the call of a survivor.
+    SurvivorHoldsNothing,
     /// One full disk stops the growing writes of a majority with room.
     FullFollowerStopsWrites,
     /// A follower that is out of disk gets the writes that go on without it.

@@ -172,7 +172,7 @@ impl Replica {
         let own = rooms.storable.filter(|_| has_quotas)?;
         // A follower that lags will have at least the keys that are here.
         let keys = self.store.live_memory() as u64;
-        let reports = ring.row(self.id).nodes().filter_map(|node| rooms.of(node));
+        let reports = context.holders_of(self.id, false).filter_map(|node| rooms.of(node));
         let free = reports.map(|room| room.hard_limit().saturating_sub(room.used.memory.max(keys)));
         Some(free.fold(own, u64::min))
     }

@@ -61,7 +61,12 @@ impl Greeting {
 
     /// Whether the sender has belonged to a founded cluster.
     pub(super) fn shows_past(&self) -> bool {
-        self.ring.is_founded() || self.states(Directory::Founded)
+        self.ring.is_founded() || self.states(Directory::Founded) || self.states(Directory::Orphaned)
+    }
+
+    /// Whether the sender has no identity yet.
+    pub(super) fn is_searching(&self) -> bool {
+        self.states(Directory::Empty) || self.states(Directory::Orphaned)
     }
 
     pub(super) fn states(&self, directory: Directory) -> bool {
@@ -97,6 +102,8 @@ impl RingFacts {
 pub enum Directory {
     /// Nothing: its node has yet to decide.
     Empty,
+    /// The files of a founded cluster, but not which one. Its node can only join.
+    Orphaned,
     /// A founding that its node has not seen completed.
     Claimed,
     /// That it belongs to a founded cluster, whatever else it has lost.

@@ -93,7 +93,12 @@ impl Order {
         if !silent.is_empty() {
             return Ok(Progress::Waits(Wait::Silent(silent)));
         }
-        let founders = founders(&heard)?;
+        check_numbers(&heard)?;
+        let founders = match founders(&heard) {
+            Ok(founders) => founders,
+            // One name may stand for several founders, of which one is about to start.
+            Err(unnamed) => return Ok(Progress::Waits(Wait::Unnamed(unnamed))),
+        };
         if let Some(past) = self.past {
             return Ok(self.await_ring(&founders, &heard, past));
         }
@@ -143,22 +148,24 @@ impl Order {
     }
 }
 
-/// Each founder once, by number. Node 1 says how many there are.
-fn founders<'a>(heard: &[Heard<'a>]) -> Result<Vec<Heard<'a>>, Refusal> {
-    let mut by_number = BTreeMap::new();
-    for one in heard {
-        let first = by_number.entry(one.greeting.node).or_insert(*one);
-        if first.greeting.address != one.greeting.address {
-            return Err(Refusal::NumberTaken { node: one.greeting.node, at: one.at });
+/// Refuses two nodes with one number.
+fn check_numbers(heard: &[Heard<'_>]) -> Result<(), Refusal> {
+    let mut addresses = BTreeMap::new();
+    for Heard { at, greeting } in heard {
+        if *addresses.entry(greeting.node).or_insert(greeting.address) != greeting.address {
+            return Err(Refusal::NumberTaken { node: greeting.node, at: *at });
         }
     }
+    Ok(())
+}
+
+/// Each founder once, or else those that are missing. The lowest node says how many there are.
+fn founders<'a>(heard: &[Heard<'a>]) -> Result<Vec<Heard<'a>>, Vec<NodeId>> {
+    let by_number: BTreeMap<_, _> = heard.iter().map(|it| (it.greeting.node, *it)).collect();
     let count = by_number.values().next().map_or(1, |it| it.greeting.settings.founders());
-    let numbers = (1..=count).map(NodeId);
-    let unnamed: Vec<_> = numbers.clone().filter(|it| !by_number.contains_key(it)).collect();
-    if !unnamed.is_empty() {
-        return Err(Refusal::Unnamed(unnamed));
-    }
-    Ok(numbers.map(|it| by_number[&it]).collect())
+    let numbers = (1..=count.clamp(1, NodeId::MOST.0)).map(NodeId);
+    let missing: Vec<_> = numbers.clone().filter(|it| !by_number.contains_key(it)).collect();
+    if missing.is_empty() { Ok(numbers.map(|it| by_number[&it]).collect()) } else { Err(missing) }
 }
 
 /// Founders that differ would store their settings, and then refuse each other.

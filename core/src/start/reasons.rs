@@ -42,6 +42,8 @@ pub enum Wait {
     WrongSecret(SocketAddr),
     /// The operator has to order the founding.
     NoOrder,
+    /// No address of the order has led to these founders.
+    Unnamed(Vec<NodeId>),
     /// These founders have no founded ring yet.
     Unfounded(Vec<NodeId>),
 }
@@ -71,7 +73,8 @@ impl fmt::Display for Wait {
             ),
             Self::Silent(peers) => write!(
                 out,
-                "waits for an answer from {}, which may have the data of a cluster: start it",
+                "waits for an answer from {}, which may have the data of a cluster: start it, \
+                 with the same value of founding",
                 peers.join(" and ")
             ),
             Self::WrongSecret(at) => write!(
@@ -83,6 +86,9 @@ impl fmt::Display for Wait {
                 "waits with an empty data directory: bring its files back, start a peer that has \
                  the cluster, or begin a new cluster with `driftless found`"
             ),
+            Self::Unnamed(nodes) => {
+                write!(out, "waits for every founder: give the address of {} too", Nodes(nodes))
+            }
             Self::Unfounded(nodes) => write!(
                 out,
                 "waits for {} to get the founded ring: check their logs, and their peers",
@@ -136,8 +142,8 @@ pub enum Refusal {
     ForeignPeers(String),
     /// An operator has removed this node.
     Removed,
-    /// The order does not name these founders.
-    Unnamed(Vec<NodeId>),
+    /// The directory has belonged to a cluster and lost its identity, and no member answers.
+    Orphaned,
     /// The order has waited in vain.
     GaveUp(Wait),
 }
@@ -175,9 +181,12 @@ impl fmt::Display for Refusal {
                  other peers, or choose another data-dir"
             ),
             Self::Removed => write!(out, "it was removed from its cluster"),
-            Self::Unnamed(nodes) => {
-                write!(out, "every founder has to answer: give the address of {} too", Nodes(nodes))
-            }
+            Self::Orphaned => write!(
+                out,
+                "it has belonged to a cluster, but its node.toml is missing or empty: put that \
+                 back, start this node while the others run, or start once with --accept-loss to \
+                 go on with the logs that are left. To begin anew, empty the directory"
+            ),
             Self::GaveUp(wait) => write!(out, "the founding {wait}; then repeat this command"),
         }
     }

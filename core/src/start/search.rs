@@ -13,6 +13,7 @@ use super::greeting::{Directory, Greeting, Identity, Statement};
 use super::question::{Answer, Form, Heard, Question, Target, lead_nowhere};
 use super::reasons::{Refusal, Wait};
 use crate::config::Flaw;
+use crate::ids::NodeId;
 use crate::time::{Instant, Span};
 
 /// A call counts for this long. Members look the names of their peers up every five seconds.
@@ -73,12 +74,16 @@ struct Candidate {
 pub struct Search {
     config: StartConfig,
     given: Given,
+    /// See [`Directory::Orphaned`].
+    is_orphaned: bool,
     /// Since when the setting [`Founding`] lets this node found.
     permitted_at: Option<Instant>,
     /// The peers whose last answer has shown a past. Their silence does not take that back.
     pasts: BTreeSet<String>,
     /// The members of founded clusters that have called, and when each did so last.
     callers: BTreeMap<SocketAddr, Instant>,
+    /// The empty nodes of older releases that have asked this one, and when. They open no port.
+    newcomers: BTreeMap<SocketAddr, Instant>,
     /// Members of rival clusters. The next round asks each where it expects this node.
     rivals: Vec<SocketAddr>,
 }
@@ -91,9 +96,11 @@ impl Search {
         Self {
             config,
             given,
+            is_orphaned: false,
             permitted_at: founds_alone.then_some(now),
             pasts: BTreeSet::new(),
             callers: BTreeMap::new(),
+            newcomers: BTreeMap::new(),
             rivals: Vec::new(),
         }
     }
@@ -106,7 +113,20 @@ impl Search {
     /// The reply to an inquiry.
     pub fn statement(&self) -> Statement {
         let caller = self.callers.keys().next().copied();
-        Statement { caller, ..Statement::new(Directory::Empty) }
+        let directory = if self.is_orphaned { Directory::Orphaned } else { Directory::Empty };
+        Statement { caller, ..Statement::new(directory) }
+    }
+
+    /// Takes a look at the directory, which has no identity: whether it shows a past all the same.
+    pub fn looked(&mut self, shows_past: bool) {
+        self.is_orphaned = shows_past;
+    }
+
+    /// A node of an older release has asked for a cluster to join, so its directory is empty.
+    pub fn asked_by_newcomer(&mut self, address: SocketAddr, now: Instant) {
+        if self.newcomers.len() < self.config.peers.len() || self.newcomers.contains_key(&address) {
+            self.newcomers.insert(address, now);
+        }
     }
 
     /// Another node has sent its greeting.
@@ -137,6 +157,7 @@ impl Search {
         let peers: Vec<_> = answers.iter().filter(|it| it.peer().is_some()).collect();
         assert_eq!(peers.len(), self.config.peers.len(), "each peer has an answer");
         self.callers.retain(|_, called_at| now.since(*called_at) < CALL_COUNTS_FOR);
+        self.newcomers.retain(|_, asked_at| now.since(*asked_at) < CALL_COUNTS_FOR);
 
         let mut heard = self.leads(&peers, answers);
         self.drop_misfits(&mut heard);
@@ -160,6 +181,7 @@ impl Search {
             };
         }
         match self.may_found(&peers, &heard, now) {
+            Ok(_) if self.is_orphaned => Decision::Refuse(Refusal::Orphaned),
             Ok(since) => self.found(newest, now.since(since)),
             Err(wait) => Decision::Wait(wait),
         }
@@ -177,7 +199,7 @@ impl Search {
         let is_caller = |it: &&Answer| it.peer().is_none() && it.question.form == Form::Inquiry;
         let callers = answers.iter().filter(is_caller).flat_map(Answer::heard).filter(is_trusted);
         let all = peers.iter().flat_map(|it| it.heard()).chain(callers);
-        all.filter(|it| !it.greeting.states(Directory::Empty)).collect()
+        all.filter(|it| !it.greeting.is_searching()).collect()
     }
 
     /// Keeps the nodes that fit the flags. If there is none, the flags are wrong.
@@ -240,7 +262,11 @@ impl Search {
         }
         for answer in peers {
             let peer = answer.peer().expect("these questions went to peers");
-            let counts = |reply: &Heard<'_>| heard.iter().any(|it| it.at == reply.at);
+            let counts = |reply: &Heard<'_>| {
+                let is_other = reply.greeting.address != self.config.address;
+                let searches = reply.greeting.is_searching() && is_other;
+                searches || heard.iter().any(|it| it.at == reply.at)
+            };
             if answer.heard().filter(counts).any(|it| it.greeting.shows_past()) {
                 self.pasts.insert(peer.clone());
             } else if answer.is_complete(self.config.address) {
@@ -281,8 +307,12 @@ impl Search {
         if let Some(wait) = starting {
             return Err(wait);
         }
-        if !self.is_founder(heard) {
+        if !self.is_founder(peers, heard) {
             return Err(Wait::NoCluster);
+        }
+        if self.is_orphaned {
+            // No permission could help it.
+            return Ok(now);
         }
         if let Some(since) = self.permitted_at {
             return Ok(since);
@@ -290,7 +320,10 @@ impl Search {
         if self.config.founding == Founding::Explicit {
             return Err(Wait::NoOrder);
         }
-        let is_silent = |it: &&&Answer| !it.is_complete(self.config.address);
+        let is_silent = |it: &&&Answer| {
+            let has_asked = it.first_address().is_some_and(|at| self.newcomers.contains_key(&at));
+            !has_asked && !it.is_complete(self.config.address)
+        };
         let silent: Vec<_> =
             peers.iter().filter(is_silent).filter_map(|it| it.peer().cloned()).collect();
         if silent.is_empty() || Flaw::SilentPeerCountsAsEmpty.active(self.config.flaw) {
@@ -301,7 +334,7 @@ impl Search {
     }
 
     /// Whether the flags of this node make it one of the founders.
-    fn is_founder(&self, heard: &[Heard<'_>]) -> bool {
+    fn is_founder(&self, peers: &[&Answer], heard: &[Heard<'_>]) -> bool {
         let node = self.config.node;
         let mut counts = heard.iter().map(|it| it.greeting.settings.founders());
         if self.given.asks_for_number {
@@ -311,6 +344,9 @@ impl Search {
                 && counts.any(|founders| Some(founders) == self.given.founders);
         }
         // Without the setting, the count comes from the peers, which a joining node lists too.
+        // Node 1 knows it even before it has a directory.
+        let first = peers.iter().flat_map(|it| it.greetings()).filter(|it| it.node == NodeId(1));
+        let mut counts = counts.chain(first.map(|it| it.settings.founders()));
         let is_beyond = !self.given.states_founders && counts.any(|founders| founders < node.0);
         !is_beyond && self.given.founders.is_some_and(|founders| node.0 <= founders)
     }
@@ -318,6 +354,7 @@ impl Search {
     /// A founder takes the secret of any peer that runs. Otherwise it draws one, and founders with
     /// higher numbers wait a little first.
     fn found(&self, earlier: Option<Heard<'_>>, waited: Span) -> Decision {
+        assert!(!self.is_orphaned, "a directory with a past never founds");
         assert!(self.pasts.is_empty(), "no cluster begins anew while a directory shows its past");
         let patience = Span::millis(1_000 * u64::from(self.config.node.0.saturating_sub(1).min(3)));
         if earlier.is_none() && !self.config.peers.is_empty() && waited < patience {

@@ -276,9 +276,15 @@ fn serve(
         set_up(&newcomer.settings)?;
         let node = newcomer.settings.node.0;
         let listens = |reason: &str| log::say(&format!("driftless node {node} {reason}"));
-        let joining = node::unless_stopped(&mut stop, node::settle(&newcomer, &extras, listens));
-        let Some(joined) = runtime.block_on(joining)? else { return Ok(()) };
-        joined?
+        let settling = node::settle(&newcomer, &extras, accept_loss, listens);
+        let Some(settled) = runtime.block_on(node::unless_stopped(&mut stop, settling))? else {
+            return Ok(());
+        };
+        let Some(settled) = settled? else {
+            tracing::info!("starts again, because its data directory has its files now");
+            return Err(start_again(answered_node));
+        };
+        settled
     };
     let settings = Settings { accept_loss, ..settings };
     let claim = Claim::new(&settings).holding(lock).with_any_engines(offline::set_engines);

@@ -14,6 +14,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use driftless_core::ring::Level;
+use driftless_core::start::Refusal;
 use driftless_core::{EngineId, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -285,11 +286,7 @@ impl Claim {
         self.past = Past::read(&self.path, kept.as_ref()).map_err(self.failed("cannot list it"))?;
         let has_lost_identity = kept.is_none() && self.past != Past::default();
         if has_lost_identity && !self.identity.membership.joined && !self.accepts_loss {
-            return Err(self.problem(format!(
-                "it has belonged to a cluster, but its {IDENTITY} is missing or empty: put that \
-                 back, start this node while the others run, or start once with --accept-loss to \
-                 go on with the logs that are left. To begin anew, empty the directory"
-            )));
+            return Err(self.problem(Refusal::Orphaned.to_string()));
         }
         Ok(())
     }

@@ -42,6 +42,7 @@ pub use guard::Guard;
 pub use keeping::Keeping;
 pub(crate) use log_folder::LogFolder;
 pub use names::{file_name, parse_name};
+pub(crate) use past::is_orphaned;
 pub use private::{create_directory, private_draft, private_file};
 pub(crate) use reader::FileReader;
 pub(crate) use retention::Ledger;

@@ -12,6 +12,7 @@ use super::claim::{Identity, format_of};
 use super::live::names_in;
 use super::log_folder::LogFolder;
 use super::private::private_file;
+use super::rescue::RESCUED;
 
 /// An empty file that a node creates once it has stored a ring. Releases before 0.6.0 do not.
 const FOUNDED: &str = "founded";
@@ -30,8 +31,9 @@ impl Past {
     pub(super) fn read(path: &Path, identity: Option<&Identity>) -> io::Result<Self> {
         // Only a ring brings a level above those of the settings.
         let has_risen = identity.is_some_and(|it| it.format > format_of(Level::SECRETS));
-        let mut past =
-            Self { had_ring: has_risen || path.join(FOUNDED).try_exists()?, has_logs: false };
+        // A rescue restores the other signs only after it has written all keys.
+        let is_marked = path.join(FOUNDED).try_exists()? || path.join(RESCUED).try_exists()?;
+        let mut past = Self { had_ring: has_risen || is_marked, has_logs: false };
         for folder in LogFolder::found_in(path)?.into_iter().flat_map(|log| log.paths(path)) {
             let files = names_in(&folder)?;
             past.has_logs |= !files.is_empty();
@@ -39,6 +41,11 @@ impl Past {
         }
         Ok(past)
     }
+}
+
+/// Whether a directory without an identity has files of a cluster. The claim reports an error.
+pub(crate) fn is_orphaned(path: &Path) -> bool {
+    Past::read(path, None).is_ok_and(|past| past != Past::default())
 }
 
 pub(super) fn is_ring(file: FileId) -> bool {

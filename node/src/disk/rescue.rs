@@ -22,7 +22,7 @@ use crate::clock;
 use crate::error::NodeError;
 
 /// The new data directory. Its `node.toml` is written last.
-const RESCUED: &str = "rescued";
+pub(super) const RESCUED: &str = "rescued";
 
 /// What a node has noticed, and what it still knows of its small files.
 #[derive(Debug, Default)]
@@ -170,7 +170,7 @@ pub(super) fn refuse_beside_rescue(path: &Path) -> Result<(), NodeError> {
 fn choice(path: &Path) -> String {
     format!(
         "The keys of that run are in {}: put that folder in the place of the data directory, or \
-         delete it to go on with the other files",
+         delete it to go on with the other files. If it lacks the folder of an engine, keep the old one",
         path.join(RESCUED).display()
     )
 }

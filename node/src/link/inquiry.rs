@@ -51,17 +51,18 @@ pub(super) struct Request {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 struct Stated {
-    is_empty: bool,
-    is_founded: bool,
+    lacks_identity: bool,
+    has_past: bool,
     removed_peers: Vec<String>,
     caller: Option<SocketAddr>,
 }
 
 impl From<Statement> for Stated {
     fn from(statement: Statement) -> Self {
+        let directory = statement.directory;
         Self {
-            is_empty: statement.directory == Directory::Empty,
-            is_founded: statement.directory == Directory::Founded,
+            lacks_identity: matches!(directory, Directory::Empty | Directory::Orphaned),
+            has_past: matches!(directory, Directory::Founded | Directory::Orphaned),
             removed_peers: statement.removed_peers,
             caller: statement.caller,
         }
@@ -71,9 +72,10 @@ impl From<Statement> for Stated {
 impl From<Stated> for Statement {
     fn from(stated: Stated) -> Self {
         let mut statement = Self::new(match stated {
-            Stated { is_founded: true, .. } => Directory::Founded,
-            Stated { is_empty: true, .. } => Directory::Empty,
-            Stated { .. } => Directory::Claimed,
+            Stated { lacks_identity: true, has_past: false, .. } => Directory::Empty,
+            Stated { lacks_identity: true, has_past: true, .. } => Directory::Orphaned,
+            Stated { lacks_identity: false, has_past: false, .. } => Directory::Claimed,
+            Stated { lacks_identity: false, has_past: true, .. } => Directory::Founded,
         });
         statement.removed_peers = stated.removed_peers;
         statement.caller = stated.caller;

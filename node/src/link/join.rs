@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -115,6 +116,17 @@ impl Newcomer {
         }
     }
 
+    /// The data directory, unless it follows from a number that the node has yet to get.
+    pub(crate) fn directory(&self) -> Option<&Path> {
+        let is_known = self.flags.data_dir.is_some() || !self.flags.asks_for_number();
+        is_known.then_some(&self.settings.own.data_dir)
+    }
+
+    /// See [`Search::looked`].
+    pub(crate) fn looked(&self, shows_past: bool) {
+        lock(&self.search).looked(shows_past);
+    }
+
     /// Why the node waits, if it has to answer other nodes meanwhile. See [`Search::listens`].
     pub(crate) fn reason_to_listen(&self) -> Option<watch::Receiver<String>> {
         lock(&self.search).listens().then(|| self.reason.subscribe())
@@ -148,8 +160,11 @@ impl Newcomer {
         };
         let theirs = guard.accept(&mut stream, node, answer).await?.hello;
         if !inquiry::is_inquiry(&theirs) {
+            let now = time_since(self.begun);
             if theirs.node.is_possible() {
-                lock(&self.search).called(&greeting_of(&theirs), time_since(self.begun));
+                lock(&self.search).called(&greeting_of(&theirs), now);
+            } else if theirs.instance == 0 {
+                lock(&self.search).asked_by_newcomer(theirs.address, now);
             }
             return Ok(());
         }
@@ -273,7 +288,10 @@ impl Newcomer {
             Refusal::Contradiction { at, difference: Difference { name, ours, theirs, .. } } => {
                 contradiction(*at, name, ours, theirs)
             }
-            other => NodeError::setting("peers", other.to_string()),
+            other => NodeError::Directory {
+                path: self.settings.own.data_dir.clone(),
+                problem: other.to_string(),
+            },
         }
     }
 

@@ -1,21 +1,52 @@
 //! The wait of a node with an empty data directory, until it joins or founds a cluster.
 
+use std::future::pending;
 use std::pin::pin;
+use std::time::Duration;
 
 use tokio::sync::mpsc;
+use tokio::time::sleep;
 
 use super::lobby::while_waiting;
+use crate::disk::{self, Identity};
 use crate::error::NodeError;
 use crate::link::Newcomer;
 use crate::settings::{Extras, RingSummary, Settings};
 
 /// Connections of other nodes that wait for their handshake.
 const MOST_WAITING: usize = 64;
+/// Time between two looks at the data directory.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Like [`Newcomer::settle_with_ring`]. But unless the node founds by itself, its ports are open
 /// while it waits: for probes, for other founders, and for `driftless found`. `listens` gets the
 /// reason of that wait when it begins.
+///
+/// `None`: the directory has got its files meanwhile, as from a late mount. Start again.
 pub async fn settle(
+    newcomer: &Newcomer,
+    extras: &Extras,
+    accepts_loss: bool,
+    listens: impl FnOnce(&str),
+) -> Result<Option<(Settings, Option<RingSummary>)>, NodeError> {
+    tokio::select! {
+        biased;
+        appeared = await_identity(newcomer, accepts_loss) => appeared.map(|()| None),
+        settled = search(newcomer, extras, listens) => settled.map(Some),
+    }
+}
+
+/// Tells the search what the directory shows, until that has an identity.
+async fn await_identity(newcomer: &Newcomer, accepts_loss: bool) -> Result<(), NodeError> {
+    let Some(path) = newcomer.directory() else { return pending().await };
+    while Identity::read(path)?.is_none() {
+        newcomer.looked(disk::is_orphaned(path) && !accepts_loss);
+        sleep(LOOK_EVERY).await;
+    }
+    Ok(())
+}
+
+async fn search(
     newcomer: &Newcomer,
     extras: &Extras,
     listens: impl FnOnce(&str),

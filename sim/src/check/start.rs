@@ -3,7 +3,9 @@
 //!
 //! **`NoSecondFounding`**: no node decides to found while the directory of one of its peers shows a
 //! past that it could have known. A node that founds by itself could have known it if that peer has
-//! replied since. Any other node has to find out. Finds: `PastForgotten`, `SilentPeerCountsAsEmpty`.
+//! replied since. Any other node has to find out, and the operator names all peers. Nor do wiped
+//! voters found a ring right after a survivor has called one of them. Finds: `PastForgotten`,
+//! `SilentPeerCountsAsEmpty`, `SurvivorHoldsNothing`.
 //!
 //! **`FoundsByOrder`**: with `--founding explicit`, a node decides to found only after an order has
 //! reached its process, and that order has heard every founder. Finds: `FoundsWithoutOrder`.
@@ -16,8 +18,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use driftless_core::Instant;
 use driftless_core::start::Founding;
+use driftless_core::{Instant, Span};
 
 use crate::run::Finding;
 
@@ -84,6 +86,28 @@ impl Witnessed {
                 Err(finding(NO_SECOND_FOUNDING, &what))
             }
             None => Ok(()),
+        }
+    }
+}
+
+/// Whether a member that has outlived all voters has called one of their new processes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SurvivorCall {
+    None,
+    /// The time of the first call.
+    At(Instant),
+    /// A voter has had a ring during this process, so the caller may have been a stranger.
+    Void,
+}
+
+impl SurvivorCall {
+    /// Judges a founding in which the process takes part. The manual promises a hold of 30 s.
+    pub(crate) fn founds(self, now: Instant) -> Result<(), Finding> {
+        match self {
+            Self::At(called) if now.since(called) < Span::millis(30_000) => {
+                Err(finding(NO_SECOND_FOUNDING, "founds a ring, although a survivor has called"))
+            }
+            Self::None | Self::At(_) | Self::Void => Ok(()),
         }
     }
 }

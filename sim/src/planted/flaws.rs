@@ -170,6 +170,7 @@ const WITNESSES: &[Witness] = &[
     witness!(SilentPeerCountsAsEmpty, "NoSecondFounding"),
     witness!(PastForgotten, "NoSecondFounding"),
     witness!(SilentPeerCountsAsRemoved, "NotCaptured"),
+    witness!(SurvivorHoldsNothing, "NoSecondFounding"),
     witness!(FullFollowerStopsWrites, "MajorityGoesOn", "a_majority_goes_on_beside_a_full_disk"),
     witness!(FullFollowerIsFed, "MajorityGoesOn", "a_majority_goes_on_beside_a_full_disk"),
     witness!(FullLeaderStays, "MajorityGoesOn", "a_leader_with_a_full_disk_hands_over"),

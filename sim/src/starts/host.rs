@@ -10,7 +10,7 @@ use driftless_core::start::{
 };
 use driftless_core::{Instant, NodeId, Span};
 
-use crate::check::start::Witnessed;
+use crate::check::start::{SurvivorCall, Witnessed};
 
 /// The time between two calls of a node, as `--reconnect-ms`.
 pub(super) const CALL_EVERY: Span = Span::millis(250);
@@ -67,6 +67,7 @@ pub(super) struct Running {
     /// When it will have read its disk. `None`: it serves.
     pub(super) loads_until: Option<Instant>,
     pub(super) calls_at: Instant,
+    pub(super) survivor: SurvivorCall,
     /// When its engines were last connected to those of each node.
     pub(super) connected: BTreeMap<NodeId, Instant>,
 }
@@ -134,6 +135,7 @@ impl Host {
             started: now,
             loads_until: Some(now.plus(loads_for)),
             calls_at: now,
+            survivor: SurvivorCall::None,
             connected: BTreeMap::new(),
         })));
     }

@@ -13,7 +13,7 @@ use super::faults::Nemesis;
 use super::host::{CALL_EVERY, Files, Host, Process, Round};
 use super::network::{Asker, Flight, Leg, Network};
 use super::plan::{Plan, host_at};
-use crate::check::start::{self, Past};
+use crate::check::start::{self, Past, SurvivorCall};
 use crate::run::Finding;
 
 /// The time between two looks at all hosts.
@@ -83,7 +83,7 @@ impl World {
                 self.step(host).map_err(|finding| blame(host, finding))?;
             }
             self.step_operator();
-            self.found_ring();
+            self.found_ring()?;
         }
         Ok(())
     }
@@ -247,6 +247,13 @@ impl World {
         if let Some(searching) = self.hosts[host].searching().filter(|it| it.search.listens()) {
             searching.search.called(theirs, now);
         }
+        // A sole founder connects to nobody, so nothing can hold it.
+        let is_later = (self.plan.voters().end..self.plan.nodes).contains(&host_at(theirs.address));
+        let survives = is_later && theirs.ring.epoch > 0 && self.plan.founders > 1;
+        let running = self.hosts[host].running()?;
+        if survives && running.survivor == SurvivorCall::None {
+            running.survivor = SurvivorCall::At(now);
+        }
         let vetting = self.hosts[host].vetting(now)?;
         // A new node that asks where it is expected has no directory to vet.
         Some(theirs.secret.is_some() && vetting.greeted(theirs) && !vetting.is_held())
@@ -283,9 +290,15 @@ impl World {
     }
 
     /// Lets the first voter store a new ring, if all voters are connected and none has a past.
-    fn found_ring(&mut self) {
+    fn found_ring(&mut self) -> Result<(), Finding> {
         let now = self.now;
         let voters = self.plan.voters();
+        if self.hosts[voters.clone()].iter().any(|it| it.stored_ring().is_some()) {
+            for running in self.hosts[voters].iter_mut().filter_map(Host::running) {
+                running.survivor = SurvivorCall::Void;
+            }
+            return Ok(());
+        }
         let is_ready = |host: &Host| {
             let Process::Running(running) = &host.process else { return false };
             let is_fresh = |at: &Instant| now.since(*at) <= CALL_EVERY;
@@ -296,7 +309,11 @@ impl World {
                 && others.all(|node| running.connected.get(&node).is_some_and(is_fresh))
         };
         if !self.hosts[voters.clone()].iter().all(is_ready) {
-            return;
+            return Ok(());
+        }
+        for host in voters {
+            let survivor = self.hosts[host].running().expect("it serves").survivor;
+            survivor.founds(now).map_err(|finding| blame(host, finding))?;
         }
         let mut ring = RingFacts::default();
         ring.id = Span(now.0).as_millis();
@@ -307,6 +324,7 @@ impl World {
         files.ring = Some(ring);
         files.past_since = Some(now);
         self.note(0, &format!("founds ring {}", ring.id));
+        Ok(())
     }
 
     fn step_operator(&mut self) {

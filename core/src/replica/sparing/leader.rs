@@ -133,8 +133,9 @@ impl<'a, 'c> FullFollower<'a, 'c> {
     }
 
     fn supply(&self, is_needed: bool) -> Supply {
+        let is_awaited = is_needed || self.leader.awaits_all_voters();
         if self.finishes_copy()
-            || (is_needed && self.lacks_little())
+            || (is_awaited && self.lacks_little())
             || Flaw::FullFollowerIsFed.active(self.context.flaw)
         {
             return Supply::Usual;
@@ -143,7 +144,12 @@ impl<'a, 'c> FullFollower<'a, 'c> {
         if self.completes_move(share) {
             return self.within(share.commit, self.room.free_disk() / 2);
         }
-        if is_needed || self.leader.awaits_all_voters() || self.regains_room(share) {
+        if self.regains_room(share) {
+            // A nearly full disk has no share, but a copy of what a flush has left fits.
+            let least = FEW_BYTES.min(self.room.free_disk() / 2);
+            return self.within(share.commit, share.free.max(least));
+        }
+        if is_awaited {
             return self.within(share.commit, share.free);
         }
         Supply::Nothing

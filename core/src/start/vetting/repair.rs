@@ -7,15 +7,17 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::base::Base;
+use crate::start::greeting::Greeting;
 use crate::start::question::Answer;
 
 /// Whether enough members serve to repair this node, by the answers of all nodes that it knows.
 pub(super) fn has_repairers(answers: &[Answer], base: &Base) -> bool {
-    let silent = answers.iter().filter(|it| it.is_silent());
+    // A node that searches may be a member that has lost its disk.
+    let silent = answers.iter().filter(|it| it.greetings().all(Greeting::is_searching));
     let silent: BTreeSet<_> = silent.filter_map(Answer::first_address).collect();
     let greetings = answers.iter().flat_map(Answer::greetings);
     let others: Vec<_> =
-        greetings.filter(|it| it.node != base.config.node && !base.is_stranger(it)).collect();
+        greetings.filter(|it| it.node != base.config.node && base.shares_identity(it)).collect();
     let known = silent.len() + others.iter().map(|it| it.node).collect::<BTreeSet<_>>().len();
     let members = others.iter().filter(|it| it.is_serving && it.ring.is_founded());
     let serving: BTreeSet<_> = members.clone().map(|it| it.node).collect();

@@ -9,6 +9,7 @@ use alloc::collections::BTreeMap;
 
 use super::Action;
 use super::base::{Base, MOST_NODES};
+use crate::config::Flaw;
 use crate::start::config::RING_VOTERS;
 use crate::start::greeting::Greeting;
 use crate::start::reasons::Notice;
@@ -68,6 +69,7 @@ impl Survivors {
     /// Whether any caller holds the founding.
     pub(super) fn holds(&self, base: &Base) -> bool {
         self.0.values().any(|it| it.holds(base))
+            && !Flaw::SurvivorHoldsNothing.active(base.config.flaw)
     }
 
     /// Whether this caller holds the founding.

@@ -61,7 +61,6 @@ fn explicit_founders_wait_for_an_order_with_the_password() {
     assert_eq!(get(cluster.http_address(0), "/health/ready").status, 503);
     assert_fails(found(&cluster, &[0, 1, 2], &[]), "has another secret");
     assert_fails(found(&cluster, &[0, 1, 2], &["--password", "guess"]), "has another secret");
-    assert_fails(found(&cluster, &[0, 2], &login), "give the address of node 2 too");
     assert!((0..3).all(|at| !cluster.data_dir(at).exists()), "a waiting node creates no files");
 
     assert_eq!(found(&cluster, &[0, 1, 2], &login).unwrap(), "founded a cluster of 3 nodes\n");
@@ -75,7 +74,11 @@ fn an_order_changes_nothing_while_a_founder_is_silent_or_differs() {
     let mut cluster = waiting(2, &[]);
     cluster.kill(1);
     let silent = format!("waits for an answer from {}", cluster.nodes_address(1));
-    assert_fails(found(&cluster, &[0, 1], &[]), &silent);
+    // Each order waits for ten seconds.
+    std::thread::scope(|scope| {
+        scope.spawn(|| assert_fails(found(&cluster, &[0], &[]), "give the address of node 2 too"));
+        assert_fails(found(&cluster, &[0, 1], &[]), &silent);
+    });
 
     fs::remove_file(cluster.log_path(1)).unwrap();
     cluster.set_founders(&[EXPLICIT, &["--partitions", "7"]].concat());
@@ -115,10 +118,28 @@ fn a_lone_explicit_node_waits_for_its_volume() {
     await_log(&cluster, 0, NO_ORDER);
     let refused = connect(&cluster.url(0)).and_then(|mut it| it.set::<_, _, ()>("key", 0));
     assert!(refused.unwrap_err().to_string().contains(NO_ORDER));
-    assert_eq!(cluster.stop(0), Some(0));
     fs::rename(&volume, cluster.data_dir(0)).unwrap();
-    cluster.restart(0);
     assert_kept(&cluster, 0);
+}
+
+#[test]
+fn no_order_founds_beside_logs_that_have_lost_their_identity() {
+    let mut cluster = Cluster::start(1, &[]);
+    write(&cluster, 0);
+    let second = cluster.join(&[]);
+    ring::settled(&cluster, 2);
+    lose_disk(&mut cluster, 0);
+    cluster.kill(second);
+    fs::remove_file(cluster.data_dir(second).join("node.toml")).unwrap();
+    let peers = format!("{},{}", cluster.nodes_address(0), cluster.nodes_address(second));
+    for (at, number) in [(second, "2"), (0, "1")] {
+        let flags = ["--node-num", number, "--total-nodes", "1", "--peers", &peers];
+        cluster.set_arguments(at, &[EXPLICIT, &flags].concat());
+        cluster.spawn(at);
+    }
+    await_log(&cluster, 0, "waits for the cluster that the node at");
+    assert_fails(found(&cluster, &[0, second], &[]), "has belonged to");
+    assert!(!cluster.data_dir(0).exists());
 }
 
 #[test]
