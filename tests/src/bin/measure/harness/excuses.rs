@@ -47,7 +47,7 @@ impl Excuse {
                  back across its time. The log does not show whether that clock was right."
             }
             Self::OlderRelease => {
-                "In a rolling upgrade, a node of the older release refused a command, ended a pop \
+                "In a rolling upgrade, a node before 0.5.0 refused a command, ended a pop \
                  early, or stopped with an eventual write in flight. That release cannot change."
             }
             Self::FurtherCopies => {

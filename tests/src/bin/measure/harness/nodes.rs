@@ -50,7 +50,7 @@ pub(crate) struct Launch {
     pub(crate) flags: String,
     /// Further flags of the founders, which later nodes get too.
     pub(crate) common_flags: String,
-    /// The I/O threads of each node that does not run the older program.
+    /// The I/O threads of each node that runs release 0.5.0 or a later one.
     pub(crate) io_threads: u8,
     /// The events to be ready for. Relays, clocks and zones exist only if one needs them.
     pub(crate) events: Vec<Event>,
@@ -314,7 +314,7 @@ impl Nodes {
             self.set_flags(at, &format!("--node-num {} {flags} {}", at + 1, self.launch.flags));
             if let Some(older) = &self.launch.older {
                 self.cluster.set_program(at, older);
-                self.servers[at].is_older.store(true, Ordering::SeqCst);
+                self.servers[at].is_older.store(is_before_0_5(older)?, Ordering::SeqCst);
             }
         }
         self.start(&all);
@@ -373,4 +373,10 @@ pub(super) fn save(program: &Path, node: SocketAddr) -> Result<Vec<u8>, Failure>
         return Err(String::from_utf8_lossy(&output.stderr).trim().into());
     }
     Ok(output.stdout)
+}
+
+/// Whether a program is of a release whose faults and missing features the verdicts excuse.
+fn is_before_0_5(program: &Path) -> Result<bool, Failure> {
+    let said = String::from_utf8(Command::new(program).arg("--version").output()?.stdout)?;
+    Ok((1..5).any(|minor| said.starts_with(&format!("driftless 0.{minor}."))))
 }

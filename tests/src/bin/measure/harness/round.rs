@@ -23,7 +23,7 @@ pub(super) struct Doors {
 /// A node as its clients see it.
 pub(super) struct Server {
     pub(super) doors: Doors,
-    /// Whether it runs the release before an upgrade.
+    /// Whether it runs a release before 0.5.0. Later ones need no excuses in an upgrade.
     pub(super) is_older: AtomicBool,
     /// Counts starts and stops, so it is odd while the node serves.
     changes: AtomicU64,
@@ -66,7 +66,7 @@ pub(super) struct Round {
     pub(super) room: OnceLock<f64>,
     /// The number of reshardings that have begun.
     pub(super) reshardings: AtomicU64,
-    /// Whether a node of the older release was stopped.
+    /// Whether a node of a release before 0.5.0 was stopped.
     pub(super) stops_older: AtomicBool,
     /// Whether a clock has stepped back, in this round or an earlier one.
     pub(super) has_stepped_back: AtomicBool,

@@ -37,7 +37,7 @@ struct Migration {
     source: RedisServer,
     full: Option<FullSource>,
     follower: Child,
-    /// The nodes of the release before an upgrade cannot be made read-only.
+    /// False beside nodes of a release before 0.5.0, some of which cannot be made read-only.
     is_read_only: bool,
 }
 
