@@ -85,8 +85,8 @@ pub struct CatchUpFacts {
     /// Whether it counts for each majority that it belongs to, and its eventual replicas are
     /// filled.
     pub caught_up: bool,
-    /// Whether it has been caught up since its start, since it was last refilled, and since its disk
-    /// last hung.
+    /// Whether it has been caught up since its start, since it was last refilled, and since its
+    /// disk last hung.
     pub has_caught_up: bool,
     /// Whether it knows which replicas it should have.
     pub knows_ring: bool,

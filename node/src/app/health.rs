@@ -22,7 +22,7 @@ pub(crate) struct Health {
     /// Also demand that it counts for all its majorities, so that another node may stop
     #[arg(long)]
     caught_up: bool,
-    /// Also demand that it has been caught up since its start, its last refill and the last hang of its disk
+    /// Also demand that it has been caught up since its start, last refill or hung disk
     #[arg(long, env = "HEALTH_AFTER_CATCH_UP")]
     after_catch_up: bool,
     #[command(flatten)]

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use driftless_core::config::EngineConfig;
 use driftless_core::placement::Placement;
 use driftless_core::rng::Seed;
+use driftless_core::start::Founding;
 use driftless_core::{EngineId, Span};
 use driftless_recording::Recorder;
 use futures_util::future::{FutureExt as _, try_join_all};
@@ -99,7 +100,8 @@ impl Node {
             threads.push(self.watch("engine", running));
         }
         let ring = RingSummary::of(&self.status.ring());
-        if ring.epoch == 0 && keys + entries == 0 && !self.settings.membership.joined {
+        let is_blank = ring.epoch == 0 && keys + entries == 0 && !self.settings.membership.joined;
+        if is_blank && self.extras.founding != Founding::Explicit {
             self.status.start.note_founding();
         }
         Ok((threads, Recovered { keys, entries, took: begun.elapsed(), ring }))

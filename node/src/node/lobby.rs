@@ -154,6 +154,7 @@ mod tests {
             http_port: port(),
             grpc_port: port(),
             engines: Some(2),
+            partitions: Some(2),
             ..Flags::default()
         };
         let settings = Settings::check(&flags).unwrap();

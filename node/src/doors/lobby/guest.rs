@@ -164,8 +164,8 @@ impl Guest {
         Connection { unread: self.held.all().to_vec(), ..self.connection }
     }
 
-    /// Replies to the first request. After a refusal, no other request of its pipeline runs, because
-    /// libraries send the whole pipeline again. Returns whether the connection goes on.
+    /// Replies to the first request. After a refusal, no other request of its pipeline runs,
+    /// because libraries send the whole pipeline again. Returns whether the connection goes on.
     async fn reply(&mut self, dialect: &mut impl Conversation) -> bool {
         let (mut out, mut has_refused) = (Vec::new(), false);
         let goes_on = loop {

@@ -7,7 +7,7 @@ use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::http::get;
 use driftless_tests::ring;
 
-use super::gated::Gated;
+use super::braked::Braked;
 use super::{AFTER_CATCH_UP, CAUGHT_UP, passes};
 use crate::connections::client::Client;
 
@@ -53,13 +53,13 @@ fn nodes_that_join_a_lone_one_are_caught_up_once_they_can_do_without_it() {
 }
 
 /// Three nodes that are caught up, whose disks the test can hold up.
-fn gated_cluster() -> (Vec<Gated>, Cluster) {
+fn braked_cluster() -> (Vec<Braked>, Cluster) {
     let mut cluster = Cluster::start(3, &[]);
     let mut nodes = Vec::new();
     for at in 0..3 {
         (0..3).for_each(|at| cluster.await_caught_up(at));
-        nodes.push(Gated::replace(&mut cluster, at, Flags::default(), 0));
-        nodes[at].reads.open();
+        nodes.push(Braked::replace(&mut cluster, at, Flags::default(), 0));
+        nodes[at].reads.release();
     }
     (0..3).for_each(|at| cluster.await_caught_up(at));
     (nodes, cluster)
@@ -67,19 +67,19 @@ fn gated_cluster() -> (Vec<Gated>, Cluster) {
 
 #[test]
 fn a_pod_whose_disk_hangs_is_not_ready_unless_all_disks_do() {
-    let (nodes, cluster) = gated_cluster();
+    let (nodes, cluster) = braked_cluster();
     let mut client = Client::connect(cluster.address(0));
-    nodes[2].syncs.shut();
+    nodes[2].syncs.apply();
     assert_eq!(client.ask("INCR count"), "1");
     until("the pod is not ready", || (!passes(&cluster, 2, AFTER_CATCH_UP)).then_some(()));
     let reason = &get(cluster.http_address(2), AFTER_CATCH_UP).json()["reason"];
     assert_eq!(reason, "this node has a disk that does not answer");
     assert!(passes(&cluster, 0, AFTER_CATCH_UP) && passes(&cluster, 1, AFTER_CATCH_UP));
-    nodes[2].syncs.open();
+    nodes[2].syncs.release();
     (0..3).for_each(|at| cluster.await_caught_up(at));
     assert_eq!([client.ask("INCR count"), client.ask("WAIT 2 0")], ["2", "2"]);
 
-    nodes.iter().for_each(|node| node.syncs.shut());
+    nodes.iter().for_each(|node| node.syncs.apply());
     client.send("INCR count");
     nodes.iter().for_each(|node| node.syncs.await_caller());
     let begun = Instant::now();
@@ -90,6 +90,6 @@ fn a_pod_whose_disk_hangs_is_not_ready_unless_all_disks_do() {
         }
         (begun.elapsed() > Duration::from_secs(5)).then_some(())
     });
-    nodes.iter().for_each(|node| node.syncs.open());
+    nodes.iter().for_each(|node| node.syncs.release());
     assert_eq!(client.read(), "3");
 }

@@ -22,6 +22,19 @@ fn each_founder_is_healthy_before_the_next_one_starts() {
 }
 
 #[test]
+fn a_node_that_waits_for_the_operator_is_alive_but_not_healthy() {
+    let mut cluster = Cluster::reserved(3);
+    cluster.set_founders(&["--founding=explicit"]);
+    cluster.spawn(0);
+    for command in ["health", "status"] {
+        until(command, || {
+            run(&cluster, 0, &[command]).err().filter(|it| it.contains("this node "))
+        });
+    }
+    assert!(passes(&cluster, 0, "/health/live") && !passes(&cluster, 0, "/health/ready"));
+}
+
+#[test]
 fn a_node_that_was_founded_before_is_not_healthy_alone() {
     let mut cluster = Cluster::start(3, &[]);
     (0..3).for_each(|at| cluster.await_caught_up(at));

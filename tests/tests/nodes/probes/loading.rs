@@ -14,7 +14,7 @@ use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
-use super::gated::Gated;
+use super::braked::Braked;
 use super::{AFTER_CATCH_UP, CAUGHT_UP, passes, run};
 use crate::connections::client::{CLOSED, Client, encode};
 
@@ -66,7 +66,7 @@ async fn channel(address: SocketAddr) -> Channel {
 #[test]
 fn probes_status_and_info_tell_the_progress_without_waiting_for_the_patience() {
     let mut cluster = lone(&[]);
-    let node = Gated::replace(&mut cluster, 0, patient(), 0);
+    let node = Braked::replace(&mut cluster, 0, patient(), 0);
     assert!(passes(&cluster, 0, "/health/live"));
     for probe in ["/health", "/health/ready?or-founding", AFTER_CATCH_UP, CAUGHT_UP, "/status", "/"]
     {
@@ -89,7 +89,7 @@ fn probes_status_and_info_tell_the_progress_without_waiting_for_the_patience() {
         let mut health = HealthClient::new(channel(cluster.grpc_address(0)).await);
         let mut changes = health.watch(HealthCheckRequest::default()).await.unwrap().into_inner();
         assert_eq!(changes.message().await.unwrap().unwrap().status(), ServingStatus::NotServing);
-        node.reads.open();
+        node.reads.release();
         assert_eq!(changes.message().await.unwrap().unwrap().status(), ServingStatus::Serving);
     });
     assert!(Client::connect(cluster.address(0)).ask("INFO").contains("\nloading:0\r"));
@@ -99,7 +99,7 @@ fn probes_status_and_info_tell_the_progress_without_waiting_for_the_patience() {
 fn commands_get_an_error_after_the_patience_and_their_connections_work_later() {
     let mut cluster = lone(&[]);
     let node =
-        Gated::replace(&mut cluster, 0, Flags { patience_ms: Some(200), ..<_>::default() }, 0);
+        Braked::replace(&mut cluster, 0, Flags { patience_ms: Some(200), ..<_>::default() }, 0);
     // The engine that has recovered must not take any of these.
     let mut clients: Vec<_> = (0..12).map(|_| Client::connect(cluster.address(0))).collect();
     for client in &mut clients {
@@ -119,7 +119,7 @@ fn commands_get_an_error_after_the_patience_and_their_connections_work_later() {
     assert_eq!(refusal.code(), tonic::Code::Unavailable);
     assert_eq!(refusal.metadata().get("driftless-outcome").unwrap(), "not-done");
 
-    node.reads.open();
+    node.reads.release();
     for client in &mut clients {
         until("the key is back", || (client.ask("GET old") == "1").then_some(()));
     }
@@ -133,7 +133,7 @@ fn commands_get_an_error_after_the_patience_and_their_connections_work_later() {
 #[test]
 fn a_write_runs_after_the_loading_unless_its_client_has_closed() {
     let mut cluster = lone(&[]);
-    let node = Gated::replace(&mut cluster, 0, patient(), 0);
+    let node = Braked::replace(&mut cluster, 0, patient(), 0);
     let resp = |key: &str| encode(&format!("SET {key} 1"));
     let large = |key: &str| encode(&format!("SET {key} {}", "x".repeat(2 << 20)));
     let line = |key: &str| format!("SET {key} 1\n").into_bytes();
@@ -167,7 +167,7 @@ fn a_write_runs_after_the_loading_unless_its_client_has_closed() {
             for _ in 0..2 {
                 health.check(HealthCheckRequest::default()).await.unwrap();
             }
-            node.reads.open();
+            node.reads.release();
         });
         open.unwrap();
     });
@@ -199,7 +199,7 @@ fn greetings_are_answered_while_it_loads_and_hold_afterwards() {
     for io_threads in [0, 2] {
         let mut cluster = lone(&["--password=secret"]);
         let flags = Flags { password: Some("secret".to_owned()), ..patient() };
-        let node = Gated::replace(&mut cluster, 0, flags, io_threads);
+        let node = Braked::replace(&mut cluster, 0, flags, io_threads);
         let mut stranger = Client::connect(cluster.address(0));
         for command in ["INFO", "HELLO 3", "SELECT 1"] {
             assert!(stranger.ask(command).starts_with("NOAUTH"), "{command}");
@@ -216,7 +216,7 @@ fn greetings_are_answered_while_it_loads_and_hold_afterwards() {
         writer.send_bytes(&encode("INCR new").repeat(3_000));
         assert!(run(&cluster, 0, &["status", "-a", "secret"]).unwrap_err().contains(LOADS));
 
-        node.reads.open();
+        node.reads.release();
         (1..=3_000).for_each(|count| assert_eq!(writer.read(), count.to_string()));
         assert_eq!([idle.ask("CLIENT GETNAME"), idle.ask("GET new")], ["idle", "nil"]);
         assert_eq!([idle.ask("SELECT 2"), idle.ask("GET new")], ["OK", "3000"]);
@@ -234,11 +234,11 @@ fn nothing_runs_behind_a_greeting_that_the_users_forbid() {
         assert_eq!(client.ask("ACL SETUSER admin on >admin ~* +@all"), "OK");
         assert_eq!(client.ask(&format!("ACL SETUSER default {rules}")), "OK");
         let flags = Flags { password: Some("secret".to_owned()), ..patient() };
-        let node = Gated::replace(&mut cluster, 0, flags, 0);
+        let node = Braked::replace(&mut cluster, 0, flags, 0);
         let mut client = Client::connect(cluster.address(0));
         assert_eq!([client.ask("AUTH secret"), client.ask("SELECT 2")], ["OK", "OK"]);
         client.send("SET new 1");
-        node.reads.open();
+        node.reads.release();
         assert!(client.read().starts_with(error), "{rules}");
         assert_eq!(client.read(), CLOSED);
         let mut admin = Client::connect(cluster.address(0));
@@ -250,7 +250,7 @@ fn nothing_runs_behind_a_greeting_that_the_users_forbid() {
 fn shared_ports_answer_in_the_protocol_of_their_client() {
     let mut cluster = lone(&[]);
     let flags = Flags { mixed_port: Some(true), ..patient() };
-    let node = Gated::replace(&mut cluster, 0, flags, 0);
+    let node = Braked::replace(&mut cluster, 0, flags, 0);
     for address in [cluster.address(0), cluster.nodes_address(0)] {
         assert_eq!(get(address, "/health/live").status, 200);
         assert_eq!(get(address, "/health/ready").status, 503);
@@ -262,7 +262,7 @@ fn shared_ports_answer_in_the_protocol_of_their_client() {
         (sent(cluster.address(0), &put("c")), "HTTP/1.1 20"),
         (sent(cluster.nodes_address(0), &put("d")), "HTTP/1.1 20"),
     ];
-    node.reads.open();
+    node.reads.release();
     for (stream, start) in waiting {
         assert!(first_line(&stream).starts_with(start), "{start}");
     }

@@ -1,8 +1,8 @@
 //! What probes, ports and `driftless status` say while a node starts, or its cluster is down.
 
+pub(crate) mod braked;
 mod catch_up;
 mod founding;
-pub(crate) mod gated;
 mod loading;
 mod outages;
 

@@ -7,7 +7,7 @@ use driftless_tests::cluster::PATIENCE;
 use super::{
     Authority, Place, arguments, assert_plain_text_is_refused, config, connect, http, redis, start,
 };
-use crate::probes::gated::Gated;
+use crate::probes::braked::Braked;
 
 #[test]
 fn a_loading_node_answers_only_by_tls_and_keeps_the_sessions() {
@@ -25,7 +25,7 @@ fn a_loading_node_answers_only_by_tls_and_keeps_the_sessions() {
         patience_ms: Some(PATIENCE.as_millis() as u64),
         ..Flags::default()
     };
-    let node = Gated::replace(&mut cluster, 0, flags, 0);
+    let node = Braked::replace(&mut cluster, 0, flags, 0);
     assert_plain_text_is_refused(cluster.address(0), b"INFO\r\n");
     let probe = http(cluster.http_address(0), &plain, "/health/ready", "}");
     assert!(probe.contains(" 503 ") && probe.contains("is loading"), "{probe}");
@@ -33,6 +33,6 @@ fn a_loading_node_answers_only_by_tls_and_keeps_the_sessions() {
     assert_eq!(redis(&mut client, &["SELECT", "1"]), ok);
     let Answer::Bulk(info) = redis(&mut client, &["INFO"]) else { panic!("INFO is a text") };
     assert!(String::from_utf8_lossy(&info).contains("loading:1"));
-    node.reads.open();
+    node.reads.release();
     assert_eq!(redis(&mut client, &["INCR", "a"]), Answer::Integer(1));
 }

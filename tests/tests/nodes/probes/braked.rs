@@ -14,21 +14,21 @@ use driftless_tests::cluster::{Cluster, until};
 use tokio::sync::oneshot;
 
 /// The node. Dropping it stops it.
-pub(crate) struct Gated {
-    /// Holds up the last engine when it reads its files. It is shut at first.
-    pub(crate) reads: Arc<Gate>,
-    pub(crate) syncs: Arc<Gate>,
+pub(crate) struct Braked {
+    /// Holds up the last engine when it reads its files. It is on at first.
+    pub(crate) reads: Arc<Brake>,
+    pub(crate) syncs: Arc<Brake>,
     running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
 }
 
 #[derive(Default)]
-pub(crate) struct Gate {
-    /// Whether it is shut, and whether it has held anything up.
+pub(crate) struct Brake {
+    /// Whether it is on, and whether it has held anything up.
     state: Mutex<(bool, bool)>,
-    opened: Condvar,
+    released: Condvar,
 }
 
-impl Gated {
+impl Braked {
     /// Stops a node of a cluster, and returns once it loads again. With a mixed port, its port for
     /// nodes serves HTTP too.
     pub(crate) fn replace(cluster: &mut Cluster, at: usize, flags: Flags, io_threads: u8) -> Self {
@@ -53,9 +53,9 @@ impl Gated {
         let mut more = ExtraFlags::default();
         more.io_threads = Some(io_threads);
         let extras = Extras::check(&more).unwrap();
-        let (reads, syncs) = (Arc::<Gate>::default(), Arc::<Gate>::default());
-        reads.shut();
-        let disks = GatedDisks {
+        let (reads, syncs) = (Arc::<Brake>::default(), Arc::<Brake>::default());
+        reads.apply();
+        let disks = BrakedDisks {
             claim: Claim::new(&settings),
             last: EngineId(settings.shared.engines - 1),
             reads: reads.clone(),
@@ -75,10 +75,10 @@ impl Gated {
     }
 }
 
-impl Drop for Gated {
+impl Drop for Braked {
     fn drop(&mut self) {
-        self.reads.open();
-        self.syncs.open();
+        self.reads.release();
+        self.syncs.release();
         let (stop, thread) = self.running.take().expect("it is dropped once");
         let _ = stop.send(());
         assert!(
@@ -88,14 +88,14 @@ impl Drop for Gated {
     }
 }
 
-impl Gate {
-    pub(crate) fn shut(&self) {
+impl Brake {
+    pub(crate) fn apply(&self) {
         *self.state.lock().unwrap() = (true, false);
     }
 
-    pub(crate) fn open(&self) {
+    pub(crate) fn release(&self) {
         self.state.lock().unwrap().0 = false;
-        self.opened.notify_all();
+        self.released.notify_all();
     }
 
     pub(crate) fn await_caller(&self) {
@@ -105,18 +105,18 @@ impl Gate {
     fn pass(&self) {
         let mut state = self.state.lock().unwrap();
         state.1 = true;
-        drop(self.opened.wait_while(state, |(is_shut, _)| *is_shut));
+        drop(self.released.wait_while(state, |(is_on, _)| *is_on));
     }
 }
 
-struct GatedDisks {
+struct BrakedDisks {
     claim: Claim,
     last: EngineId,
-    reads: Arc<Gate>,
-    syncs: Arc<Gate>,
+    reads: Arc<Brake>,
+    syncs: Arc<Brake>,
 }
 
-impl Disks for GatedDisks {
+impl Disks for BrakedDisks {
     fn peek(&mut self) -> Result<Found, NodeError> {
         self.claim.peek()
     }
@@ -127,17 +127,21 @@ impl Disks for GatedDisks {
 
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError> {
         let reads = if engine == self.last { self.reads.clone() } else { Arc::default() };
-        Ok(Box::new(GatedDisk { disk: self.claim.open(engine)?, reads, syncs: self.syncs.clone() }))
+        Ok(Box::new(BrakedDisk {
+            disk: self.claim.open(engine)?,
+            reads,
+            syncs: self.syncs.clone(),
+        }))
     }
 }
 
-struct GatedDisk {
+struct BrakedDisk {
     disk: Box<dyn Disk>,
-    reads: Arc<Gate>,
-    syncs: Arc<Gate>,
+    reads: Arc<Brake>,
+    syncs: Arc<Brake>,
 }
 
-impl Disk for GatedDisk {
+impl Disk for BrakedDisk {
     fn list(&mut self) -> io::Result<Vec<(FileId, u64)>> {
         self.disk.list()
     }
@@ -156,9 +160,9 @@ impl Disk for GatedDisk {
     }
 
     fn begin_sync(&mut self, file: FileId) -> io::Result<Box<dyn FnOnce() -> io::Result<()>>> {
-        let (sync, gate) = (self.disk.begin_sync(file)?, self.syncs.clone());
+        let (sync, brake) = (self.disk.begin_sync(file)?, self.syncs.clone());
         Ok(Box::new(move || {
-            gate.pass();
+            brake.pass();
             sync()
         }))
     }
