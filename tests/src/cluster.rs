@@ -48,6 +48,8 @@ struct Node {
     grpc_port: u16,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
+    /// The length of its log before its last start.
+    log_from: usize,
 }
 
 impl Node {
@@ -64,6 +66,7 @@ impl Node {
             grpc_port: free_port(),
             arguments: Vec::new(),
             environment: Vec::new(),
+            log_from: 0,
         }
     }
 }
@@ -353,6 +356,7 @@ impl Cluster {
 
     /// Starts a node, and does not wait.
     pub fn spawn(&mut self, at: usize) {
+        self.nodes[at].log_from = self.log(at).len();
         let data = self.data_dir(at);
         let mut options = fs::OpenOptions::new();
         let log = options.create(true).append(true).open(self.log_path(at));
@@ -395,11 +399,14 @@ impl Cluster {
         until("the node has loaded", || (!self.is_loading(at)).then_some(()));
     }
 
-    /// Whether the probe of a node says that it loads. A node with TLS is not asked.
+    /// Whether the probe of a node says that it loads. For a node with TLS, its log has to tell.
     fn is_loading(&self, at: usize) -> bool {
+        let node = &self.nodes[at];
+        if node.arguments.iter().any(|it| it.starts_with("--tls-doors")) {
+            return !self.log(at).get(node.log_from..).is_some_and(|it| it.contains("is ready"));
+        }
         let ask = || Kept::connect(self.http_address(at))?.ask("GET", "/health", &[], b"");
-        !self.nodes[at].arguments.iter().any(|it| it.starts_with("--tls-doors"))
-            && ask().is_ok_and(|it| String::from_utf8_lossy(&it.body).contains("is loading"))
+        ask().is_ok_and(|it| String::from_utf8_lossy(&it.body).contains("is loading"))
     }
 }
 

@@ -130,8 +130,8 @@ impl Case<'_> {
             && !self.engine.shared.ring.nodes().any(|node| node == self.me)
     }
 
-    /// Whether the disk has hung for seconds, and is not just as slow as those of its peers. An idle
-    /// disk seems fast, so the peers that have got the same entries decide.
+    /// Whether the disk has hung for seconds, and is not just as slow as those of its peers. An
+    /// idle disk seems fast, so the peers that have got the same entries decide.
     fn has_hung_disk(&self) -> bool {
         let Shared { ring, config, peers, now, .. } = &self.engine.shared;
         if !peers.stalled || peers.disk.waiting < HANGS_AFTER {

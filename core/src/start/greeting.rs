@@ -61,7 +61,9 @@ impl Greeting {
 
     /// Whether the sender has belonged to a founded cluster.
     pub(super) fn shows_past(&self) -> bool {
-        self.ring.is_founded() || self.states(Directory::Founded) || self.states(Directory::Orphaned)
+        self.ring.is_founded()
+            || self.states(Directory::Founded)
+            || self.states(Directory::Orphaned)
     }
 
     /// Whether the sender has no identity yet.

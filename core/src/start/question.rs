@@ -152,7 +152,7 @@ impl Answer {
 }
 
 /// Whether the peers of a node cannot lead it back to the cluster of a caller, so that the call has
-/// to. That is so if it is the only peer of several founders, itself included. It is also so if that
+/// to. That is so if it is one of several founders, and its own only peer. It is also so if that
 /// cluster has removed all its other peers.
 ///
 /// Silence alone proves nothing. After a timeout, any stranger could capture a founder.

@@ -32,7 +32,7 @@ impl Past {
         // Only a ring brings a level above those of the settings.
         let has_risen = identity.is_some_and(|it| it.format > format_of(Level::SECRETS));
         // A rescue restores the other signs only after it has written all keys.
-        let is_marked = path.join(FOUNDED).try_exists()? || path.join(RESCUED).try_exists()?;
+        let is_marked = path.join(FOUNDED).try_exists()? || path.join(RESCUED).is_dir();
         let mut past = Self { had_ring: has_risen || is_marked, has_logs: false };
         for folder in LogFolder::found_in(path)?.into_iter().flat_map(|log| log.paths(path)) {
             let files = names_in(&folder)?;

@@ -161,6 +161,8 @@ impl Rescue {
 pub(super) fn refuse_beside_rescue(path: &Path) -> Result<(), NodeError> {
     let problem = match path.join(RESCUED).join(IDENTITY).try_exists() {
         Ok(false) => return Ok(()),
+        // An operator's file may have that name.
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Ok(()),
         Ok(true) => format!("its files were replaced while a node ran. {}", choice(path)),
         Err(error) => format!("cannot read {RESCUED}: {}", with_advice(&error)),
     };

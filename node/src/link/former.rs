@@ -115,7 +115,8 @@ mod tests {
     #[test]
     fn a_member_keeps_its_last_address_and_its_name_among_the_peers() {
         let peers = Some(vec!["seed:1".to_owned()]);
-        let flags = Flags { peers, data_dir: Some("nowhere".into()), ..Flags::default() };
+        let data_dir = Some("nowhere".into());
+        let flags = Flags { peers, data_dir, total_nodes: Some(2), ..Flags::default() };
         let former = Former::new(&Settings::check(&flags).unwrap());
         let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
         former.note_peer("seed:1".to_owned(), NodeId(2));

@@ -10,8 +10,8 @@
 //! **`FoundsByOrder`**: with `--founding explicit`, a node decides to found only after an order has
 //! reached its process, and that order has heard every founder. Finds: `FoundsWithoutOrder`.
 //!
-//! **`NotCaptured`**: no node takes the secret of a cluster that its peers do not lead to, while that
-//! cluster has a founder. Finds: `SilentPeerCountsAsRemoved`.
+//! **`NotCaptured`**: no node takes the secret of a cluster that its peers do not lead to, while
+//! that cluster has a founder. Finds: `SilentPeerCountsAsRemoved`.
 //!
 //! **`StartEnds`**: once all faults are over, empty nodes found a cluster, and wiped ones return to
 //! theirs.
@@ -21,12 +21,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use driftless_core::start::Founding;
 use driftless_core::{Instant, Span};
 
-use crate::run::Finding;
-
 const NO_SECOND_FOUNDING: &str = "NoSecondFounding";
 const FOUNDS_BY_ORDER: &str = "FoundsByOrder";
 const NOT_CAPTURED: &str = "NotCaptured";
 const START_ENDS: &str = "StartEnds";
+
+/// What a checker has found at one host.
+#[derive(Debug)]
+pub(crate) struct Violation {
+    pub(crate) checker: &'static str,
+    pub(crate) what: String,
+}
 
 /// What the world has seen of one process with an empty directory.
 #[derive(Debug)]
@@ -68,10 +73,10 @@ impl Witnessed {
         founding: Founding,
         founders: usize,
         mut pasts: impl Iterator<Item = Past>,
-    ) -> Result<(), Finding> {
+    ) -> Result<(), Violation> {
         let has_heard_all = |heard: &BTreeSet<_>| (0..founders).all(|it| heard.contains(&it));
         if founding == Founding::Explicit && !self.order.as_ref().is_some_and(has_heard_all) {
-            return Err(finding(
+            return Err(violation(
                 FOUNDS_BY_ORDER,
                 "founds without an order that all founders answered",
             ));
@@ -83,7 +88,7 @@ impl Witnessed {
         match pasts.find(was_knowable) {
             Some(past) => {
                 let what = format!("founds, but the directory of n{} shows a past", past.host + 1);
-                Err(finding(NO_SECOND_FOUNDING, &what))
+                Err(violation(NO_SECOND_FOUNDING, &what))
             }
             None => Ok(()),
         }
@@ -102,10 +107,10 @@ pub(crate) enum SurvivorCall {
 
 impl SurvivorCall {
     /// Judges a founding in which the process takes part. The manual promises a hold of 30 s.
-    pub(crate) fn founds(self, now: Instant) -> Result<(), Finding> {
+    pub(crate) fn founds(self, now: Instant) -> Result<(), Violation> {
         match self {
             Self::At(called) if now.since(called) < Span::millis(30_000) => {
-                Err(finding(NO_SECOND_FOUNDING, "founds a ring, although a survivor has called"))
+                Err(violation(NO_SECOND_FOUNDING, "founds a ring, although a survivor has called"))
             }
             Self::None | Self::At(_) | Self::Void => Ok(()),
         }
@@ -113,18 +118,18 @@ impl SurvivorCall {
 }
 
 /// Judges the secret that a node has adopted.
-pub(crate) fn adopts(secret: u64, of_strangers: u64) -> Result<(), Finding> {
+pub(crate) fn adopts(secret: u64, of_strangers: u64) -> Result<(), Violation> {
     if secret == of_strangers {
-        return Err(finding(NOT_CAPTURED, "follows a cluster that only calls its address"));
+        return Err(violation(NOT_CAPTURED, "follows a cluster that only calls its address"));
     }
     Ok(())
 }
 
-/// The finding for a node that should have a ring by now.
-pub(crate) fn never_ends(state: &str) -> Finding {
-    finding(START_ENDS, &format!("has no ring long after the last fault, and {state}"))
+/// The violation of a node that should have a ring by now.
+pub(crate) fn never_ends(state: &str) -> Violation {
+    violation(START_ENDS, &format!("has no ring long after the last fault, and {state}"))
 }
 
-fn finding(checker: &str, what: &str) -> Finding {
-    Finding { checker: checker.to_owned(), what: what.to_owned() }
+fn violation(checker: &'static str, what: &str) -> Violation {
+    Violation { checker, what: what.to_owned() }
 }

@@ -22,7 +22,7 @@ pub struct Witness {
 }
 
 /// The seeds of [`starts`] within which each of its bugs has to show.
-const START_SEEDS: u64 = 500;
+const START_SEEDS: u64 = 2_000;
 
 macro_rules! witness {
     ($flaw:ident, $finder:literal, $name:literal) => {

@@ -150,7 +150,7 @@ impl Nemesis {
         }
         let wait = world.hosts[host].searching().and_then(|it| it.wait.as_ref());
         let state = wait.map_or_else(|| "runs".to_owned(), ToString::to_string);
-        Err(blame(host, start::never_ends(&state)))
+        Err(blame(host, &start::never_ends(&state)))
     }
 
     /// Whether a node lacks a ring, although it can get one without a further step of the operator.

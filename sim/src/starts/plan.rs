@@ -13,6 +13,8 @@ use crate::planted::flaws;
 pub(super) enum Peers {
     /// Every node.
     All,
+    /// The founders.
+    Founders,
     /// Node 1 alone.
     Seed,
     /// Node 1 alone, which is retired once the last node has joined.
@@ -33,7 +35,8 @@ pub(super) struct Plan {
 impl Plan {
     pub(super) fn draw(chance: &mut Chance) -> Self {
         let founding = pick(chance, &[Founding::Auto, Founding::Unanimous, Founding::Explicit]);
-        let peers = pick(chance, &[Peers::All, Peers::All, Peers::Seed, Peers::RetiredSeed]);
+        let kinds = [Peers::All, Peers::All, Peers::Founders, Peers::Seed, Peers::RetiredSeed];
+        let peers = pick(chance, &kinds);
         let retires = peers == Peers::RetiredSeed;
         let founders = if retires { 3 } else { pick(chance, &[1, 2, 3, 3, 5]) };
         let nodes = founders + if retires { 1 } else { pick(chance, &[0, 1, 2]) };
@@ -45,7 +48,11 @@ impl Plan {
 
     /// The hosts that each node lists.
     pub(super) fn listed(&self) -> std::ops::Range<usize> {
-        0..if self.peers == Peers::All { self.nodes } else { 1 }
+        match self.peers {
+            Peers::All => 0..self.nodes,
+            Peers::Founders => 0..self.founders,
+            Peers::Seed | Peers::RetiredSeed => 0..1,
+        }
     }
 
     /// The voters of the first ring.

@@ -13,7 +13,7 @@ use super::faults::Nemesis;
 use super::host::{CALL_EVERY, Files, Host, Process, Round};
 use super::network::{Asker, Flight, Leg, Network};
 use super::plan::{Plan, host_at};
-use crate::check::start::{self, Past, SurvivorCall};
+use crate::check::start::{self, Past, SurvivorCall, Violation};
 use crate::run::Finding;
 
 /// The time between two looks at all hosts.
@@ -80,7 +80,7 @@ impl World {
                 self.arrive(flight);
             }
             for host in 0..self.hosts.len() {
-                self.step(host).map_err(|finding| blame(host, finding))?;
+                self.step(host).map_err(|it| blame(host, &it))?;
             }
             self.step_operator();
             self.found_ring()?;
@@ -92,7 +92,7 @@ impl World {
         self.trace.push(format!("{:>8} n{} {what}", Span(self.now.0).as_millis(), host + 1));
     }
 
-    fn step(&mut self, host: usize) -> Result<(), Finding> {
+    fn step(&mut self, host: usize) -> Result<(), Violation> {
         match self.hosts[host].process {
             Process::Down { until } if self.now < until => Ok(()),
             Process::Down { .. } => {
@@ -110,7 +110,7 @@ impl World {
         }
     }
 
-    fn step_search(&mut self, host: usize) -> Result<(), Finding> {
+    fn step_search(&mut self, host: usize) -> Result<(), Violation> {
         let asker = Asker::Host { host, life: self.hosts[host].life };
         let searching = self.hosts[host].searching().expect("its directory is empty");
         if searching.round.asked.is_none() {
@@ -142,7 +142,7 @@ impl World {
         }
     }
 
-    fn judge_founder(&mut self, host: usize) -> Result<(), Finding> {
+    fn judge_founder(&mut self, host: usize) -> Result<(), Violation> {
         let past =
             |at: usize| Some(Past { host: at, since: self.hosts[at].files.as_ref()?.past_since? });
         let pasts: Vec<_> = self.plan.listed().filter_map(past).collect();
@@ -151,7 +151,7 @@ impl World {
     }
 
     /// Gives a host its directory, with the identity of another node or a new one.
-    fn claim(&mut self, host: usize, follows: Option<&Greeting>) -> Result<(), Finding> {
+    fn claim(&mut self, host: usize, follows: Option<&Greeting>) -> Result<(), Violation> {
         let joins = follows.is_some_and(|it| it.ring.epoch > 0);
         let own_origin = if self.plan.founders == 1 { self.now.0 } else { 0 };
         let secret = follows.and_then(|it| it.secret).unwrap_or_else(|| self.chance.bits() | 1);
@@ -167,7 +167,7 @@ impl World {
         start::adopts(secret, STRANGERS)
     }
 
-    fn step_vetting(&mut self, host: usize) -> Result<(), Finding> {
+    fn step_vetting(&mut self, host: usize) -> Result<(), Violation> {
         let now = self.now;
         let running = self.hosts[host].running().expect("it has a directory");
         let has_loaded = running.loads_until.take_if(|until| *until <= now).is_some();
@@ -201,7 +201,7 @@ impl World {
     }
 
     /// Ends a process. It starts again after what its error asks for.
-    fn end(&mut self, host: usize, refusal: &Refusal) -> Result<(), Finding> {
+    fn end(&mut self, host: usize, refusal: &Refusal) -> Result<(), Violation> {
         self.note(host, &format!("ends: {refusal}"));
         let now = self.now;
         let mut verdict = Ok(());
@@ -313,7 +313,7 @@ impl World {
         }
         for host in voters {
             let survivor = self.hosts[host].running().expect("it serves").survivor;
-            survivor.founds(now).map_err(|finding| blame(host, finding))?;
+            survivor.founds(now).map_err(|it| blame(host, &it))?;
         }
         let mut ring = RingFacts::default();
         ring.id = Span(now.0).as_millis();
@@ -410,7 +410,7 @@ impl World {
     }
 }
 
-/// Names the host in a finding.
-pub(super) fn blame(host: usize, finding: Finding) -> Finding {
-    Finding { what: format!("n{} {}", host + 1, finding.what), ..finding }
+/// Names the host of a violation.
+pub(super) fn blame(host: usize, Violation { checker, what }: &Violation) -> Finding {
+    Finding { checker: (*checker).to_owned(), what: format!("n{} {what}", host + 1) }
 }

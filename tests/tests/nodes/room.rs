@@ -1,6 +1,7 @@
 //! Nodes whose memory or disk is full: they refuse growing writes or evict, and go on.
 
 use std::path::Path;
+use std::time::Duration;
 
 use driftless::proto::SetRequest;
 use driftless::proto::kv_client::KvClient;
@@ -195,10 +196,12 @@ fn a_majority_goes_on_beside_a_full_disk_which_catches_up_once_it_has_room() {
 
     // The full node is needed now, but what it lacks does not fit.
     cluster.kill(2);
-    let is_refused = |client: &mut Connection| {
-        ask::<()>(client, "SET small 3").is_err_and(|error| error.code() == Some("OOM"))
-    };
-    until("growing writes are refused", || is_refused(&mut client).then_some(()));
+    until("growing writes are refused", || {
+        // A write that comes before the node is missed waits in the log, and holds its connection.
+        let mut client = open(&cluster, 0);
+        client.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
+        ask::<()>(&mut client, "SET small 3").err().filter(|error| error.code() == Some("OOM"))
+    });
     assert!(!cluster.has_ended(0) && bytes_in(&cluster.data_dir(0)) < 8 << 20);
 
     assert_eq!(cluster.stop(0), Some(0));

@@ -1,8 +1,8 @@
 //! Decides which nodes may make this one join their cluster, or end.
 //!
 //! **Invariant: a node acts on a node of another identity only if its peers lead there.** They lead
-//! to the nodes that answer at their addresses, and to all that have shared its identity. Trust goes
-//! to a data directory and never to an address, so it does not pass to the next pod.
+//! to the nodes that answer at their addresses, and to all that have shared its identity. Trust
+//! goes to a data directory and never to an address, so it does not pass to the next pod.
 //!
 //! A wiped founder must not found a second cluster. So it also trusts a caller where its peers
 //! cannot lead it back:

@@ -160,7 +160,7 @@ impl Vetting {
         self.returning.check_alone(ring, &self.base)
     }
 
-    /// Takes the state of this node in a founded ring. Fails if it was removed, and has to stay out.
+    /// Takes the state of this node in a founded ring. Fails if it has to stay out.
     pub fn check_member(&mut self, state: Option<State>) -> Result<(), Refusal> {
         self.returning.check_member(state)
     }

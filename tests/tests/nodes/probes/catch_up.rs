@@ -79,9 +79,13 @@ fn a_pod_whose_disk_hangs_is_not_ready_unless_all_disks_do() {
     (0..3).for_each(|at| cluster.await_caught_up(at));
     assert_eq!([client.ask("INCR count"), client.ask("WAIT 2 0")], ["2", "2"]);
 
-    nodes.iter().for_each(|node| node.syncs.apply());
+    for node in &nodes {
+        node.syncs.apply();
+    }
     client.send("INCR count");
-    nodes.iter().for_each(|node| node.syncs.await_caller());
+    for node in &nodes {
+        node.syncs.await_caller();
+    }
     let begun = Instant::now();
     until("all have hung for seconds", || {
         for at in 0..3 {
@@ -90,6 +94,8 @@ fn a_pod_whose_disk_hangs_is_not_ready_unless_all_disks_do() {
         }
         (begun.elapsed() > Duration::from_secs(5)).then_some(())
     });
-    nodes.iter().for_each(|node| node.syncs.release());
+    for node in &nodes {
+        node.syncs.release();
+    }
     assert_eq!(client.read(), "3");
 }

@@ -234,7 +234,7 @@ fn the_service_runs_a_node_that_needs_a_password() {
 }
 
 #[test]
-fn the_service_waits_for_a_late_name_but_not_for_a_wrong_value() {
+fn the_service_waits_for_a_late_network_but_not_for_a_wrong_value() {
     let unit = file("driftless.service");
     let unit = pairs(unit.lines().filter(|line| !line.starts_with('#') && line.contains('=')));
     assert_eq!(unit["Restart"], "on-failure");
@@ -247,8 +247,8 @@ fn the_service_waits_for_a_late_name_but_not_for_a_wrong_value() {
         serve.output().expect("it starts").status.code().expect("it ends by itself").to_string()
     };
     assert_eq!(status(&["--port", "many"]), unit["RestartPreventExitStatus"]);
-    // No resolver is asked for a name with an empty label.
-    assert_eq!(status(&["--advertise", "late..invalid"]), "1");
+    // No machine has this address, which is reserved for documentation.
+    assert_eq!(status(&["--bind", "192.0.2.213"]), "1");
 }
 
 #[test]

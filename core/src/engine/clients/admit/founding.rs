@@ -1,5 +1,5 @@
-//! The gate at which all data commands wait for the founded ring. Only that ring says where their
-//! keys lie, and which features the cluster has.
+//! All data commands wait here for the founded ring. Only that ring says where their keys
+//! lie, and which features the cluster has.
 
 use core::fmt;
 
