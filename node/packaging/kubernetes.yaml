@@ -157,8 +157,8 @@ spec:
             - {name: grpc, containerPort: 50051}
             - {name: nodes, containerPort: 16379, protocol: TCP}
             - {name: gossip, containerPort: 16379, protocol: UDP}
-          # The node opens its ports after it has read its disk. A restart would only begin that
-          # again, so the wait has no limit.
+          # Images before 0.6.0 open their ports after they have read their disk. A restart would only
+          # begin that again, so the wait has no limit.
           startupProbe:
             httpGet: {path: "/health/live", port: http}
             periodSeconds: 5

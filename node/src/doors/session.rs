@@ -154,6 +154,14 @@ pub(super) fn with_ack(mut headers: HeaderMap, uri: &Uri) -> HeaderMap {
     headers
 }
 
+/// Whether the headers have the password of the settings. That can be checked without the users.
+pub(super) fn has_password(headers: &HeaderMap, password: &str) -> bool {
+    // Digests keep the time from telling the password.
+    let hash = |text: &str| ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    let given = login(headers).ok().flatten();
+    given.is_some_and(|it| hash(&it.password).as_ref() == hash(password).as_ref())
+}
+
 /// The login in a header, by Basic or Bearer authentication.
 fn login(headers: &HeaderMap) -> Result<Option<Login>, CommandError> {
     let Some(given) = headers.get(header::AUTHORIZATION) else { return Ok(None) };

@@ -99,8 +99,8 @@ spec:
             {{- end }}
             - {name: nodes, containerPort: 16379, protocol: TCP}
             - {name: gossip, containerPort: 16379, protocol: UDP}
-          # The node opens its ports after it has read its disk. A restart would only begin that
-          # again, so the wait has no limit.
+          # Images before 0.6.0 open their ports after they have read their disk. A restart would only
+          # begin that again, so the wait has no limit.
           startupProbe:
             {{ include "driftless.probe" (list .Values "/health/live") }}
             periodSeconds: 5

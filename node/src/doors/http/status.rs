@@ -16,6 +16,7 @@ use super::problem::Problem;
 use super::{Authenticated, cluster, eventual, lost, past, peers, room};
 use crate::clock;
 use crate::doors::context::Context;
+use crate::doors::session::has_password;
 use crate::overview::{EventualOverview, NodeDetails, NodeFacts, NodeOverview, Overview, Report};
 use crate::status::MemberFacts;
 
@@ -27,17 +28,22 @@ pub(super) async fn status(
 ) -> Result<Json<Report>, Problem> {
     match allowed {
         Ok(Authenticated) => Ok(Json(gather(&context, &headers).await.1)),
-        Err(problem) => Err(explain(&context, problem).await),
+        Err(problem) => Err(explain(&context, &headers, problem).await),
     }
 }
 
-/// Adds the causes of an outage to the error for a login that cannot be checked. They name only
-/// nodes and partitions, as the probes do.
-pub(super) async fn explain(context: &Context, refusal: Problem) -> Problem {
+/// Adds the causes of an outage to the error for a login that cannot be checked. Without the
+/// password of the settings, a client learns only what the probes tell anybody.
+pub(super) async fn explain(context: &Context, headers: &HeaderMap, refusal: Problem) -> Problem {
     if !refusal.is_unavailable() {
         return refusal;
     }
     let own = context.health().await.obstacle.map(|obstacle| format!("this node {obstacle}"));
+    let password = context.settings.own.password.as_deref();
+    if password.is_some_and(|password| !has_password(headers, password)) {
+        let missing = context.status.replication().problem();
+        return refusal.with_problems(own.into_iter().chain(missing).collect());
+    }
     let (state, _) = gather(context, &HeaderMap::new()).await;
     let causes = state["outage"].as_array().into_iter().flatten().filter_map(Value::as_str);
     refusal.with_problems(own.into_iter().chain(causes.map(str::to_owned)).collect())

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
-use axum::http::header;
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 
 use super::problem::Problem;
@@ -36,10 +36,11 @@ const FILES: [(&str, &str); 14] = [
 pub(super) async fn page(
     State(context): State<Arc<Context>>,
     allowed: Result<Authenticated, Problem>,
+    headers: HeaderMap,
 ) -> Response {
     match allowed {
         Ok(Authenticated) => respond("text/html; charset=utf-8", include_str!("page.html")),
-        Err(problem) => status::explain(&context, problem).await.page(),
+        Err(problem) => status::explain(&context, &headers, problem).await.page(),
     }
 }
 
