@@ -12,7 +12,7 @@ use crate::command::{
     is_of_events,
 };
 use crate::extra::{ExtraOutputs, PubSubScope};
-use crate::ids::{ClientId, EngineId, PartitionId, Term};
+use crate::ids::{ClientId, EngineId, Life, PartitionId, Term};
 use crate::message::{EventPlace, Published, Ticket};
 use crate::outputs::{Buffers, Outputs};
 use crate::placement::Partitioning;
@@ -45,8 +45,8 @@ pub(crate) struct Channels {
 #[derive(Debug, Default)]
 pub(crate) struct Listeners {
     pub(crate) engines: Subscribers<EngineId>,
-    /// Counts the changes.
-    pub(crate) number: u64,
+    /// Counts the changes in this life.
+    pub(crate) changes: u64,
     /// The latest leader that has asked for them.
     pub(crate) term: Term,
     /// The latest leader whose message this node has passed on. It takes no messages of earlier
@@ -279,5 +279,13 @@ impl Sessions {
             self.channels.delivered += shared.len();
             self.room.take(shared.len());
         }
+    }
+}
+
+impl Listeners {
+    /// The number of the last change. It rises across restarts, so that a leader cannot take a late
+    /// list of an earlier life for one that includes a change of this life.
+    pub(crate) fn number(&self, life: Life) -> u64 {
+        (life.number() << 32).saturating_add(self.changes)
     }
 }

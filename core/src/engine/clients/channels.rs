@@ -170,7 +170,7 @@ pub(super) fn count_subscribers(
         Origin::None | Origin::Client(_) | Origin::Peer { .. } => context.config.engine,
     };
     let listeners = context.sessions.channels.listeners(id);
-    listeners.number += 1;
+    listeners.changes += 1;
     let mut sums = Vec::new();
     for at in (1..request.args.len()).step_by(2) {
         let count = request.args.at(at).try_into().expect("engines of one node agree");
@@ -178,7 +178,7 @@ pub(super) fn count_subscribers(
         let sum = listeners.engines.set(kind, name, engine, u32::from_le_bytes(count));
         sums.push((sum.to_le_bytes(), name));
     }
-    let number = listeners.number.to_le_bytes();
+    let number = listeners.number(context.life).to_le_bytes();
     let mut words: Vec<&[u8]> = alloc::vec![request.spec.name.as_bytes(), &number];
     words.extend(sums.iter().flat_map(|(sum, name)| [sum.as_slice(), name]));
     let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
