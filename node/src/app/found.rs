@@ -6,7 +6,8 @@ use driftless::settings::{ExtraFlags, Extras, Flags, find};
 use super::Failure;
 
 /// The settings that the help shows.
-const SHOWN: [&str; 3] = ["config", "password", "cluster-secret"];
+const SHOWN: [&str; 7] =
+    ["config", "password", "cluster-secret", "tls-nodes", "tls-cert", "tls-key", "tls-ca"];
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Found {

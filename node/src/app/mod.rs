@@ -255,6 +255,9 @@ fn serve(
     let unnamed = flags.asks_for_number() && flags.data_dir.is_none();
     let (number, lock) = unnamed.then(|| disk::vacant_directory(&flags)).flatten().unzip();
     flags.node_num = flags.node_num.or(number);
+    if accept_loss && !check && !unnamed {
+        disk::restore_identity(&flags.data_dir())?;
+    }
     let mut kept = if unnamed && number.is_none() { None } else { older::recall(&flags, check)? };
     if let Some((flags, _)) = &mut kept {
         extras = Keeping::read(&flags.data_dir())?.complete(flags, extra)?;

@@ -26,6 +26,7 @@ use super::past::Past;
 use super::private::{create_directory, private_draft, private_file};
 use super::rescue::{Rescue, refuse_beside_rescue};
 use super::retention::{Policy, Retention};
+use super::spare;
 use super::synced::{HadLog, prepare_folders};
 use super::{Directory, Disk, Disks, Found, Keeping, engine_folder, with_advice};
 use crate::error::NodeError;
@@ -176,7 +177,11 @@ fn change_identity(path: &Path, change: impl FnOnce(&mut Identity)) -> io::Resul
     let Some(before) = Identity::read(path).map_err(io::Error::other)? else { return Ok(()) };
     let mut identity = before.clone();
     change(&mut identity);
-    if identity == before { Ok(()) } else { identity.write(path) }
+    if identity != before {
+        identity.write(path)?;
+        spare::refresh(path);
+    }
+    Ok(())
 }
 
 /// Gives a data directory a number of engines, with its lock and a place for remarks.
@@ -285,7 +290,8 @@ impl Claim {
         let kept = Identity::read(&self.path)?;
         self.past = Past::read(&self.path, kept.as_ref()).map_err(self.failed("cannot list it"))?;
         let has_lost_identity = kept.is_none() && self.past != Past::default();
-        if has_lost_identity && !self.identity.membership.joined && !self.accepts_loss {
+        let may_begin_anew = self.accepts_loss && !self.past.has_logs;
+        if has_lost_identity && !self.identity.membership.joined && !may_begin_anew {
             return Err(self.problem(Refusal::Orphaned.to_string()));
         }
         Ok(())
@@ -356,9 +362,11 @@ impl Disks for Claim {
             prepare_folders(&self.path, engines).map_err(&failed)?;
         }
         match kept {
-            Some(_) => self.settle_engines(),
-            None => self.identity.write(&self.path).map_err(failed),
+            Some(_) => self.settle_engines()?,
+            None => self.identity.write(&self.path).map_err(failed)?,
         }
+        spare::refresh(&self.path);
+        Ok(())
     }
 
     fn retain_for(&mut self, period: Duration, limit: u64) {

@@ -20,6 +20,7 @@ use super::inventory::Fate;
 use super::{Directory, Disk as _, Ledger, create_directory, engine_folder};
 use crate::clock;
 use crate::error::NodeError;
+use crate::system;
 
 /// The new data directory. Its `node.toml` is written last.
 pub(super) const RESCUED: &str = "rescued";
@@ -57,13 +58,15 @@ pub(super) struct Rescue {
     engines: u8,
     /// The volume that the directory was on at the start.
     device: u64,
+    mount: Option<u64>,
     history: Arc<Ledger>,
 }
 
 impl Rescue {
     pub(super) fn new(path: &Path, engines: u8, history: Arc<Ledger>) -> io::Result<Self> {
         let device = fs::metadata(path)?.dev();
-        Ok(Self { path: std::path::absolute(path)?, engines, device, history })
+        let mount = system::mount_of(path);
+        Ok(Self { path: std::path::absolute(path)?, engines, device, mount, history })
     }
 
     /// Lets `write` fill the new folder of an engine. Nothing of it stays after an error.
@@ -148,8 +151,9 @@ impl Rescue {
 
     /// Whether a path is on the volume of the directory, or would be created there.
     fn is_on_its_volume(&self, path: &Path) -> bool {
-        let nearest = path.ancestors().find_map(|path| fs::metadata(path).ok());
-        nearest.is_some_and(|facts| facts.dev() == self.device)
+        let Some(nearest) = path.ancestors().find(|path| path.exists()) else { return false };
+        fs::metadata(nearest).is_ok_and(|facts| facts.dev() == self.device)
+            && system::mount_of(nearest) == self.mount
     }
 
     fn folder(&self) -> PathBuf {

@@ -108,6 +108,16 @@ impl Asker<'_> {
             Target::Node(address) => vec![*address],
             peer => lookup::resolve_all(&peer.to_string(), self.limit).await,
         };
+        self.ask_at(addresses, question, ours).await
+    }
+
+    /// The same at these addresses.
+    pub(super) async fn ask_at(
+        self,
+        addresses: Vec<SocketAddr>,
+        question: Question,
+        ours: &Hello,
+    ) -> Asked {
         let outcomes = join_all(addresses.iter().map(|at| self.dial(*at, question.form, ours)));
         let outcomes = outcomes.await;
         let mut replies = Vec::new();

@@ -1,16 +1,18 @@
 //! Drives an [`Order`], for `driftless found`.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use driftless_core::start::{Order, Progress};
+use driftless_core::start::{Order, Progress, Question, Refusal};
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::Guard;
 use super::admit::NO_NUMBER;
 use super::greeting::time_since;
-use super::inquiry::Asker;
+use super::inquiry::{Asked, Asker};
 use super::join::{ASK_EVERY, hello_of, settings_to_ask};
 use crate::error::NodeError;
 use crate::settings::{Extras, Flags};
@@ -40,9 +42,26 @@ pub async fn found(
     let ours = hello_of(&settings, NO_NUMBER);
     let begun = Instant::now();
     let mut order = Order::new(addresses, time_since(begun));
+    // A waiting node answers at all its ports, but a running one not at those for Redis clients.
+    let mut node_addresses: BTreeMap<String, Vec<SocketAddr>> = BTreeMap::new();
     loop {
-        let asked = join_all(order.questions().into_iter().map(|it| asker.ask(it, &ours))).await;
-        let answers: Vec<_> = asked.into_iter().map(|it| it.answer).collect();
+        let ask = async |question: Question| {
+            let target = question.to.to_string();
+            let asked = asker.ask(question.clone(), &ours).await;
+            match node_addresses.get(&target).filter(|_| asked.greetings.is_empty()) {
+                Some(known) => (target, asker.ask_at(known.clone(), question, &ours).await),
+                None => (target, asked),
+            }
+        };
+        let asked = join_all(order.questions().into_iter().map(ask)).await;
+        let mut answers = Vec::new();
+        for (target, Asked { answer, greetings }) in asked {
+            answers.push(answer);
+            if !greetings.is_empty() {
+                let addresses = greetings.iter().map(|(_, theirs)| theirs.hello.address);
+                node_addresses.insert(target, addresses.collect());
+            }
+        }
         match order.decide(&answers, time_since(begun)) {
             Progress::Founded { has_existed: true, .. } => {
                 return Ok("the cluster is founded already; nothing has changed".to_owned());
@@ -54,9 +73,12 @@ pub async fn found(
                 return Ok(format!("founded a cluster of {founders} nodes"));
             }
             Progress::Fails(refusal) => {
-                return Err(NodeError::system("cannot found")(io::Error::other(
-                    refusal.to_string(),
-                )));
+                let mut problem = refusal.to_string();
+                if node_addresses.is_empty() && matches!(refusal, Refusal::GaveUp(_)) {
+                    problem +=
+                        ". If the nodes run, give their ports for nodes, and their TLS flags";
+                }
+                return Err(NodeError::system("cannot found")(io::Error::other(problem)));
             }
             _ => sleep(ASK_EVERY).await,
         }

@@ -176,7 +176,10 @@ impl StartingEngine {
             loss.accept(&outputs.events);
         } else {
             loss.check(&outputs.events).map_err(refusal)?;
-            self.repair.wait(id, engine.ring(), disk, &outputs.events).await.map_err(refusal)?;
+            self.repair
+                .wait(id, engine.ring(), disk, &outputs.events, &status)
+                .await
+                .map_err(refusal)?;
         }
         status.update_ring(engine.ring());
         links.check_alone(engine.ring())?;

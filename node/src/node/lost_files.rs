@@ -13,6 +13,7 @@ use crate::engine::lost_file;
 use crate::link::Links;
 use crate::log;
 use crate::settings::Settings;
+use crate::status::NodeStatus;
 
 /// The wait of one engine.
 pub(super) struct Repair {
@@ -42,6 +43,7 @@ impl Repair {
         ring: &Ring,
         disk: &mut dyn Disk,
         events: &[Event],
+        status: &NodeStatus,
     ) -> Result<(), String> {
         // Recovery has refused a lone node that has lost keys.
         let is_known = ring.epoch() > Epoch(0) || !self.has_joined;
@@ -50,11 +52,15 @@ impl Repair {
         }
         let Some(file) = lost_file(disk, events)? else { return Ok(()) };
         let file = format!("{}/{}", engine_folder(engine), file_name(file));
-        self.links.await_repairers(&self.kept, || self.explain(&file)).await;
+        self.links.await_repairers(&self.kept, || self.explain(&file, status)).await;
         Ok(())
     }
 
-    fn explain(&self, file: &str) {
+    fn explain(&self, file: &str, status: &NodeStatus) {
+        status.loading.wait_for(format!(
+            "lacks {file}, and waits for other nodes to repair it: if they lack files too, put the \
+             files back and restart, or restart all nodes with --accept-loss"
+        ));
         tracing::warn!(
             "data directory {}: {file} is missing or empty, so this node changes nothing and waits \
              for the other nodes to repair it. If they have lost files too, put the files back and \

@@ -15,6 +15,8 @@ use super::lock;
 pub(crate) struct Loading {
     engines: Vec<Mutex<Option<Reading>>>,
     is_over: watch::Sender<bool>,
+    /// Why an engine waits after it has read its disk.
+    obstacle: Mutex<Option<String>>,
 }
 
 /// The progress of one engine, or of all.
@@ -28,7 +30,7 @@ pub(crate) struct Reading {
 impl Loading {
     pub(crate) fn new(engines: u8) -> Self {
         let engines = (0..engines).map(|_| Mutex::default()).collect();
-        Self { engines, is_over: watch::Sender::new(false) }
+        Self { engines, is_over: watch::Sender::new(false), obstacle: Mutex::default() }
     }
 
     /// Notes the progress of an engine.
@@ -36,6 +38,11 @@ impl Loading {
         let mut reading = lock(&self.engines[usize::from(engine.0)]);
         let begun = reading.map_or_else(Instant::now, |it| it.begun);
         *reading = Some(Reading { begun, read_bytes: read_bytes.min(all_bytes), all_bytes });
+    }
+
+    /// Shows the rest of a sentence about the node in place of the progress.
+    pub(crate) fn wait_for(&self, obstacle: String) {
+        *lock(&self.obstacle) = Some(obstacle);
     }
 
     /// The progress of all engines, once one has begun.
@@ -78,6 +85,9 @@ impl Reading {
 /// The rest of a sentence about the node. Probes need no login, so it has no sizes.
 impl fmt::Display for Loading {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(obstacle) = &*lock(&self.obstacle) {
+            return f.write_str(obstacle);
+        }
         let reading = self.reading();
         write!(f, "is loading its data: {}% read", reading.map_or(0, |it| it.percent()))?;
         match reading.and_then(|it| it.time_left()).filter(|left| left.as_secs() > 0) {

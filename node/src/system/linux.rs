@@ -12,7 +12,7 @@ use std::time::Duration;
 use driftless_core::Span;
 use driftless_core::command::connection::Process;
 use rustix::event::{Timespec, epoll};
-use rustix::fs::{Advice, fadvise, statvfs};
+use rustix::fs::{Advice, AtFlags, CWD, StatxFlags, fadvise, statvfs, statx};
 use rustix::io::Errno;
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
@@ -145,6 +145,12 @@ pub(crate) fn volume(directory: &Path) -> Option<Volume> {
     let found = statvfs(directory).ok()?;
     let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
     Some(Volume { free: bytes(found.f_bavail), size: bytes(found.f_blocks) })
+}
+
+/// The mount that a path is on. Two mounts of one device differ. Kernels before 5.8 do not tell.
+pub(crate) fn mount_of(path: &Path) -> Option<u64> {
+    let facts = statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID).ok()?;
+    (facts.stx_mask & StatxFlags::MNT_ID.bits() != 0).then_some(facts.stx_mnt_id)
 }
 
 /// Drops a synced file from the page cache, so that the next read comes from the disk.

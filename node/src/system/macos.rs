@@ -105,6 +105,11 @@ pub(crate) fn volume(directory: &Path) -> Option<Volume> {
     Some(Volume { free: bytes(found.f_bavail), size: bytes(found.f_blocks) })
 }
 
+/// macOS has no bind mounts, so the device tells its mounts apart.
+pub(crate) fn mount_of(_path: &Path) -> Option<u64> {
+    None
+}
+
 /// `F_NOCACHE` would leave the pages that are cached already. Only a mapping can invalidate those.
 pub(crate) fn drop_cache(file: &File) -> io::Result<()> {
     let (length, file) = (file.metadata()?.len() as usize, file.as_raw_fd());

@@ -21,8 +21,8 @@ compile_error!("Driftless runs on Linux and macOS");
 
 pub(crate) use native::{
     BALANCES_SHARED_PORTS, DisconnectQueue, MEDIUM_ERRORS, OPEN_FILES, buffered, drop_cache,
-    ephemeral_ports, held, idle_time, limit_unsent, start_writeback, time_since_boot, usage,
-    volume,
+    ephemeral_ports, held, idle_time, limit_unsent, mount_of, start_writeback, time_since_boot,
+    usage, volume,
 };
 pub use native::{avoid_huge_pages, ignores_hangups, memory_of, raise_file_limit};
 

@@ -198,7 +198,7 @@ fn a_majority_goes_on_beside_a_full_disk_which_catches_up_once_it_has_room() {
     cluster.kill(2);
     until("growing writes are refused", || {
         // A write that comes before the node is missed waits in the log, and holds its connection.
-        let mut client = open(&cluster, 0);
+        let mut client = connect(&cluster.url(0)).ok()?;
         client.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
         ask::<()>(&mut client, "SET small 3").err().filter(|error| error.code() == Some("OOM"))
     });

@@ -184,13 +184,20 @@ fn the_logs_of_a_lone_node_are_of_use_without_its_identity() {
         before.set::<_, _, ()>("ballast", "x".repeat(100_000)).ok().filter(|()| has_snapshot())
     });
     cluster.stop(0);
+    let identity = fs::read_to_string(directory.join("node.toml")).unwrap();
     fs::write(directory.join("node.toml"), "").unwrap();
     let said = String::from_utf8(export(directory.parent().unwrap()).stderr).unwrap();
     assert!(said.contains("node.toml"), "{said}");
     assert!(cluster.refusal(0).contains("node.toml is missing or empty"));
-    cluster.set_arguments(0, &["--accept-loss"]);
+    cluster.set_arguments(0, &["--accept-loss", "--founding", "explicit"]);
+    let spare = directory.join("node.toml.spare");
+    fs::rename(&spare, directory.join("aside")).unwrap();
+    assert!(cluster.refusal(0).contains("node.toml.spare cannot be read either"));
+    fs::rename(directory.join("aside"), &spare).unwrap();
     cluster.restart(0);
     assert_eq!(client(&cluster, 0).get("key"), Ok("value".to_owned()));
+    // With another secret, the digests of the snapshots would be wrong.
+    assert_eq!(fs::read_to_string(directory.join("node.toml")).unwrap(), identity);
 }
 
 #[test]

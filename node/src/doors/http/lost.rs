@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use driftless_core::ring::{Ring, Row};
+use driftless_core::ring::{Ring, Row, State};
 use driftless_core::{NodeId, PartitionId};
 use serde_json::Value;
 
@@ -39,6 +39,14 @@ pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Opt
         2 * row.voters().iter().filter(|node| is_out(id)(**node)).count() >= row.voters().len()
     };
     (partitions.iter().any(|it| it["leader"].is_null()) && rows().any(waits)).then(|| {
+        let is_removed = |node: &&NodeId| matches!(ring.member(**node), Some((_, State::Out)));
+        let voters = rows().filter(|it| waits(*it)).flat_map(|(_, row)| row.voters());
+        let removed: BTreeSet<_> =
+            voters.filter(is_removed).copied().filter(|it| is_down(nodes, *it)).collect();
+        if !removed.is_empty() {
+            let removed = named(&Vec::from_iter(removed));
+            return format!("partitions still need the removed {removed}: start with --rejoin");
+        }
         let next = if rows().any(|(id, row)| lacks_majority(row, is_out(id))) {
             format!("Then {WAY_OUT}")
         } else {

@@ -106,6 +106,16 @@ fn an_order_completes_a_founding_that_has_begun() {
 }
 
 #[test]
+fn an_order_may_name_the_ports_for_redis_clients() {
+    let cluster = waiting(2, &[]);
+    let ports = [0, 1].map(|at| cluster.address(at).to_string());
+    assert_eq!(
+        found(&cluster, &[], &[&ports[0], &ports[1]]).unwrap(),
+        "founded a cluster of 2 nodes\n"
+    );
+}
+
+#[test]
 fn a_lone_explicit_node_waits_for_its_volume() {
     let mut cluster = waiting(1, &[]);
     found(&cluster, &[0], &[]).unwrap();
