@@ -5,7 +5,7 @@ use super::partition::PartitionLog;
 use super::record::Record;
 use super::writer::{Completion, Wal};
 use crate::ids::PartitionId;
-use crate::outputs::DiskBatch;
+use crate::outputs::{DiskBatch, FileId};
 
 impl Wal {
     /// Whether no record of a partition is on its way to the disk.
@@ -40,6 +40,18 @@ impl Wal {
         self.put_twice(record, Completion::Cleared { partition, snapshot });
         // At the end of the turn, the second copy would undo the records of a new replica.
         self.copy();
+    }
+
+    /// Whether a recovery still needs a snapshot, because the record that voids it is not durable.
+    pub(super) fn is_being_cleared(&self, id: PartitionId, file: FileId) -> bool {
+        let copies = self.copies.iter().map(|(_, what)| what);
+        let mut waiting = self.pending.iter().map(|pending| &pending.what).chain(copies);
+        waiting.any(|what| match *what {
+            Completion::Cleared { partition, snapshot: Some(snapshot) } => {
+                partition == id && snapshot.file_id(id) == file
+            }
+            _ => false,
+        })
     }
 }
 

@@ -263,7 +263,7 @@ impl Wal {
     /// Removes the file of a replaced snapshot, unless another one has that name by now.
     pub(super) fn remove_snapshot(&self, id: PartitionId, file: FileId, disk: &mut DiskBatch) {
         let is_known = self.known_snapshots(id).any(|snapshot| snapshot.file_id(id) == file);
-        if !is_known && !self.is_open(id, file) {
+        if !is_known && !self.is_open(id, file) && !self.is_being_cleared(id, file) {
             disk.ops.push(DiskOp::Remove { file });
         }
     }

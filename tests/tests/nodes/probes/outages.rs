@@ -56,7 +56,9 @@ fn status_names_the_missing_nodes_and_the_lost_disks_without_the_users() {
             cluster.wipe(at);
             cluster.restart(at);
         }
-        for (at, login) in [(0, password), (0, &USER), (1, &USER)] {
+        // Only the password of the settings can be checked without the users.
+        let other = if password.is_empty() { &USER } else { password };
+        for (at, login) in [(0, password), (0, other), (1, other)] {
             let said = await_status(&cluster, at, login, "--accept-loss");
             assert!(!said.contains(&cluster.address(2).port().to_string()), "{said}");
         }
