@@ -168,7 +168,8 @@ impl Case<'_> {
         let is_store =
             |(it, state): &&(Member, State)| *state == State::In && it.role != NodeRole::Gateway;
         let stores = ring.members().iter().filter(is_store).count();
-        let (copies, voters) = (ring.factor(), ring.consensus_factor());
+        let copies = ring.factor();
+        let voters = ring.consensus_factor();
         let may_receive = LazyCell::new(|| {
             let space = Space::new(ring, |node| peers.rooms.of(node).copied(), |_| false);
             ring.member(self.me).is_some_and(|it| is_store(&it)) && space.takes_replica(self.me, 0)

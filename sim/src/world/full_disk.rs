@@ -138,7 +138,7 @@ impl Trial<'_> {
         }
     }
 
-    /// Stops so many followers that the full one is needed, and starts them again.
+    /// Stops followers until the full one is needed, and starts them again.
     fn lose_others(&mut self) -> Result<(), String> {
         let (voters, leader) = (self.voters(), self.world.leader(self.partition));
         let Some(leader) = leader.filter(|_| self.world.options.nodes == voters.len()) else {

@@ -203,7 +203,8 @@ impl<'a, 'c> FullFollower<'a, 'c> {
 
     /// Bytes of the entries after `index`, if the leader has them all.
     fn log_after(&self, index: Index) -> Option<u64> {
-        let (Replica { id, raft, .. }, wal) = (self.leader, &*self.context.wal);
+        let Replica { id, raft, .. } = self.leader;
+        let wal = &*self.context.wal;
         feed::term_at(*id, raft, index, wal).map(|_| feed::lacks(*id, raft, index, wal))
     }
 }
