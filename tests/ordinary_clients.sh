@@ -15,8 +15,9 @@
 # too, and BullMQ drains 5,000 jobs. With the argument `--partitions`, only this part runs.
 #
 # Last comes the table of docs/clients.md: six libraries, in each of their modes, under a killed leader
-# and a rolling restart. With the argument `--table`, only this part runs. `--table --help` lists its
-# options, such as `--redis redis-server` for the same table on Redis.
+# and a rolling restart. Each must write again, and must read no wrong or stale answer. With the argument
+# `--table`, only this part runs. `--table --help` lists its options, such as `--redis redis-server` for
+# the same table on Redis.
 #
 # First run `tests/ordinary_clients.sh --install`, which installs the libraries in target/clients,
 # or in the folder that CLIENTS names.

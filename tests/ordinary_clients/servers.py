@@ -130,7 +130,9 @@ class Servers(ABC):
 class Driftless(Servers):
     """All settings but the ports have their defaults."""
 
-    modes = MappingProxyType({"address": 0, "sentinel": 0, "sentinel-port": 10, "cluster": 20})
+    modes = MappingProxyType(
+        {"address": 0, "sentinel": 0, "sentinel-port": 10, "cluster": 20, "cluster-replicas": 20}
+    )
     HTTP, GOSSIP = 30, 40
 
     def create(self) -> None:
@@ -226,7 +228,7 @@ class RedisSentinel(Redis):
 class RedisCluster(Redis):
     """As many masters as the size says, since only masters vote, and a replica of each."""
 
-    modes = MappingProxyType({"cluster": 0})
+    modes = MappingProxyType({"cluster": 0, "cluster-replicas": 0})
 
     def node_count(self, size: int) -> int:
         return 2 * size

@@ -1,5 +1,6 @@
 """Prints how each client library, in each of its modes, gets through the loss of nodes.
 
+A cell fails if the client loses a write, gets stuck, or reads a wrong or stale answer.
 docs/clients.md describes the method.
 """
 
@@ -22,6 +23,7 @@ MODES = {
     "sentinel": "Sentinel",
     "sentinel-port": "Sentinel port",
     "cluster": "cluster",
+    "cluster-replicas": "cluster, replica reads",
 }
 # valkey-glide has no Sentinel client. That of redis-rs demands that ROLE says `sentinel`.
 ABSENT = {("valkey-glide", "sentinel"), ("valkey-glide", "sentinel-port"), ("redis-rs", "sentinel")}
@@ -32,6 +34,9 @@ class Row(NamedTuple):
     library: str
     mode: str
     command: tuple[str, ...]
+
+    def report(self, text: str) -> None:
+        print(f"  {self.library}, {MODES[self.mode]}: {text}", file=sys.stderr)
 
 
 class Cell(NamedTuple):
@@ -116,16 +121,22 @@ class Trial:
         for row, writer in writers.items():
             if not writer.has_finished_round():
                 self._stuck.add(row)
-                print(f"  {row.library}, {MODES[row.mode]}: {writer.last_error}", file=sys.stderr)
+                row.report(writer.last_error)
 
     def _judge(self, row: Row) -> Cell:
         writer = self._writers[row]
         if not (keys := writer.acknowledged):
             return Cell(writer.version, "**never writes**")
+        failures = []
         if lost := len(keys) - self._servers.count_existing(keys):
-            return Cell(writer.version, f"**loses {lost}**")
+            failures.append(f"loses {lost}")
         if row in self._stuck:
-            return Cell(writer.version, "**stuck**")
+            failures.append("stuck")
+        for verdict, number in writer.judge.counts.items():
+            failures.append(f"{number} {verdict}")
+            row.report(f"the first {verdict} answer is {writer.judge.examples[verdict]}")
+        if failures:
+            return Cell(writer.version, f"**{', '.join(failures)}**")
         return Cell(writer.version, f"{writer.longest_pause:.1f} s", passes=True)
 
 
