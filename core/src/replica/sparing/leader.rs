@@ -6,7 +6,7 @@ use crate::config::{Bug, Flaw};
 use crate::context::Context;
 use crate::ids::{Index, NodeId};
 use crate::message::{self, DiskShare, Message};
-use crate::raft::{Disk, Progress, Raft, State};
+use crate::raft::{Disk, Progress, State};
 use crate::replica::Replica;
 use crate::replica::feed;
 use crate::replica::sparing::Sparing;
@@ -18,6 +18,8 @@ use crate::time::{Instant, Span};
 const FEW_BYTES: u64 = 128 << 10;
 /// A share counts for this many [`resend_every`](crate::config::Timing).
 const SHARE_PERIODS: u64 = 4;
+/// Writes wait for this many of them while a follower with disk is fed. Most feeds are shorter.
+const FEED_PERIODS: u64 = 4;
 
 /// The last share of each follower, and when it came.
 #[derive(Debug, Default)]
@@ -56,7 +58,7 @@ pub(super) fn review(replica: &mut Replica, context: &mut Context<'_>) -> bool {
     let was_transferring = leading.transferring();
     let followers = leading.progress.clone();
     let is_full_here = context.is_out_of_disk(context.config.node);
-    let needs_all = !commits_without_full_disks(&replica.raft, context);
+    let needs_all = needs_full_disks(replica, context);
     let mut has_changed = false;
     replica.sparing.is_active = false;
     for follower in &followers {
@@ -81,16 +83,29 @@ pub(super) fn review(replica: &mut Replica, context: &mut Context<'_>) -> bool {
     has_changed
 }
 
-/// Whether the voters with disk that keep up are a majority.
-fn commits_without_full_disks(raft: &Raft, context: &Context<'_>) -> bool {
-    let keeps_up = |follower: &Progress| {
+/// Whether the voters with disk are no majority, or have been one for too long only with followers
+/// that are being fed.
+fn needs_full_disks(replica: &mut Replica, context: &Context<'_>) -> bool {
+    let Replica { raft, sparing, .. } = replica;
+    let is_fed = |follower: &Progress| matches!(follower.state, State::Files | State::Snapshot);
+    let is_sound = |follower: &Progress| {
         context.peers.connected(follower.node)
             && context.peers.fit(follower.node)
             && !follower.damaged
-            && !matches!(follower.state, State::Files | State::Snapshot)
     };
-    let helps = |node| !context.is_out_of_disk(node) && raft.follower(node).is_none_or(keeps_up);
-    raft.config().quorum(Bug::None, helps) || Flaw::NeededFollowerSpared.active(context.flaw)
+    let has_majority = |counts: &dyn Fn(&Progress) -> bool| {
+        let helps = |node| !context.is_out_of_disk(node) && raft.follower(node).is_none_or(counts);
+        raft.config().quorum(Bug::None, helps)
+    };
+    if has_majority(&|it| is_sound(it) && !is_fed(it))
+        || Flaw::NeededFollowerSpared.active(context.flaw)
+    {
+        sparing.lacks_majority_since = None;
+        return false;
+    }
+    let since = *sparing.lacks_majority_since.get_or_insert(context.now.mono);
+    let most = Span(FEED_PERIODS * context.config.timing.resend_every.0);
+    !has_majority(&is_sound) || context.now.mono.since(since) >= most
 }
 
 /// Reports do not show that a node with disk is behind. So other nodes would accept growing writes,

@@ -18,6 +18,8 @@ pub(crate) struct Sparing {
     /// Whether the last review has found a disk full, or this replica behind.
     is_active: bool,
     is_behind: bool,
+    /// Since when the voters with disk that keep up have been no majority for this leader.
+    lacks_majority_since: Option<Instant>,
     /// When it may send its next `DiskShare` or `NeedsDisks`.
     tells_at: Instant,
 }
@@ -43,13 +45,14 @@ impl Sparing {
 /// Follows the latest reports of room. The node has about this many `replicas`. Returns whether the
 /// replica has to finish in this turn.
 pub(crate) fn review(replica: &mut Replica, replicas: u64, context: &mut Context<'_>) -> bool {
-    if !context.peers.rooms.is_tight() && !replica.sparing.is_active {
-        return false;
-    }
-    if replica.raft.leads() {
+    let is_needed = context.peers.rooms.is_tight() || replica.sparing.is_active;
+    if is_needed && replica.raft.leads() {
         replica.sparing.is_behind = false;
         return leader::review(replica, context);
     }
-    follower::review(replica, replicas, context);
+    replica.sparing.lacks_majority_since = None;
+    if is_needed {
+        follower::review(replica, replicas, context);
+    }
     false
 }
