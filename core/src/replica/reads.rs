@@ -170,9 +170,14 @@ impl Reads {
         self.waiting.is_empty()
     }
 
-    /// Whether the answer to one more read is likely to fit into a budget, in bytes.
+    /// Whether the answer to one more read is likely to fit into a budget, in bytes. Reads that
+    /// run outside of turns do not count: they may take seconds, and must not keep others out.
     pub(super) fn fits(&self, budget: usize) -> bool {
-        self.finds.fits(self.len(), self.found_bytes, budget)
+        let fits_beside = |open| self.finds.fits(open, self.found_bytes, budget);
+        if fits_beside(self.len()) {
+            return true;
+        }
+        fits_beside(0) && fits_beside(self.len() - self.running().count())
     }
 
     /// What the reads hold.
