@@ -82,6 +82,12 @@ impl Failure {
         Some(Self { text: format!("the server answers {text}"), code, is_transient })
     }
 
+    /// Names the proxy that has delivered the reply, and may have made it.
+    pub(super) fn through(self, proxy: Option<String>) -> Self {
+        let Some(proxy) = proxy else { return self };
+        Self { text: format!("{}, through the proxy {proxy}", self.text), ..self }
+    }
+
     fn advice(&self) -> &'static str {
         match self.code.as_str() {
             "InvalidAccessKeyId" => " (check AWS_ACCESS_KEY_ID)",

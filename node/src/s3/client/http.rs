@@ -109,7 +109,7 @@ impl Transport {
             }
         };
         match Failure::of_reply(head.status, &text) {
-            Some(failure) => Err(failure),
+            Some(failure) => Err(failure.through(route.proxy())),
             None => Ok(HttpResponse::from_parts(head, text.into())),
         }
     }

@@ -1,6 +1,7 @@
 //! Carries one request on a connection of its own: directly or through a proxy, with or without
 //! TLS.
 
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -64,7 +65,8 @@ impl Routes {
             Some("https") => Some(self.tls.get_or_init(tls_config).clone()?),
             _ => return Err(Failure::bad_endpoint()),
         };
-        let proxy = self.proxies.as_ref().and_then(|proxies| proxies.intercept(server));
+        let proxies = self.proxies.as_ref().filter(|_| !is_loopback(server));
+        let proxy = proxies.and_then(|proxies| proxies.intercept(server));
         if proxy.as_ref().is_some_and(|proxy| proxy.uri() == UNUSABLE_PROXY) {
             let name = if tls.is_some() { "HTTPS_PROXY" } else { "HTTP_PROXY" };
             return Err(Failure::new(format!("{name} is not http://[USER:PASSWORD@]HOST:PORT")));
@@ -74,6 +76,11 @@ impl Routes {
 }
 
 impl Route {
+    /// The address of its proxy, without the login.
+    pub(super) fn proxy(&self) -> Option<String> {
+        self.proxy.as_ref().map(|proxy| host_and_port(proxy.uri()))
+    }
+
     pub(super) async fn send(&self, mut request: HttpRequest) -> io::Result<Response<Incoming>> {
         let mut tcp = dial(self.proxy.as_ref().map_or(&self.server, Intercept::uri)).await?;
         let Some(config) = self.tls.clone() else {
@@ -93,8 +100,7 @@ impl Route {
 impl fmt::Display for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&host_and_port(&self.server))?;
-        let Some(proxy) = &self.proxy else { return Ok(()) };
-        write!(f, " through the proxy {}", host_and_port(proxy.uri()))
+        self.proxy().map_or(Ok(()), |proxy| write!(f, " through the proxy {proxy}"))
     }
 }
 
@@ -109,6 +115,15 @@ pub(super) async fn within<T>(
 #[expect(clippy::needless_pass_by_value, reason = "for map_err")]
 pub(super) fn broken(error: hyper::Error) -> io::Error {
     io::Error::other(cause(&error).to_string())
+}
+
+/// Whether a server is on this machine. A proxy would look for it on its own.
+fn is_loopback(server: &Uri) -> bool {
+    let host = server.host().unwrap_or_default().trim_matches(['[', ']']).to_ascii_lowercase();
+    match host.parse::<IpAddr>() {
+        Ok(address) => address.to_canonical().is_loopback(),
+        Err(_) => host.trim_end_matches('.').rsplit('.').next() == Some("localhost"),
+    }
 }
 
 /// The value for the matcher, which would silently bypass a proxy that it cannot parse.
@@ -201,4 +216,22 @@ fn tls_config() -> Result<Arc<ClientConfig>, Failure> {
         .with_safe_default_protocol_versions()
         .expect("ring supports them");
     Ok(config.with_root_certificates(roots).with_no_client_auth().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn loopback_is_known_by_its_addresses_and_names() {
+        let is_local = |host: &str| is_loopback(&format!("http://{host}:9000").parse().unwrap());
+        for host in
+            ["127.0.0.1", "127.8.0.2", "[::1]", "[::ffff:127.0.0.1]", "LocalHost", "s3.localhost"]
+        {
+            assert!(is_local(host), "{host}");
+        }
+        for host in ["10.0.0.1", "[::2]", "localhost.example", "notlocalhost"] {
+            assert!(!is_local(host), "{host}");
+        }
+    }
 }

@@ -35,12 +35,13 @@ fn start(bucket: Bucket, server: String, tls: Arc<ServerConfig>) -> String {
 fn a_proxy_carries_backups_with_and_without_tls() {
     let (node, bucket) = (Node::start(), Bucket::start());
     let [own, other] =
-        [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
+        [(); 2].map(|()| rcgen::generate_simple_self_signed(["0.0.0.0".to_owned()]).unwrap());
     let trusted = node.write("own.pem", own.cert.pem().as_bytes());
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
     let tls =
         ServerConfig::builder().with_no_client_auth().with_single_cert(vec![own.cert.into()], key);
-    let server = format!("127.0.0.1:{}", free_port());
+    // This address leads to this machine too, but is not that of loopback.
+    let server = format!("0.0.0.0:{}", free_port());
     let proxy = start(bucket.clone(), server.clone(), tls.unwrap().into());
     let through = |scheme: &str, password: &str, flag: &str| {
         let mut client = client(&node, &bucket, ACCESS_KEY, [flag, &format!("s3://b/{scheme}")]);
@@ -56,10 +57,11 @@ fn a_proxy_carries_backups_with_and_without_tls() {
         outcome(&mut through(scheme, "secret", "--load")).unwrap();
         let error = outcome(&mut through(scheme, "guess", "--save")).unwrap_err();
         assert!(error.contains("407 Proxy Authentication") && !error.contains("guess"), "{error}");
+        assert!(error.contains(&proxy.replace("http://", "through the proxy ")), "{error}");
     }
     let error = outcome(&mut through("http", "two words", "--save")).unwrap_err();
     assert!(error.contains("HTTP_PROXY is not http://") && !error.contains("words"), "{error}");
-    for exempt in ["*", "localhost, 127.0.0.0/8"] {
+    for exempt in ["*", "localhost, 0.0.0.0/8"] {
         let error =
             outcome(through("http", "secret", "--save").env("no_proxy", exempt)).unwrap_err();
         assert!(error.contains(&format!("the connection to {server} has failed")), "{error}");
@@ -67,4 +69,12 @@ fn a_proxy_carries_backups_with_and_without_tls() {
     node.write("own.pem", other.cert.pem().as_bytes());
     let error = outcome(&mut through("https", "secret", "--save")).unwrap_err();
     assert!(error.contains("through the proxy") && error.contains("certificate"), "{error}");
+}
+
+#[test]
+fn a_server_on_loopback_is_reached_without_the_proxy() {
+    let (node, bucket) = (Node::start(), Bucket::start());
+    let mut client = client(&node, &bucket, ACCESS_KEY, ["--save", "s3://b/near"]);
+    client.env("HTTP_PROXY", format!("127.0.0.1:{}", free_port())).env("AWS_MAX_ATTEMPTS", "1");
+    outcome(&mut client).unwrap();
 }
