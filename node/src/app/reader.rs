@@ -171,6 +171,15 @@ impl Reader {
         Ok(values)
     }
 
+    /// The value of a large key in one reply, even if the server has no room for that.
+    pub(super) fn read_whole(
+        &self,
+        connection: &mut Connection,
+        batch: &Batch,
+    ) -> io::Result<Vec<Value>> {
+        self.dumps(connection, &batch.keys)
+    }
+
     /// The digests of any number of keys. It holds one batch of values at a time.
     pub(super) fn digests(
         &mut self,

@@ -181,23 +181,34 @@ impl Scan<'_> {
         let key = &batch.keys[0];
         let failure =
             |why: &str| io::Error::other(format!("key \"{}\": {why}", key.escape_ascii()));
-        for _ in 0..LARGE_TRIES {
+        match self.large_value(batch)? {
+            Value::Missing => Ok(()),
+            Value::Present(dump) => {
+                self.progress.advance(1);
+                let ends_at = dump.expires_at.map(i64::cast_unsigned);
+                self.writer.key(keyspace, key, &dump.payload, ends_at)
+            }
+            Value::Unreadable(why) => Err(failure(&why)),
+            Value::Changed => Err(failure("it changes faster than it can be read")),
+        }
+    }
+
+    /// Reads a large key in pieces. If it keeps changing, the last try reads it whole: a backup
+    /// without it would be worse than the evictions.
+    fn large_value(&mut self, batch: &Batch) -> io::Result<Value> {
+        for _ in 1..LARGE_TRIES {
             match patiently(|| self.reader.read(self.connection, batch))?.remove(0) {
-                Value::Missing => return Ok(()),
-                Value::Present(dump) => {
-                    self.progress.advance(1);
-                    let ends_at = dump.expires_at.map(i64::cast_unsigned);
-                    return self.writer.key(keyspace, key, &dump.payload, ends_at);
-                }
-                Value::Unreadable(why) => return Err(failure(&why)),
                 Value::Changed => sleep(PAUSE),
+                value => return Ok(value),
             }
             self.interruption.check()?;
         }
-        Err(failure(
-            "it changes faster than its pieces can be read, and is too large for the server's \
-             free memory: stop its writers, or raise maxmemory",
-        ))
+        self.progress.say(&format!(
+            "Warning: key \"{}\" changes faster than its pieces can be read, so it is read whole. \
+             The server lacks the memory for that, and may evict keys or refuse writes meanwhile",
+            batch.keys[0].escape_ascii()
+        ));
+        Ok(patiently(|| self.reader.read_whole(self.connection, batch))?.remove(0))
     }
 }
 

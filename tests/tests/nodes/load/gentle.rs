@@ -185,3 +185,20 @@ fn the_cutover_deletes_what_an_interrupted_copy_has_left() {
     Tool::start(&node, &["follow", "--finish"]).ends(true, "");
     assert_eq!(node.ask("-n 2 dbsize"), "0");
 }
+
+#[test]
+fn a_backup_reads_a_busy_key_whole_even_if_the_source_has_no_room() {
+    let (source, node) = (Hosted::start(&[]), Node::start());
+    fill(&source.node, 1_500, &["RPUSH list #@"]);
+    source.filter().race = Some(("LRANGE", "LMOVE list list LEFT RIGHT"));
+    let file = node.write("busy.resp", b"");
+    let (_, port) = source.address.rsplit_once(':').unwrap();
+    let saved = Command::new(binary()).args(["cli", "-p", port, "--save"]).arg(&file).output();
+    let saved = saved.unwrap();
+    let said = String::from_utf8_lossy(&saved.stderr);
+    assert!(saved.status.success() && said.contains("so it is read whole"), "{said}");
+    let port = node.0.address(0).port().to_string();
+    let loaded = Command::new(binary()).args(["cli", "-p", &port, "--load"]).arg(&file).output();
+    assert!(loaded.unwrap().status.success());
+    assert_eq!(node.ask("llen list"), "1500");
+}
