@@ -51,6 +51,14 @@ const PATIENCE: Duration = Duration::from_secs(15);
 
 const MIGRATING: &str = "a migration was unfinished at that time, so keys and TTLs were not final: choose a time after its cutover";
 
+const ONLY_EVENTUAL: &str = "no flushed key is found, and eventual keyspaces have no history: load a backup with `driftless cli --load`";
+
+/// The old keys that a restore has found.
+struct Found {
+    keys: u64,
+    gaps: Gaps,
+}
+
 /// The wanted restore.
 #[derive(Debug, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags of the command line")]
@@ -129,17 +137,28 @@ impl Restore {
         if let Some(earlier) = goal.flush_before(time, nodes.flushes()) {
             eprintln!("An earlier flush is not undone by this. For its keys, pass {earlier}");
         }
-        let gaps = match &self.output {
+        let flushed = sources.undo().map(|it| it.keyspaces).unwrap_or_default();
+        let lost: Vec<_> = flushed.iter().filter(|it| nodes.is_eventual(it.0)).collect();
+        for keyspace in &lost {
+            eprintln!(
+                "Warning: keyspace {} is eventual, so its flushed keys stay lost.",
+                keyspace.0
+            );
+        }
+        let Found { keys, gaps } = match &self.output {
             Some(path) => self.write_file(&sources, time, path)?,
             None => self.write_keys(&sources, time, &ring, &spool, &mut target)?,
         };
+        if keys == 0 && !lost.is_empty() {
+            return Err(ONLY_EVENTUAL.into());
+        }
         if !gaps.notes.is_empty() {
             eprintln!("driftless: the old keys may be incomplete: {gaps}");
         }
         Ok(gaps.notes.is_empty())
     }
 
-    fn write_file(&self, sources: &Sources, time: WallTime, path: &Path) -> Result<Gaps, Failure> {
+    fn write_file(&self, sources: &Sources, time: WallTime, path: &Path) -> Result<Found, Failure> {
         let name = export::name_of(path)?;
         let failed = |error: io::Error| Failure::from(format!("cannot write to {name}: {error}"));
         let mut writer = Writer::create(path, Format::of_name(path), time.0).map_err(failed)?;
@@ -149,7 +168,7 @@ impl Restore {
         gaps.notes.iter().try_for_each(|text| writer.remark(text)).map_err(failed)?;
         let keys = writer.finish().map_err(failed)?;
         eprintln!("{keys} keys are written to {name}, as of {}", calendar::show(time));
-        Ok(gaps)
+        Ok(Found { keys, gaps })
     }
 
     fn write_keys(
@@ -159,7 +178,7 @@ impl Restore {
         ring: &Ring,
         spool: &Spool,
         target: &mut Target<'_>,
-    ) -> Result<Gaps, Failure> {
+    ) -> Result<Found, Failure> {
         let (mut plan, mut batch) = (Plan::create(spool)?, Batch::default());
         let mut planned = Tally::new(self.list);
         let gaps = self.each_old_key(sources, |dumped| {
@@ -168,15 +187,16 @@ impl Restore {
         })?;
         self.judge(batch.take(), ring, target, &mut plan, &mut planned)?;
         self.show_plan(&planned, time);
+        let found = Found { keys: planned.total(), gaps };
         let count = plan.len();
         if count == 0 {
             say!("There is nothing to restore.");
-            return Ok(gaps);
+            return Ok(found);
         }
         eprintln!("Warning: this also brings back keys that were deleted on purpose since then.");
         if self.dry_run {
             say!("Nothing was changed: this is a dry run.");
-            return Ok(gaps);
+            return Ok(found);
         }
         if !self.yes && !confirms(count)? {
             return Err("nothing was changed: answer yes, or pass --yes".into());
@@ -193,7 +213,7 @@ impl Restore {
         done.show(&format!("{restored} of {count} keys are restored"));
         outcome.map_err(|error| format!("{error}; run the command again to go on"))?;
         match (failed, evictions.finish()) {
-            (0, 0) => Ok(gaps),
+            (0, 0) => Ok(found),
             (0, evicted) => {
                 Err(format!("keys were evicted during the restore ({evicted}): raise maxmemory")
                     .into())

@@ -238,3 +238,12 @@ fn a_restore_admits_the_writes_that_it_leaves_out_to_avoid_a_flush() {
     expect(restore(&["--until=5x"]), 2, &["such as 5m"]);
     expect(restore(&[]), 2, &["--last-flush"]);
 }
+
+#[test]
+fn an_undo_fails_if_all_flushed_keys_were_eventual() {
+    let cluster = Cluster::start_steady(1, &["--eventual=0"]);
+    send(&cluster, "SET cart 1; FLUSHALL");
+    expect(undo(&cluster, &[]), 1, &["keyspace 0 is eventual", "no flushed key is found"]);
+    send(&cluster, "SET cart 1; SELECT 1; SET order 1; FLUSHALL");
+    expect(undo(&cluster, &[]), 0, &["keyspace 0 is eventual", "1 of 1 keys"]);
+}
