@@ -16,8 +16,12 @@ pub(crate) const UNCOUNTED_READ: u16 = u16::MAX;
 
 /// Time between two measurements of the command rate.
 const RATE_EVERY: Span = Span::millis(1_000);
-/// Error codes with a counter of their own, at most. The commands use fewer.
+/// Once this many error codes have a counter, only [`OWN_CODES`] get one.
 const MOST_CODES: usize = 64;
+/// The server's own codes, which those of scripts must not crowd out.
+const OWN_CODES: &str = "BUSY BUSYGROUP BUSYKEY CLUSTERDOWN CROSSSLOT ERR EXECABORT GONE INVALIDOBJ \
+    LOADING MOVED NOAUTH NOGROUP NOMASTERLINK NOPERM NOPROTO NOQUORUM NOREPLICAS NORETRY NOSCRIPT \
+    NOTBUSY OOM PARTIAL READONLY TRYAGAIN UNBLOCKED UNKILLABLE UNKNOWN WRONGPASS WRONGTYPE";
 /// Scripts choose their own codes, which are cut to this length.
 const CODE_BYTES: usize = 32;
 
@@ -210,10 +214,13 @@ impl Tally {
         }
         let end = answer.iter().position(|byte| !byte.is_ascii_graphic() || b"#:,=".contains(byte));
         let code = &answer[..end.unwrap_or(answer.len()).min(CODE_BYTES)];
+        let code = if code.is_empty() { b"ERR" } else { code };
         let known = self.errors.iter_mut().find(|(known, _)| known.as_bytes() == code);
         if let Some((_, count)) = known {
             *count += 1;
-        } else if self.errors.len() < MOST_CODES {
+        } else if self.errors.len() < MOST_CODES
+            || OWN_CODES.split(' ').any(|own| own.as_bytes() == code)
+        {
             self.errors.push((String::from_utf8_lossy(code).into_owned(), 1));
         }
     }

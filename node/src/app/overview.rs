@@ -13,7 +13,7 @@ use super::contact::{Contact, Reached};
 use super::http::Access;
 use super::login::Login;
 use super::outage::Outage;
-use super::output::Output;
+use super::output::{Output, json_without_controls, without_controls};
 use super::secure::Secure;
 use super::status;
 
@@ -45,7 +45,7 @@ pub(crate) fn print(Status { contact, json, login, secure, .. }: &Status) -> Res
         Err(error) => return Err(show_outage(*error.downcast()?, *json)),
     };
     if *json {
-        say!("{body}");
+        say!("{}", json_without_controls(&body));
     } else {
         show(&report, &Output::new());
     }
@@ -62,14 +62,14 @@ fn count_problems(count: usize) -> String {
 /// Prints what takes the place of a report, and returns the error to end with.
 fn show_outage(Outage { refusal, problems }: Outage, json: bool) -> Failure {
     if json {
-        say!("{}", serde_json::json!({"problems": problems}));
+        say!("{}", json_without_controls(&serde_json::json!({"problems": problems}).to_string()));
     } else {
         let output = Output::new();
         for problem in &problems {
-            say!("{}", output.paint("31", problem));
+            output.quote("31", problem);
         }
     }
-    refusal.unwrap_or_else(|| count_problems(problems.len())).into()
+    refusal.map_or_else(|| count_problems(problems.len()), |it| without_controls(&it)).into()
 }
 
 fn history_line(from_ms: u64) -> String {
@@ -113,19 +113,19 @@ fn show(report: &Report, output: &Output) {
     if let Some(eventual) = &overview.eventual {
         show_eventual(eventual, nodes);
     }
-    nodes.iter().filter_map(backup_line).for_each(|line| say!("{line}"));
+    nodes.iter().filter_map(backup_line).for_each(|line| say!("{}", without_controls(&line)));
     history_from_ms.map(history_line).inspect(|line| say!("{line}"));
     for flush in flushes {
-        say!("{}", output.paint("33", &flush_line(flush)));
+        output.quote("33", &flush_line(flush));
     }
     for note in notes {
-        say!("{}", output.paint("33", note));
+        output.quote("33", note);
     }
     if problems.is_empty() {
         say!("{}", output.paint("32", "no problems"));
     }
     for problem in problems {
-        say!("{}", output.paint("31", problem));
+        output.quote("31", problem);
     }
 }
 

@@ -10,6 +10,7 @@ use driftless::answer::is_for_now;
 use super::Failure;
 use super::local::{LocalCluster, LocalNode};
 use super::login::Login;
+use super::output::without_controls;
 use super::resp::{Answer, Connection};
 use super::secure::Secure;
 
@@ -158,6 +159,8 @@ fn row(node: &LocalNode, said: &Said, furthest: Option<u64>) -> [String; 9] {
 
 /// Rows below their headings, each column as wide as its widest cell.
 pub(crate) fn table<const N: usize>(headings: &[&str; N], rows: &[[String; N]]) -> String {
+    let rows: Vec<_> =
+        rows.iter().map(|row| row.each_ref().map(|it| without_controls(it))).collect();
     let width = |column: usize| {
         let cells = rows.iter().map(|row| row[column].len());
         cells.chain([headings[column].len()]).max().unwrap_or(0)

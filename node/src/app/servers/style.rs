@@ -7,6 +7,8 @@ use serde_json::Value;
 
 use crate::app::output::Output;
 
+use crate::app::output::without_controls;
+
 /// A reply as text for people: a heading, and indented lines.
 pub(super) fn for_people(reply: &Value) -> String {
     let (colour, status) =
@@ -66,21 +68,5 @@ fn plain(value: &Value) -> String {
         Value::String(text) => text.clone(),
         Value::Null => "(nil)".to_owned(),
         other => other.to_string(),
-    }
-}
-
-/// Escapes the characters that a terminal would obey.
-fn without_controls(line: &str) -> String {
-    let shown = |it: char| if it.is_control() { it.escape_debug().to_string() } else { it.into() };
-    line.chars().map(shown).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_value_cannot_control_the_terminal() {
-        assert_eq!(without_controls("ö \"\x1b[2J\r"), r#"ö "\u{1b}[2J\r"#);
     }
 }

@@ -26,6 +26,11 @@ use crate::{clock, usage};
 
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
+/// A text as the value of a label. Prometheus rejects the whole page for one that is malformed.
+fn escaped(text: &str) -> String {
+    text.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n")
+}
+
 /// The page of metrics.
 struct Page(String);
 
@@ -38,7 +43,7 @@ impl Page {
         let _ = write!(self.0, "driftless_{name}");
         for (at, (label, text)) in labels.iter().enumerate() {
             let before = if at == 0 { '{' } else { ',' };
-            let _ = write!(self.0, "{before}{label}=\"{text}\"");
+            let _ = write!(self.0, "{before}{label}=\"{}\"", escaped(&text.to_string()));
         }
         let after = if labels.is_empty() { "" } else { "}" };
         let _ = writeln!(self.0, "{after} {value}");
