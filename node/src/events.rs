@@ -382,8 +382,9 @@ pub(crate) fn report_extra(event: &ExtraEvent, status: &NodeStatus) {
         }
         ExtraEvent::PasswordOverridden => {
             tracing::warn!(
-                "the setting password has no effect on logins, because ACL rules have set the \
-                 passwords of the user default: `ACL SETUSER default settingspass` returns to it"
+                "the user default has further passwords from ACL rules, or needs none. They stay \
+                 valid, and the setting password has no effect on logins. `ACL SETUSER default \
+                 settingspass` revokes them, and leaves only the password of the setting"
             );
             status.record_event("ACL rules override the setting password".to_owned());
         }

@@ -60,6 +60,19 @@ fn a_setting_without_effect_is_reported_at_each_start() {
 }
 
 #[test]
+fn a_start_names_the_command_that_revokes_further_passwords() {
+    let (mut cluster, mut admin) = start();
+    assert_eq!(send(&mut admin, "ACL SETUSER default >new"), OK);
+    let warning = "`ACL SETUSER default settingspass` revokes them";
+    let warnings = |cluster: &Cluster| cluster.log(0).matches(warning).count();
+    until("the node warns", || (warnings(&cluster) == 1).then_some(()));
+    cluster.kill(0);
+    cluster.restart(0);
+    until("it warns again", || (warnings(&cluster) == 2).then_some(()));
+    assert_eq!(valid(&cluster), ["swordfish", "new"]);
+}
+
+#[test]
 fn a_password_with_two_hashes_is_removed_at_once() {
     let (cluster, mut admin) = start();
     for user in ["ann", "bob"] {
