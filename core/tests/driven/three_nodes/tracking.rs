@@ -97,6 +97,27 @@ fn a_client_hears_of_its_own_write_right_behind_the_answer_unless_it_says_noloop
 }
 
 #[test]
+fn a_client_hears_once_of_its_own_flush_and_before_the_answer() {
+    let mut three = Three::with_factor(4, Limits::default(), 3);
+    three.run(3_000 * MS);
+    for at in 0..3 {
+        say(&mut three, at, "HELLO 3; CLIENT TRACKING ON; MGET a b c d");
+        assert_eq!(say(&mut three, at, "FLUSHALL"), [ALL, OK].concat());
+    }
+}
+
+#[test]
+fn what_a_flushing_transaction_reads_is_invalidated_behind_its_answer() {
+    let mut three = speaking(1);
+    for at in 0..3 {
+        say(&mut three, at, "CLIENT TRACKING ON; SET a 1; MULTI; GET a; FLUSHDB");
+        let heard = say(&mut three, at, "EXEC");
+        let (before, behind) = heard.split_once("*2\r\n$1\r\n1\r\n+OK\r\n").expect("it ran");
+        assert!(before.starts_with(ALL) && behind.contains("invalidate"), "{heard}");
+    }
+}
+
+#[test]
 fn a_write_through_the_engine_of_a_reader_needs_no_news_from_the_leader() {
     let mut three = speaking(1);
     let at = leader(&three);

@@ -26,7 +26,7 @@ use alloc::vec::Vec;
 use crate::command::access::Users;
 use crate::command::connection::{Connection, TrackingCounts, TrackingMode, TrackingOptions};
 use crate::command::spec::{access, category, flag};
-use crate::command::{Scope, Spec};
+use crate::command::{CommandId, Scope, Spec, is_flush};
 use crate::config::{Size, planted};
 use crate::context::Context;
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
@@ -39,10 +39,12 @@ use crate::time::Instant;
 
 use feed::{Feed, News, PATIENCE};
 use trackers::{Reader, Trackers, engine_of};
-use writes::{OpenWrite, OpenWrites};
+use writes::{OpenWrite, OpenWrites, Written};
 
 /// Bytes for the names of all tracked keys of an engine, with their readers.
 const TABLE_BYTES: Size = Size::new(32 << 20, 1 << 10);
+
+const SWAPDB: CommandId = CommandId::named("swapdb");
 
 const NO_LEADER: &str = "CLUSTERDOWN BCAST needs the leaders of all partitions; nothing was done";
 const NO_TARGET: &str = "ERR The client ID you want redirect to does not exist";
@@ -53,7 +55,7 @@ pub(super) struct Uses {
     /// Those that its client may cache, each with its partition if a feed covers that.
     reads: Vec<(Option<PartitionId>, Vec<u8>)>,
     /// Those that it may change, and that some client may have cached.
-    writes: Vec<(PartitionId, Vec<u8>)>,
+    writes: Vec<Written>,
 }
 
 /// The tracking of one engine.
@@ -153,9 +155,13 @@ impl Tracking {
                 uses.reads
                     .push((home.filter(|_| feed.is_some_and(Feed::has_place)), name.to_vec()));
             } else if feed.is_some_and(|it| it.has_readers(name)) {
-                uses.writes.extend(home.map(|id| (id, name.to_vec())));
+                let key = |partition| Written::Key { partition, name: name.to_vec() };
+                uses.writes.extend(home.map(key));
             }
         });
+        if !self.trackers.is_empty() && replaces_keyspace(command, context) {
+            uses.writes.push(Written::All);
+        }
         uses
     }
 
@@ -167,8 +173,17 @@ impl Tracking {
         Uses { reads, writes }: Uses,
         context: &mut Context<'_>,
     ) {
-        for (id, name) in writes {
-            self.writes.add(client, id, name, context);
+        self.trackers.note_command(client);
+        for written in writes {
+            if matches!(written, Written::All) {
+                self.trackers.empty_caches(context);
+                self.trackers.empty_listener(client, context);
+            }
+            self.writes.add(client, written, context);
+        }
+        if !reads.is_empty() {
+            // A transaction that flushes may also read, and its answer comes after the above.
+            self.trackers.note_command(client);
         }
         let Some(state) = context.sessions.client_mut(client) else { return };
         if !spec.name.starts_with("client|") {
@@ -303,8 +318,14 @@ impl Tracking {
             self.admit(context);
         }
         if !self.writes.is_empty() {
-            for OpenWrite { client, partition, name, .. } in self.writes.take_answered(context) {
-                self.invalidate_key(partition, &name, self.trackers.author(client), context);
+            for OpenWrite { client, written, .. } in self.writes.take_answered(context) {
+                match written {
+                    Written::Key { partition, name } => {
+                        let author = self.trackers.author(client);
+                        self.invalidate_key(partition, &name, author, context);
+                    }
+                    Written::All => self.trackers.empty_caches(context),
+                }
             }
         }
         self.trackers.send_repeated(context);
@@ -432,6 +453,18 @@ fn each_use(
             visit(key.name, (!is_eventual).then(|| context.partitioning.home_of(key)), is_written);
         }
     });
+}
+
+/// Whether a command flushes or swaps a keyspace. EXEC stands for its transaction.
+fn replaces_keyspace(&Offered { client, spec, .. }: &Offered<'_>, context: &Context<'_>) -> bool {
+    let replaces = |spec: &Spec| is_flush(spec) || spec.id == SWAPDB;
+    let connection = &context.sessions.client(client).expect("it has just asked").connection;
+    let mut found = replaces(spec);
+    if let Some(transaction) = connection.transaction.as_ref().filter(|_| spec.scope == Scope::Exec)
+    {
+        transaction.collected.each(|spec, _, _| found |= replaces(spec));
+    }
+    found
 }
 
 /// Visits the keys that a read or a script returns, and with `true` those that a write may change.

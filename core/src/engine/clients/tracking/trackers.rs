@@ -45,6 +45,8 @@ pub(super) struct Trackers {
 #[derive(Debug, Default)]
 struct Tracker {
     serial: u32,
+    /// Whether it has sent no command since its last invalidation of all keys.
+    is_emptied: bool,
     /// The reads that may be open, oldest first: the number of the command and the key.
     reads: VecDeque<(u64, Arc<[u8]>)>,
     /// Those of them that no invalidation follows yet, by key.
@@ -129,9 +131,35 @@ impl Trackers {
 
     /// Tells all clients that a keyspace was flushed.
     pub(super) fn announce_flush(&mut self, context: &mut Context<'_>) {
-        for id in self.clients.keys().copied().collect::<Vec<_>>() {
+        self.empty_caches(context);
+        for id in self.listeners.clone() {
+            self.empty_listener(id, context);
+        }
+    }
+
+    /// Invalidates all keys of the clients outside of broadcast mode, unless they can have none.
+    pub(super) fn empty_caches(&mut self, context: &mut Context<'_>) {
+        let mut filled = Vec::new();
+        for (id, tracker) in &mut self.clients {
+            if !self.listeners.contains(id) && !core::mem::replace(&mut tracker.is_emptied, true) {
+                filled.push(*id);
+            }
+        }
+        for id in filled {
             self.invalidate(id, None, context);
         }
+    }
+
+    /// The same for a client, if it is in broadcast mode. It may cache what others have read.
+    pub(super) fn empty_listener(&mut self, id: ClientId, context: &mut Context<'_>) {
+        if self.listeners.contains(&id) {
+            self.invalidate(id, None, context);
+        }
+    }
+
+    /// A client sends a command, so its cache may fill again.
+    pub(super) fn note_command(&mut self, id: ClientId) {
+        self.clients.entry(id).and_modify(|tracker| tracker.is_emptied = false);
     }
 
     /// Closes the clients in broadcast mode, and the connections that get their invalidations.

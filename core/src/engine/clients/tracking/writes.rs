@@ -3,6 +3,9 @@
 //! The feed may bring a change a moment after the answer to its write. A client that reads from its
 //! cache right then would miss its own write. So a write through this engine also invalidates the
 //! keys that it names, together with its answer, whether or not it has changed them.
+//!
+//! A flush invalidates all keys as it starts, so that this comes before its answer. Clients that
+//! read again meanwhile get another invalidation with that answer.
 
 use alloc::vec::Vec;
 
@@ -13,15 +16,21 @@ use crate::ids::{ClientId, PartitionId};
 #[derive(Debug, Default)]
 pub(super) struct OpenWrites(Vec<OpenWrite>);
 
-/// A tracked key in a write.
+/// What a write may change of the keys that clients have cached.
+#[derive(Debug)]
+pub(super) enum Written {
+    Key { partition: PartitionId, name: Vec<u8> },
+    All,
+}
+
+/// A flush, or a tracked key in a write.
 #[derive(Debug)]
 pub(super) struct OpenWrite {
     pub(super) client: ClientId,
     /// The number of its connection, and that of the command.
     connection: u64,
     command: u64,
-    pub(super) partition: PartitionId,
-    pub(super) name: Vec<u8>,
+    pub(super) written: Written,
 }
 
 impl OpenWrites {
@@ -29,17 +38,11 @@ impl OpenWrites {
         self.0.is_empty()
     }
 
-    /// The last command of a client may change a tracked key.
-    pub(super) fn add(
-        &mut self,
-        client: ClientId,
-        partition: PartitionId,
-        name: Vec<u8>,
-        context: &Context<'_>,
-    ) {
+    /// The last command of a client may change tracked keys.
+    pub(super) fn add(&mut self, client: ClientId, written: Written, context: &Context<'_>) {
         if let Some(state) = context.sessions.client(client) {
             let (connection, command) = (state.connection.id, state.last_command());
-            self.0.push(OpenWrite { client, connection, command, partition, name });
+            self.0.push(OpenWrite { client, connection, command, written });
         }
     }
 
