@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driftless_core::cluster::{Cluster, ClusterConfig};
+use driftless_core::config::Timing;
 use driftless_core::rng::Seed;
 use driftless_recording::{Entry, MembershipStart, Recorder};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -70,7 +71,10 @@ pub async fn run_reporting(
     stop: impl Future<Output = io::Result<()>>,
     report: impl FnMut(Stage, &Settings, &Recovered),
 ) -> Result<(), NodeError> {
-    run_with(settings, Extras::check(&ExtraFlags::default())?, disks, stop, report).await
+    // Checked settings do not tell what was given.
+    let has_bound = settings.timing.max_staleness != Timing::default().max_staleness;
+    let extra = ExtraFlags { cluster_stale_reads: Some(has_bound), ..ExtraFlags::default() };
+    run_with(settings, Extras::check(&extra)?, disks, stop, report).await
 }
 
 /// Like [`run_reporting`], with further settings.

@@ -40,6 +40,30 @@ pub(crate) struct Budget {
     has_refused: Cell<bool>,
 }
 
+/// A [`Budget`] between two commands. It has no cells, so whatever keeps it is `Sync`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SavedBudget {
+    most: usize,
+    claimed: usize,
+    granted: Grant,
+    room: usize,
+    stores: bool,
+    has_refused: bool,
+}
+
+impl SavedBudget {
+    pub(crate) fn resume(self) -> Budget {
+        Budget {
+            most: self.most,
+            claimed: Cell::new(self.claimed),
+            granted: self.granted,
+            room: Cell::new(self.room),
+            stores: Cell::new(self.stores),
+            has_refused: Cell::new(self.has_refused),
+        }
+    }
+}
+
 impl Budget {
     /// The size of a budget without a bound, which the writes of earlier levels have.
     pub(super) const UNBOUNDED: usize = usize::MAX;
@@ -62,6 +86,17 @@ impl Budget {
     pub(super) fn of_write(spec: &Spec, most: usize, room: Grant) -> Self {
         let stores = room.bytes < usize::MAX && spec.stores_its_claims();
         Self { stores: Cell::new(stores), ..Self::new(most, room) }
+    }
+
+    pub(crate) fn save(&self) -> SavedBudget {
+        SavedBudget {
+            most: self.most,
+            claimed: self.claimed.get(),
+            granted: self.granted,
+            room: self.room.get(),
+            stores: self.stores.get(),
+            has_refused: self.has_refused.get(),
+        }
     }
 
     /// Takes over the claims of a clone.

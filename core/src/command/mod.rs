@@ -36,6 +36,7 @@ mod hashes;
 mod hyperloglog;
 mod import;
 mod inspect;
+mod key_counts;
 mod key_range;
 mod keys;
 mod keyspaces;
@@ -89,6 +90,7 @@ pub(crate) use across::{
 pub(crate) use audience::stored::has_audience;
 pub(crate) use audience::{Audience, Party, Update};
 pub use blocking::{awaited_keys, awaited_kind, put_back, timeout};
+pub(crate) use budget::SavedBudget;
 pub(crate) use budget::{Budget, may_multiply, multiplies};
 pub use changes::ChangesOptions;
 pub(crate) use channels::begin_message;
@@ -104,6 +106,7 @@ pub use evict::encode_evict;
 pub(crate) use flush::{Effect, is_flush};
 pub(crate) use guard::{Guard, broken_guard};
 pub use import::{Import, Imported, RING_IMPORT};
+pub(crate) use key_counts::{KEY_COUNTS, KeyCounts};
 pub(crate) use key_range::{KEYRANGE, KEYRANGE_STEP, RangeQuery};
 pub(crate) use keyspaces::{
     MOVE, MOVE_APART, SWAP_APART, SWAPDB, crosses_keyspaces, home_of_swap, keyspaces_of,
@@ -125,7 +128,7 @@ pub use operation::{
 pub(crate) use operation::{BeforeReturn, apply_within, encode_audience, encode_quota, reads_any};
 pub(crate) use operation::{consulted, encode_offset, encode_trace_removals, offset_in};
 pub(crate) use operation::{
-    encode_retention, first_key, is_seal, is_transaction, names_its_keys, words_of,
+    encode_retention, first_key, is_seal, is_transaction, names_its_keys, words_of, written_in,
 };
 pub use planted::{half_of, spoil};
 pub(crate) use quota::{Built, EXEC_OOM, Grant, OOM, Quota};

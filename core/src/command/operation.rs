@@ -210,6 +210,27 @@ pub fn written(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u8]>
     }
 }
 
+/// The same for an operation of the log. Only the writes of clients count.
+pub(crate) fn written_in(op: &[u8], buffer: &mut ArgsBuffer, mut visit: impl FnMut(Option<&[u8]>)) {
+    match Operation::take(op) {
+        Ok(Operation::Command(command)) => match command.args(buffer) {
+            Ok(args) => written(command.spec, &args, visit),
+            Err(Malformed) => visit(None),
+        },
+        Ok(Operation::Across(_)) | Err(Malformed) => visit(None),
+        Ok(
+            Operation::Offset(_)
+            | Operation::TraceRemovals
+            | Operation::Retention(_)
+            | Operation::Audience(_)
+            | Operation::Expire { .. }
+            | Operation::Seal { .. }
+            | Operation::Close { .. }
+            | Operation::Evict(_),
+        ) => {}
+    }
+}
+
 #[inline]
 fn written_by_one(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u8]>)) {
     if spec.keys.is_empty() || spec.runs_script() {

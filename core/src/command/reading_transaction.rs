@@ -4,6 +4,7 @@
 //! engine can send it. Nodes know it from the level of release 0.4 on.
 
 use crate::command::across::CALLS_RO;
+use crate::command::key_counts::KEY_COUNTS;
 use crate::command::key_range::KEYRANGE_STEP;
 use crate::command::operation::names_its_keys;
 use crate::command::run::{Done, Reading, Run, Stop, View};
@@ -38,7 +39,7 @@ pub(crate) fn resolve_sent(args: &Args<'_>) -> Result<&'static Spec, Unresolved>
     resolve(args).or_else(|unresolved| match args.get(0) {
         Some(NAME) if Transaction::parse(args).is_ok_and(|it| it.only_reads()) => Ok(&EXEC_RO),
         _ if is_via(args) => Ok(&FUNCTION_VIA),
-        name => [&CALLS_RO, &KEYRANGE_STEP]
+        name => [&CALLS_RO, &KEYRANGE_STEP, &KEY_COUNTS]
             .into_iter()
             .find(|row| name == Some(row.name.as_bytes()) && row.accepts(args.len()))
             .ok_or(unresolved),

@@ -270,6 +270,12 @@ pub enum Flaw {
     NeedOfDisksUntold,
     /// A follower that is out of disk never gets the deletes that would make room.
     DeletesMissFullFollower,
+    /// A follower answers a READONLY client, although it has an unapplied write of that key.
+    ReadPassesReceivedWrite,
+    /// A snapshot is removed before the deletion of its replica is durable.
+    SnapshotGoesBeforeClear,
+    /// A node numbers the changes of its subscribers from 1 in each life.
+    SubscribersCountedPerLife,
 }
 
 impl Flaw {

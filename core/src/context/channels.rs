@@ -175,7 +175,7 @@ impl Context<'_> {
         }
         let mut sums = Vec::new();
         listeners.engines.put_sums(&mut sums);
-        let number = listeners.number(self.life);
+        let number = listeners.number(self.life, self.flaw);
         let list = SubscriberList { partition, term, number, sums: &sums };
         self.send_in_order(from, &Message::Subscribers(list), sums.len());
     }

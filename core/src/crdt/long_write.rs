@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::{
-    Applying, Budget, Notes, Queued, Spec, Stop, items_for, keys_of, names_its_keys,
+    Applying, Budget, Notes, Queued, SavedBudget, Spec, Stop, items_for, keys_of, names_its_keys,
 };
 use crate::config::Bug;
 use crate::crdt::Crdt;
@@ -42,7 +42,7 @@ pub(super) struct Progress {
     pub(super) place: usize,
     pub(super) answered: usize,
     pub(super) reply: Bound,
-    pub(super) budget: Budget,
+    pub(super) budget: SavedBudget,
 }
 
 /// A command that owns its arguments.
@@ -117,7 +117,9 @@ impl Progress {
         let reply = &mut self.reply.resume(&mut bytes);
         reply.set_proto(proto);
         if command.runs_after(self.answered, reply) {
-            run((command, self.place), target, applying, &mut self.budget, reply)?;
+            let mut budget = self.budget.resume();
+            run((command, self.place), target, applying, &mut budget, reply)?;
+            self.budget = budget.save();
         }
         self.reply = reply.bound();
         (self.place, self.answered) = (self.place + 1, self.answered + bytes.len());

@@ -383,7 +383,8 @@ impl Crdt {
         at.visited.set(at.visited.get() + cells.max(1) + copied);
         if done.is_err() {
             let answered = reply.bytes_len() - start.unwrap_or_default();
-            let progress = Progress { place, answered, reply: reply.bound(), budget };
+            let progress =
+                Progress { place, answered, reply: reply.bound(), budget: budget.save() };
             self.long_write = Some(LongWrite::new(write, reply.proto(), progress, at.steps.max(1)));
         }
     }

@@ -244,6 +244,7 @@ impl Recovery {
         let (mut found, mut wal) = wal.finish(begin);
         wal.set_overlap(extra.syncs_overlap);
         wal.reads.are_on = extra.reads_files;
+        wal.flaw = extra.flaw;
         wal.delay_marks(MARK_DELAY);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);

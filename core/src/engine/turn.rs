@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
+use crate::command::connection::Withheld;
 use crate::command::connection::{Buffered, LatencyEvent, Measured, NodeAddress, Saves};
 use crate::context::{Done, Origin, open_apart, read_queue::Way};
 use crate::engine::clients::{self, crowding, departed};
@@ -434,8 +435,10 @@ impl Turn<'_> {
     /// The client goes to the leader of a key by itself, and follows `MOVED`, as clients of Redis
     /// Cluster do.
     pub fn client_in_cluster_mode(&mut self, client: ClientId) {
+        let settings = self.engine.clients.settings.clients();
         if let Some(state) = self.engine.shared.sessions.client_mut(client) {
             state.connection.in_cluster_mode = true;
+            state.connection.withheld = Withheld::in_cluster_mode(settings);
         }
     }
 

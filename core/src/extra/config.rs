@@ -69,6 +69,11 @@ pub struct ClientSettings {
     pub sentinel_port: u16,
     /// `cluster-pubsub`.
     pub cluster_pubsub: PubSubScope,
+    /// `cluster-stale-reads`: whether replicas answer clients in cluster mode after READONLY.
+    pub cluster_stale_reads: bool,
+    /// `force-maint-notifications`: whether each client in cluster mode that asks for notices gets
+    /// them, whatever its library is.
+    pub force_maint_notifications: bool,
 }
 
 /// Whose keyspace notifications and subscribers a client in cluster mode sees.
@@ -110,23 +115,28 @@ impl Default for ClientSettings {
             master_name: "mymaster".into(),
             sentinel_port: 0,
             cluster_pubsub: PubSubScope::All,
+            cluster_stale_reads: false,
+            force_maint_notifications: false,
         }
     }
 }
 
 impl ClientSettings {
     /// Their names and values, as CONFIG GET shows them.
-    pub(crate) fn texts(&self) -> [(&'static str, String); 9] {
+    pub(crate) fn texts(&self) -> [(&'static str, String); 11] {
+        let yes_or_no = |is_on| String::from(if is_on { "yes" } else { "no" });
         [
             ("maxmemory-clients", self.memory_bytes.to_string()),
             ("timeout", self.timeout_s.to_string()),
-            ("ordered-pipelines", if self.ordered_pipelines { "yes" } else { "no" }.into()),
+            ("ordered-pipelines", yes_or_no(self.ordered_pipelines)),
             ("slowlog-log-slower-than", self.slow_from_us.to_string()),
             ("slowlog-max-len", self.slow_entries.to_string()),
             ("latency-monitor-threshold", self.spike_from_ms.to_string()),
             ("sentinel-master-name", self.master_name.clone()),
             ("sentinel-port", self.sentinel_port.to_string()),
             ("cluster-pubsub", self.cluster_pubsub.name().into()),
+            ("cluster-stale-reads", yes_or_no(self.cluster_stale_reads)),
+            ("force-maint-notifications", yes_or_no(self.force_maint_notifications)),
         ]
     }
 
@@ -143,6 +153,8 @@ impl ClientSettings {
             "sentinel-master-name" => self.master_name = text.into(),
             "sentinel-port" => self.sentinel_port = text.parse().unwrap_or(0),
             "cluster-pubsub" => self.cluster_pubsub = PubSubScope::named(text).unwrap_or_default(),
+            "cluster-stale-reads" => self.cluster_stale_reads = text == "yes",
+            "force-maint-notifications" => self.force_maint_notifications = text == "yes",
             _ => {}
         }
     }

@@ -346,7 +346,8 @@ impl Replica {
             let known =
                 Known { life, listed, number, asked_since: now, wait_until: now, ask_at: now };
             channels.nodes.insert(me, known);
-            let taken = channels.take_sums([me, me], listeners.number(context.life), &sums);
+            let taken =
+                channels.take_sums([me, me], listeners.number(context.life, context.flaw), &sums);
             debug_assert!(taken.is_ok(), "they were just encoded");
         }
     }
@@ -463,7 +464,7 @@ pub(super) fn repeat_latest_change(
 ) {
     let mut buffer = ArgsBuffer::default();
     let args = buffer.decode(change).expect("it was encoded here");
-    let latest = context.sessions.channels.listeners(id).number(context.life);
+    let latest = context.sessions.channels.listeners(id).number(context.life, context.flaw);
     let is_latest = args.at(1) == latest.to_le_bytes();
     if planted!(is_latest, context.config.bug, LeavingUnreported => false) {
         let (origin, keyspace, proto) = (Origin::None, Keyspace(0), Proto::Resp2);

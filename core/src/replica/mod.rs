@@ -50,6 +50,7 @@ pub(crate) mod submissions;
 mod touched;
 mod tracking;
 mod transfers;
+mod unapplied;
 mod unclean;
 mod usage;
 mod users;
@@ -59,7 +60,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
 use crate::config::{Flaw, planted};
-use crate::context::{Context, Origin, Receiver};
+use crate::context::{Context, Origin, Receiver, Request};
 use crate::entry;
 use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::{AppendEntries, Message, take_entry};
@@ -85,6 +86,7 @@ use freshness::Freshness;
 use queries::WaitingQuery;
 use reads::Reads;
 use touched::Touched;
+use unapplied::Unapplied;
 
 /// One replica.
 #[derive(Debug)]
@@ -128,6 +130,7 @@ pub(crate) struct Replica {
     queries: Vec<WaitingQuery>,
     authors: tracking::Authors,
     pub(crate) freshness: Freshness,
+    unapplied: Unapplied,
     channels: channels::Channels,
     blocked: blocking::Blocked,
     held: held::Held,
@@ -199,6 +202,7 @@ impl Replica {
             queries: Vec::new(),
             authors: tracking::Authors::default(),
             freshness: Freshness::default(),
+            unapplied: Unapplied::default(),
             channels: channels::Channels::default(),
             blocked: blocking::Blocked::default(),
             held: held::Held::default(),
@@ -255,6 +259,17 @@ impl Replica {
     /// Whether its keys are known to be wrong, so that it answers no command.
     pub(crate) fn is_corrupt(&self) -> bool {
         self.scrub.is_corrupt()
+    }
+
+    /// Whether the applied state may lack a write that WAIT has confirmed, and that concerns a
+    /// read. WAIT counts no learner, and an outgoing voter is not told when it stops counting.
+    pub(crate) fn may_miss_write(&mut self, read: &Request<'_>, context: &Context<'_>) -> bool {
+        if !self.raft.config().voters.contains(&context.config.node) {
+            return true;
+        }
+        let is_planted = Flaw::ReadPassesReceivedWrite.active(context.flaw)
+            || planted!(ScriptSeenHalfDone, context.config.bug);
+        !is_planted && self.unapplied.concerns(read.spec, &read.args, &self.raft.log, self.applied)
     }
 
     /// Whether its limits keep a command of a node out. It takes no writes while it proposes a

@@ -10,7 +10,7 @@ use crate::store::LockSet;
 /// keys.
 const BUCKETS: usize = 1024;
 
-/// The writes that a leader has taken, by key.
+/// The writes that a leader has taken, or a follower has received, by key.
 #[derive(Debug, Default)]
 pub(super) struct Touched {
     /// For each bucket, the last entry that may change one of its keys. Empty until the first write

@@ -14,7 +14,7 @@ use super::snapshot::SnapshotWriter;
 use super::sync::Syncs;
 use super::write_buffer::WriteBuffer;
 use super::{Durable, Identity};
-use crate::config::{Bug, Fsync, planted};
+use crate::config::{Bug, Flaw, Fsync, planted};
 use crate::ids::{Index, Life, NodeId, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
 use crate::time::Span;
@@ -33,6 +33,7 @@ pub struct Wal {
     pub(super) identity: Identity,
     pub(super) segment_bytes: u64,
     pub(super) bug: Bug,
+    pub(crate) flaw: Flaw,
     pub(super) fsync: Fsync,
     pub(super) sync_every: Span,
     pub(super) life: Life,
@@ -289,6 +290,7 @@ impl Wal {
             identity,
             segment_bytes,
             bug,
+            flaw: Flaw::None,
             fsync: Fsync::Always,
             sync_every: Span(0),
             life: Life(0),

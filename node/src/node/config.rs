@@ -51,6 +51,8 @@ pub(super) fn extra(settings: &Settings, extras: &Extras, budget: Budget) -> Ext
     clients.master_name.clone_from(&own.sentinel_master_name);
     clients.sentinel_port = extras.sentinel_port;
     clients.cluster_pubsub = extras.cluster_pubsub;
+    clients.cluster_stale_reads = extras.cluster_stale_reads;
+    clients.force_maint_notifications = extras.force_maint_notifications;
     let mut extra = ExtraConfig::default();
     (extra.budget, extra.syncs_overlap, extra.clients) = (budget, true, Some(clients));
     extra.reads_files = true;

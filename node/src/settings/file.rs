@@ -18,11 +18,14 @@ impl Flags {
 
     /// The same for both tables of settings.
     pub fn with_file_and(self, extra: ExtraFlags) -> Result<(Self, ExtraFlags), NodeError> {
-        let Some(path) = self.config.clone() else { return Ok((self, extra)) };
-        let text = unicode::read_file(&path)
-            .map_err(|error| NodeError::File { path: path.clone(), problem: error.to_string() })?;
-        let file = File::parse(&path, &text)?;
-        Ok((self.or(file.flags), extra.or(file.extra)))
+        let file = self.config.as_deref().map(File::read).transpose()?.unwrap_or_default();
+        let flags = self.or(file.flags);
+        let mut extra = extra.or(file.extra);
+        // This is the only default of one table that depends on the other.
+        if flags.max_staleness_ms.is_some() {
+            extra.cluster_stale_reads.get_or_insert(true);
+        }
+        Ok((flags, extra))
     }
 
     /// Reads the text of the file at `path`.
@@ -39,6 +42,12 @@ struct File {
 }
 
 impl File {
+    fn read(path: &Path) -> Result<Self, NodeError> {
+        let text = unicode::read_file(path)
+            .map_err(|error| NodeError::File { path: path.into(), problem: error.to_string() })?;
+        Self::parse(path, &text)
+    }
+
     fn parse(path: &Path, text: &str) -> Result<Self, NodeError> {
         let problem = |at: usize, problem: &str| {
             let line = 1 + text[..at].matches('\n').count();

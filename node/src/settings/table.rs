@@ -324,7 +324,7 @@ Own {
     patience_ms: u64 = Timing::default().patience.as_millis(),
         env "DRIFTLESS_PATIENCE_MS", value "MS", in MS;
     /// Largest age in milliseconds of data that a replica returns to READONLY clients; 0: leaders
-    /// answer them
+    /// answer them, as they do on the cluster-port unless this is set
     max_staleness_ms: u64 = Timing::default().max_staleness.as_millis(),
         env "DRIFTLESS_MAX_STALENESS_MS", value "MS", in 0..=*MS.end();
     /// Milliseconds that a disk sync may take before this node gives way to faster nodes
@@ -406,6 +406,13 @@ Extras {
     /// of this node, as in Redis Cluster
     cluster_pubsub: PubSubScope = PubSubScope::All,
         env "DRIFTLESS_CLUSTER_PUBSUB", value "SCOPE";
+    /// Let replicas answer READONLY clients on the cluster-port too, within max-staleness-ms
+    cluster_stale_reads: bool = false => "true if max-staleness-ms is set",
+        env "DRIFTLESS_CLUSTER_STALE_READS", value "BOOL";
+    /// Send maintenance notifications on the cluster-port even to go-redis before 9.22, which takes
+    /// them for replies, and to clients without a library name
+    force_maint_notifications: bool = false,
+        env "DRIFTLESS_FORCE_MAINT_NOTIFICATIONS", value "BOOL";
     /// Bytes of memory for the commands and replies of all clients; 0: by memory
     maxmemory_clients: Bytes = Bytes(0),
         env "DRIFTLESS_MAXMEMORY_CLIENTS", value "BYTES";

@@ -68,7 +68,7 @@ pub use answers::{
     waiter_first, watch_guarantees, whole_answer, whole_transaction,
 };
 pub(crate) use answers::{
-    full_refuses, guarded, hard_limit, retry_is_safe, sizes, stays_connected,
+    full_refuses, guarded, hard_limit, read_after_wait, retry_is_safe, sizes, stays_connected,
     strictly_serializable, timers, ttl_kept, victims,
 };
 pub(crate) use cluster::{catches_up, majority_goes_on, older_node, short_turns, within_budget};

@@ -141,7 +141,12 @@ impl Clients<'_> {
     pub(crate) fn staleness(&self, client: usize) -> Option<Span> {
         let bound = self.options.timing.max_staleness.0;
         let slowest = 1_000_000 - self.options.clocks.ppm.max(self.options.clocks.fault_ppm);
-        let allow_stale = self.connections.clients[client].read_only && bound > 0;
+        let state = &self.connections.clients[client];
+        let is_chosen = || {
+            let settings = self.machines.client_settings(state.node, self.options);
+            settings.is_some_and(|it| it.cluster_stale_reads)
+        };
+        let allow_stale = state.read_only && bound > 0 && (!state.in_cluster_mode || is_chosen());
         allow_stale.then(|| Span(bound * 1_000_000 / slowest + 1))
     }
 

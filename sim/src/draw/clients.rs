@@ -24,5 +24,7 @@ pub(crate) fn draw(chance: &mut Chance, options: &Options) -> ClientSettings {
     settings.master_name = pick(chance, &["mymaster", "other"]).into();
     settings.sentinel_port = pick(chance, &[0, 26_379]);
     settings.cluster_pubsub = pick(chance, &[PubSubScope::All, PubSubScope::Own]);
+    settings.cluster_stale_reads = chance.chance(1, 2);
+    settings.force_maint_notifications = chance.chance(1, 2);
     settings
 }

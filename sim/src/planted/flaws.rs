@@ -177,6 +177,17 @@ const WITNESSES: &[Witness] = &[
     witness!(NeededFollowerSpared, "MajorityGoesOn", "a_leader_with_a_full_disk_hands_over"),
     witness!(NeedOfDisksUntold, "AsDocumented", "a_full_disk_is_needed_during_a_refill"),
     witness!(DeletesMissFullFollower, "MajorityGoesOn", "a_majority_goes_on_beside_a_full_disk"),
+    witness!(ReadPassesReceivedWrite, "ReadAfterWait", "a_read_after_wait_sees_the_write"),
+    witness!(
+        SnapshotGoesBeforeClear,
+        "Recovery",
+        "a_snapshot_outlasts_the_deletion_of_its_replica"
+    ),
+    witness!(
+        SubscribersCountedPerLife,
+        "Notified",
+        "a_late_list_of_subscribers_is_of_an_earlier_life"
+    ),
 ];
 
 thread_local! {

@@ -120,6 +120,7 @@ impl Parser<'_> {
             "visit" => self.visit()?,
             "catch-up" => self.catch_up()?,
             "fill-disk" => self.fill_disk()?,
+            "read-after-wait" => on_world(World::read_after_wait),
             "limit-disk" => {
                 let (target, bytes) = (self.target()?, number(&self.word()?)?);
                 on_node(target, move |world, node| world.limit_disk(node, bytes))

@@ -41,6 +41,7 @@ impl Workload for Notices {
         clients.send_untagged(client, &[b"HELLO", b"3"]);
         let parts: [&[u8]; 3] = [b"CLIENT", b"MAINT_NOTIFICATIONS", b"ON"];
         clients.send_untagged(client, &parts);
+        clients.send_untagged(client, &[b"CLIENT", b"SETINFO", b"LIB-NAME", b"redis-py"]);
     }
 
     /// Remembers the slots of a notice, and checks `MOVED`. Returns whether it is a notice.

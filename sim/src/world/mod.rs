@@ -40,6 +40,7 @@ mod health;
 mod phases;
 mod player;
 mod process;
+mod replica_reads;
 mod restraint;
 mod ring;
 mod scenario_api;

@@ -176,3 +176,20 @@ fn a_replica_serves_readonly_clients_while_its_data_is_fresh() {
     assert_eq!(refused.code(), Some("CLUSTERDOWN"));
     assert!(alone_since.elapsed() > Duration::from_secs(5), "it has waited for a leader");
 }
+
+#[test]
+fn by_default_readonly_clients_of_the_cluster_port_read_their_own_writes() {
+    let cluster = Cluster::start_steady(3, &[]);
+    let mut writer = open(cluster.address(0));
+    let mut readers = [0, 1, 2].map(|at| open(cluster.cluster_address(at)));
+    for reader in &mut readers {
+        cmd("READONLY").exec(reader).expect("READONLY works");
+    }
+    for number in 0..100 {
+        writer.set::<_, _, ()>("k", number).expect("any node takes it");
+        assert_eq!(readers[number % 3].get("k"), Ok(number));
+    }
+    for at in 0..3 {
+        assert_eq!(counted(&cluster, at, "driftless_stale_reads_total "), 0);
+    }
+}

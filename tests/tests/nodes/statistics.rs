@@ -216,3 +216,55 @@ fn users_cannot_send_what_is_reserved_for_doors() {
         assert_eq!(request(cluster.http_address(0), "POST", "/command", &json, &body).status, 400);
     }
 }
+
+#[test]
+fn the_errors_of_scripts_neither_break_the_metrics_nor_hide_those_of_the_server() {
+    let cluster = Cluster::start_steady(1, &[]);
+    let mut client = connect(&cluster.url(0)).unwrap();
+    let codes = (0..100).map(|number| format!("CODE{number}"));
+    for code in std::iter::once(r#""a\b""#.to_owned()).chain(codes) {
+        let script = "return redis.error_reply(ARGV[1] .. ' is missing')";
+        cmd("EVAL").arg(script).arg(0).arg(code).exec(&mut client).unwrap_err();
+    }
+    send(&mut client, "EVALSHA 0000000000000000000000000000000000000000 0").unwrap_err();
+    let page = until("the last error is counted", || {
+        let page = String::from_utf8(get(cluster.http_address(0), "/metrics").body).unwrap();
+        page.contains(r#"{code="NOSCRIPT"} 1"#).then_some(page)
+    });
+    assert!(page.contains(r#"{code="\"a\\b\""} 1"#) && !page.contains("CODE99"), "{page}");
+}
+
+#[test]
+fn status_shows_the_control_characters_of_a_user_as_text() {
+    let cluster = Cluster::start_steady(1, &[]);
+    let mut client = connect(&cluster.url(0)).unwrap();
+    for line in ["ACL SETUSER a\x1b[2J on nopass +@all", "AUTH a\x1b[2J any", "FLUSHALL"] {
+        send(&mut client, line).unwrap();
+    }
+    let port = cluster.address(0).port().to_string();
+    let said = until("the flush is listed", || {
+        let status = Command::new(binary()).args(["status", "-p", &port]).output().unwrap();
+        String::from_utf8(status.stdout).ok().filter(|said| said.contains("FLUSHALL"))
+    });
+    assert!(said.contains(r"a\u{1b}[2J") && !said.contains('\x1b'), "{said}");
+}
+
+#[test]
+fn each_node_counts_the_ttls_of_all_keys() {
+    let cluster = Cluster::start_steady(3, &["--replication-factor=1", "--eventual=1"]);
+    let mut all = redis::pipe();
+    for keyspace in 0..2 {
+        all.cmd("SELECT").arg(keyspace);
+        for number in 0..50 {
+            all.set(format!("plain:{number}"), 1).set_ex(format!("session:{number}"), 1, 3_600);
+        }
+    }
+    all.exec(&mut connect(&cluster.url(0)).unwrap()).unwrap();
+    for at in 0..3 {
+        let mut client = connect(&cluster.url(at)).unwrap();
+        until("both keyspaces are counted", || {
+            let info: String = cmd("INFO").arg("keyspace").query(&mut client).unwrap();
+            (info.matches(":keys=100,expires=50\r\n").count() == 2).then_some(())
+        });
+    }
+}

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use crate::command::access::{Account, DEFAULT, MOST_PASSWORD, Passwords};
+use crate::command::connection::withheld::reads_notices;
 use crate::command::connection::{Caller, Connection, Effect, Facts, VERSION, integer};
 use crate::command::run::Run;
 use crate::command::spec::category::CONNECTION;
@@ -283,6 +284,7 @@ pub(super) fn set_info(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut
         ));
     }
     *field = value.to_vec();
+    connection.reads_notices = reads_notices(&connection.library_name, &connection.library_version);
     reply.ok();
 }
 

@@ -26,6 +26,7 @@ pub(crate) mod sync;
 #[cfg(test)]
 mod tests;
 pub(super) mod tracking;
+mod withheld;
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -56,6 +57,7 @@ pub(crate) use shown::{monitor_line, monitor_line_of, put_shortened};
 pub use slowlog::SlowLog;
 pub use spikes::{LatencyEvent, Spikes};
 pub use tracking::{TrackingMode, TrackingOptions};
+pub(crate) use withheld::Withheld;
 
 use crate::command::access::{self, Account, Users};
 use crate::command::channels::{ByChannel, ChannelKind};
@@ -119,6 +121,9 @@ pub struct Connection {
     pub buffered: Buffered,
     /// Whether it sends commands to leaders, and follows `MOVED`.
     pub in_cluster_mode: bool,
+    pub(crate) withheld: Withheld,
+    /// Whether its library can tell a notice from a reply.
+    reads_notices: bool,
     /// Whether the node itself uses it, for clients of other protocols.
     pub within: bool,
     /// Whether the node uses it for its own work. Then it has all permissions.
@@ -224,7 +229,9 @@ pub enum Effect {
 impl Connection {
     /// Whether it gets notices of planned changes. They are push messages of RESP3.
     pub fn wants_notices(&self) -> bool {
-        self.notices && self.proto == Proto::Resp3
+        self.notices
+            && self.proto == Proto::Resp3
+            && (self.reads_notices || !self.withheld.risky_notices)
     }
 
     /// A client that has just connected.
@@ -251,6 +258,8 @@ impl Connection {
             paused_until: Instant::default(),
             buffered: Buffered::default(),
             in_cluster_mode: false,
+            withheld: Withheld::default(),
+            reads_notices: false,
             within: false,
             is_of_node: false,
             subscriptions: ByChannel::default(),

@@ -23,7 +23,7 @@ pub(in crate::engine) struct Asked<'a> {
 impl<'a> Asked<'a> {
     /// A command that the engine has made up, in the first keyspace.
     pub(super) fn internal(ticket: Ticket, args: Args<'a>) -> Self {
-        let spec = command::resolve(&args).expect("it is in the table");
+        let spec = command::resolve_sent(&args).expect("engines know it");
         let (keyspace, proto, agreed) = (Keyspace(0), Proto::Resp2, Agreed::default());
         Self { spec, args, ticket, keyspace, proto, agreed, home: None }
     }

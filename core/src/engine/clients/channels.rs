@@ -178,7 +178,7 @@ pub(super) fn count_subscribers(
         let sum = listeners.engines.set(kind, name, engine, u32::from_le_bytes(count));
         sums.push((sum.to_le_bytes(), name));
     }
-    let number = listeners.number(context.life).to_le_bytes();
+    let number = listeners.number(context.life, context.flaw).to_le_bytes();
     let mut words: Vec<&[u8]> = alloc::vec![request.spec.name.as_bytes(), &number];
     words.extend(sums.iter().flat_map(|(sum, name)| [sum.as_slice(), name]));
     let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());

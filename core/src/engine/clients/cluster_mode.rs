@@ -337,7 +337,9 @@ impl Partitions {
             && replica.freshness.ask(now, Span(timing.resend_every.0 * 2), most);
         let fresh = age.is_some_and(|age| age <= most);
         let fresh = planted!(fresh, context.config.bug, StaleUnbounded => true);
-        let answered = fresh && replica.tell_as_applied(request, context);
+        let answered = fresh
+            && !replica.may_miss_write(request, context)
+            && replica.tell_as_applied(request, context);
         context.counts.stale_reads += u64::from(answered);
         self.touch(id);
         if asks {

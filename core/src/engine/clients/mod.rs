@@ -400,6 +400,7 @@ fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
         stale: connection.read_only
             && reads
             && max_staleness > Span(0)
+            && !connection.withheld.stale_reads
             && connection.tracking.is_none()
             && connection.transaction.is_none()
             && spec.id != WATCH,

@@ -9,6 +9,8 @@
 //! A client can miss a notice while it reconnects, or read the slots at a node that is behind. So
 //! a command at the wrong node is forwarded, and its connection gets a notice of its own. `MOVED`
 //! is for clients that ignore it: some ask for notices, but know only `MOVING`.
+//!
+//! Notices are [withheld](crate::command::connection::Withheld) from some libraries.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -134,7 +136,9 @@ impl Router {
         if notices.given_up.is_empty() {
             return;
         }
-        let in_cluster_mode = |it: &Connection| it.wants_notices() && it.in_cluster_mode;
+        // A subscriber is served where it is. redis-py would reconnect, and miss messages.
+        let in_cluster_mode =
+            |it: &Connection| it.wants_notices() && it.in_cluster_mode && !it.is_subscriber();
         if !core::mem::replace(&mut notices.announced, true) {
             let number = notices.next_number(context);
             let slots = slots_of(notices.given_up.keys().copied(), context);

@@ -19,6 +19,7 @@ pub(crate) mod log_pace;
 pub mod one_holder;
 pub mod one_moment;
 pub mod popped;
+pub(crate) mod read_after_wait;
 pub mod reply_matches_commit;
 pub(crate) mod retry_is_safe;
 pub mod search;

@@ -31,3 +31,19 @@ fn former_methods_find_the_partition_of_a_key() {
     assert_eq!(placement.group_of_slot(12_539), group);
     assert_eq!(placement.groups().filter(|other| *other == group).count(), 1);
 }
+
+#[test]
+fn types_stay_fit_for_other_threads() {
+    fn is_send<T: Send>() {}
+    fn is_shared<T: Send + Sync>() {}
+    is_shared::<driftless_core::crdt::Crdt>();
+    is_shared::<driftless_core::offline::Keys>();
+    is_shared::<driftless_core::store::Store>();
+    is_shared::<driftless_core::ring::Ring>();
+    is_shared::<driftless_core::config::EngineConfig>();
+    is_shared::<driftless_core::cluster::Cluster>();
+    is_shared::<driftless_core::engine::EventualView<'_>>();
+    is_shared::<driftless_client::Client>();
+    is_send::<driftless_core::Work>();
+    is_send::<driftless_core::Outputs>();
+}

@@ -1,14 +1,14 @@
 //! The keys of partitions that this node does not hold. INFO needs them at the port that looks like
 //! one Redis. In cluster mode, it needs those of the eventual partitions that this node stands for.
 //!
-//! The engine asks for them with DBSIZE, and parks INFO meanwhile. INFO must also work in an
+//! The engine asks their partitions, and parks INFO meanwhile. INFO must also work in an
 //! outage. So it waits only briefly, and a silent partition counts with its last answer.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::command::connection::{Facts, shows_keyspace};
-use crate::command::{CommandId, parse_integer};
+use crate::command::{CommandId, KEY_COUNTS, KeyCounts};
 use crate::context::Context;
 use crate::engine::clients::router::{Router, partitioning_for};
 use crate::engine::clients::{Asked, StoredCommand};
@@ -20,6 +20,7 @@ use crate::ring::Ack;
 use crate::session::{Parked, Sender};
 use crate::time::{Instant, Span};
 
+const DBSIZE: CommandId = CommandId::named("dbsize");
 const INFO: CommandId = CommandId::named("info");
 
 /// The longest time that INFO waits for one round of questions.
@@ -31,7 +32,7 @@ type Part = (PartitionId, Keyspace);
 /// What an engine knows of the keys elsewhere.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Census {
-    keys: BTreeMap<Part, u64>,
+    keys: BTreeMap<Part, KeyCounts>,
     /// The parts that were asked and have not answered, perhaps since an earlier round.
     open: BTreeSet<Part>,
     /// When the present round ends.
@@ -101,8 +102,7 @@ impl Census {
     pub(in crate::engine::clients) fn take_answer(&mut self, ticket: Ticket, answer: &[u8]) {
         let part = (PartitionId((ticket.sequence >> 8) as u32), Keyspace(ticket.sequence as u8));
         self.open.remove(&part);
-        let keys = answer.strip_prefix(b":").and_then(|rest| parse_integer(rest.trim_ascii_end()));
-        self.keys.extend(keys.map(|keys| (part, keys.unsigned_abs())));
+        self.keys.extend(KeyCounts::take(answer).map(|counts| (part, counts)));
     }
 
     /// When the round needs a turn even if nothing arrives.
@@ -123,7 +123,10 @@ impl Census {
         context: &Context<'_>,
     ) {
         for part @ (_, keyspace) in shown(facts.in_cluster_mode, router, context) {
-            facts.keyspaces[usize::from(keyspace.0)].keys += self.keys.get(&part).unwrap_or(&0);
+            let counts = self.keys.get(&part).copied().unwrap_or_default();
+            let total = &mut facts.keyspaces[usize::from(keyspace.0)];
+            total.keys += counts.keys;
+            total.expiring += counts.expiring;
         }
     }
 }
@@ -165,7 +168,8 @@ fn ask(
     context: &mut Context<'_>,
 ) {
     let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-    let args = buffer.compose(&mut bytes, &[b"DBSIZE"]);
+    let spec = if context.ring.level() >= KEY_COUNTS.level { &KEY_COUNTS } else { DBSIZE.spec() };
+    let args = buffer.compose(&mut bytes, &[spec.name.as_bytes()]);
     let ticket = Sender::Census.ticket(u64::from(id.0) << 8 | u64::from(keyspace.0));
     let agreed = Agreed { eventual: level_of(keyspace, context), ..Agreed::default() };
     let asked = Asked { keyspace, agreed, ..Asked::internal(ticket, args) };

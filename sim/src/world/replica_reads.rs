@@ -1,0 +1,93 @@
+//! Reads at followers right after WAIT, for [`crate::check::read_after_wait`].
+
+use driftless_core::Keyspace;
+use driftless_core::ids::Key;
+use driftless_core::rng::{Chance, Seed};
+
+use crate::check::read_after_wait;
+use crate::draw::stream;
+use crate::rare::Rare;
+use crate::world::World;
+
+const KEY: &str = "waited";
+/// A follower learns its freshness from the first reads.
+const ROUNDS: u64 = 4;
+
+/// Plays a trial in some runs.
+pub(super) fn check_reads_after_wait(world: &mut World) {
+    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::READS_AFTER_WAIT);
+    let is_possible = !world.machines.rings.newest().eventual_keyspaces().has(Keyspace(0))
+        && world.machines.is_whole();
+    if is_possible && chance.chance(1, 4) && world.violation().is_none() {
+        world.read_after_wait();
+    }
+}
+
+impl World {
+    /// Writes a key at its leader, and judges what its followers serve after WAIT.
+    pub(crate) fn read_after_wait(&mut self) {
+        let key = Key { keyspace: Keyspace(0), name: KEY.as_bytes() };
+        let partition = self.machines.partitioning().home_of(key);
+        let Some(leader) = self.leader(partition) else { return };
+        let voters = self.machines.rings.newest().row(partition).voters().iter();
+        let followers: Vec<_> =
+            voters.map(|node| node.0 as usize - 1).filter(|node| *node != leader).collect();
+        let writer = self.named_client("waiter");
+        let mut readers = Vec::new();
+        for node in followers {
+            let reader = self.named_client(&format!("reader{}", node + 1));
+            self.connections[reader].read_only = true;
+            if !self.connect(reader, node) {
+                return;
+            }
+            readers.push(reader);
+        }
+        if self.connect(writer, leader) {
+            for round in 0..ROUNDS {
+                self.write_and_read(&format!("round{round}"), writer, &readers);
+            }
+        }
+        for client in readers.into_iter().chain([writer]) {
+            clients!(self).disconnect_client(client);
+        }
+    }
+
+    /// Users or a limit may refuse any of these commands. Then the round proves nothing.
+    fn write_and_read(&mut self, value: &str, writer: usize, readers: &[usize]) {
+        let all = readers.len().to_string();
+        let written = self.ask_at_once(&[writer], &["SET", KEY, value]);
+        if written != ["OK"] || self.ask_at_once(&[writer], &["WAIT", &all, "500"]) != [all] {
+            return;
+        }
+        for read in self.ask_at_once(readers, &["GET", KEY]) {
+            Rare::ReadFollowedWait.count_if(read == value);
+            if read != value && (read == "nil" || read.starts_with("round")) {
+                let what = format!("WAIT has confirmed {value}, but a follower serves {read}");
+                self.report_violation(read_after_wait::NAME, what);
+            }
+        }
+    }
+
+    /// Sends a command from each client, and returns at the moment of the last reply.
+    fn ask_at_once(&mut self, clients: &[usize], words: &[&str]) -> Vec<String> {
+        for &client in clients {
+            self.take_answer(client);
+            if self.connection(client).is_some() {
+                self.send_words(client, words);
+            }
+        }
+        let until = self.now() + 2 * self.options.timing.patience.0;
+        self.play_ready();
+        while clients.iter().any(|client| self.waits(*client))
+            && self.machines.queue.next_at().is_some_and(|at| at < until)
+            && self.violation().is_none()
+        {
+            self.step();
+        }
+        let answer_of = |client: &usize| {
+            let answer = self.last_answer(*client).filter(|_| !self.waits(*client));
+            answer.unwrap_or_default()
+        };
+        clients.iter().map(answer_of).collect()
+    }
+}
