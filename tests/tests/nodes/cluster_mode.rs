@@ -193,3 +193,19 @@ fn by_default_readonly_clients_of_the_cluster_port_read_their_own_writes() {
         assert_eq!(counted(&cluster, at, "driftless_stale_reads_total "), 0);
     }
 }
+
+#[test]
+fn with_stale_reads_node_redis_sees_replicas_on_connections_without_notices() {
+    let cluster = Cluster::start_steady(3, &["--cluster-stale-reads"]);
+    let url = format!("redis://{}/?protocol=resp3", cluster.cluster_address(0));
+    let mut client = connect(&url).expect("the node takes connections");
+    cmd("CLIENT").arg(&["SETINFO", "LIB-NAME", "node-redis"]).exec(&mut client).expect("a name");
+    for (notices, nodes) in [("OFF", 3), ("ON", 1)] {
+        cmd("CLIENT").arg(&["MAINT_NOTIFICATIONS", notices]).exec(&mut client).expect("RESP3");
+        until("the slots have these nodes", || {
+            let ranges: Vec<Vec<redis::Value>> =
+                cmd("CLUSTER").arg("SLOTS").query(&mut client).ok()?;
+            (ranges[0].len() == 2 + nodes).then_some(())
+        });
+    }
+}

@@ -275,10 +275,11 @@ fn replicas(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>)
 /// CLUSTER SLOTS: an array of ranges. Each has its first and last slot, and the address, port and
 /// name of its master and of each running replica.
 fn slots(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
-    // node-redis raises an error if `SMIGRATED` names a replica. It remembers its first addresses.
+    // node-redis can lose a node for good if `SMIGRATED` names a replica. It reads the slots on a
+    // connection that may lack notices. So it sees replicas only if they would answer its reads.
     let connection = &caller.connection;
-    let hides_replicas =
-        connection.wants_notices() && connection.library_name.starts_with(b"node-redis");
+    let hides_replicas = connection.library_name.starts_with(b"node-redis")
+        && (connection.wants_notices() || connection.withheld.stale_reads);
     told(caller, reply, |facts, reply| put_slots(facts, !hides_replicas, reply));
 }
 

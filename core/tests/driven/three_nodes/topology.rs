@@ -106,12 +106,11 @@ fn after_readonly_a_replica_serves_the_keys_of_its_master() {
 }
 
 #[test]
-fn node_redis_sees_replicas_only_without_notices() {
+fn node_redis_sees_no_replicas_that_would_only_forward_its_reads() {
     let mut three = in_cluster_mode(1);
     three.ask(0, &["HELLO", "3"]);
-    three.ask(0, &["CLIENT", "SETINFO", "LIB-NAME", "node-redis"]);
-    for (notices, nodes) in [("ON", 1), ("OFF", 3)] {
-        three.ask(0, &["CLIENT", "MAINT_NOTIFICATIONS", notices]);
+    for (library, nodes) in [("node-redis", 1), ("redis-py", 3)] {
+        three.ask(0, &["CLIENT", "SETINFO", "LIB-NAME", library]);
         assert_eq!(three.ask(0, &["CLUSTER", "SLOTS"]).matches("10.0.0.").count(), nodes);
     }
 }
