@@ -72,7 +72,16 @@ pub(super) struct Meant {
 }
 
 /// At most 30: a longer list would no longer be "the same as Redis".
-const MEANT: [Meant; 12] = [
+const MEANT: [Meant; 13] = [
+    Meant {
+        command: "hgetex",
+        fits: |redis, own| {
+            redis == "-ERR invalid number of fields\r\n"
+                && own == "-ERR wrong number of arguments\r\n"
+        },
+        why: "HGETEX that ends in a malformed count: another error. A script can store that text, \
+              so old logs would replay to other keys if it changed",
+    },
     Meant {
         command: "lcs",
         fits: |redis, own| {
