@@ -327,6 +327,7 @@ impl Replica {
         assert!(self.batch.is_empty(), "nothing is taken before the term is opened");
         self.backlog = Backlog::default();
         participant::inherit(self, context.now.mono);
+        super::sparing::begin_term(self, context);
         self.find_last_seal(context.config.bug);
         if self.raft.term().is_unclean() {
             self.report_loss(context);

@@ -19,6 +19,8 @@ use crate::world::process::Stop;
 const KEYS: u64 = 32;
 const VALUE_BYTES: u64 = 2_000;
 const DISK: u64 = 3 * KEYS * VALUE_BYTES;
+/// Larger than the checkpoint of any run.
+const LEAST_SEGMENT: u64 = 8 << 10;
 /// The time in which all nodes hear of a full disk, and its leaders hand over.
 const NOTICED_WITHIN: Time = 2 * SECOND;
 const LEVEL_WITHIN: Time = 20 * SECOND;
@@ -89,11 +91,13 @@ impl World {
 
 impl Trial<'_> {
     fn play(&mut self, remedy: Remedy) -> Result<(), String> {
-        // Users or an ack level may keep this client from writing.
-        if self.set(self.node, 0) != "OK" || clients!(self.world).may_wait_for_all(self.client) {
+        // Users, an ack level or tiny queues may keep this client from writing, also with room.
+        if !self.writes_in_time(0)
+            || clients!(self.world).may_wait_for_all(self.client)
+            || !(1..KEYS).all(|key| self.writes_in_time(key))
+        {
             return Ok(());
         }
-        (1..KEYS).try_for_each(|key| self.write(self.node, key))?;
         self.await_level("before its disk is full")?;
         // Whatever expires meanwhile, the keys of the trial keep it full.
         self.world.limit_disk(self.node, DISK);
@@ -146,7 +150,7 @@ impl Trial<'_> {
         };
         let others = voters.iter().copied().filter(|it| ![leader, self.node].contains(it));
         let lost: Vec<_> = others.take((voters.len() - 1) / 2).collect();
-        let can_catch_up = self.has_room_for_copy();
+        let can_catch_up = self.has_room_for_copy() && self.has_usual_segments();
         for node in &lost {
             self.world.stop(*node, Stop::Killed);
         }
@@ -175,6 +179,12 @@ impl Trial<'_> {
         self.world.run_until(self.world.now() + 100 * MS);
         let has_caught_up = self.world.run_while(until, is_level);
         has_caught_up.then_some(()).ok_or_else(|| format!("node {} stays behind, {when}", node + 1))
+    }
+
+    /// Whether a write succeeds, far from the end of the patience. `ErrorFits` judges its error.
+    fn writes_in_time(&mut self, key: u64) -> bool {
+        let until = self.world.now() + self.world.options.timing.patience.0 / 2;
+        self.set(self.node, key) == "OK" && self.world.now() < until
     }
 
     fn write(&mut self, at: usize, key: u64) -> Result<(), String> {
@@ -223,6 +233,13 @@ impl Trial<'_> {
     /// Bytes of the keys of the full node.
     fn data(&self) -> u64 {
         self.world.machines.engines_at(self.node).map(|engine| engine.usage().data).sum()
+    }
+
+    /// Each segment begins with a checkpoint. Tiny ones make a log several times as large as its
+    /// leader expects, and it fills the disk: see "Catching up" in the known issues.
+    fn has_usual_segments(&self) -> bool {
+        let config = self.world.machines.engine_config(self.node, 0, &self.world.options);
+        config.limits.segment_bytes >= LEAST_SEGMENT
     }
 
     /// The files of a run may be larger than the whole disk of the trial.

@@ -54,10 +54,27 @@ enum Supply {
 /// Decides for each follower, and hands over if the disk here is full. Returns whether anything has
 /// changed.
 pub(super) fn review(replica: &mut Replica, context: &mut Context<'_>) -> bool {
-    let leading = replica.raft.leading().expect("it leads");
-    let was_transferring = leading.transferring();
-    let followers = leading.progress.clone();
+    let was_transferring = replica.raft.leading().expect("it leads").transferring();
     let is_full_here = context.is_out_of_disk(context.config.node);
+    let Decision { needs_all, mut has_changed } = spare_followers(replica, context);
+    if needs_all && (is_full_here || replica.sparing.is_active) {
+        announce_need(replica, context);
+    } else if is_full_here && !was_transferring && !Flaw::FullLeaderStays.active(context.flaw) {
+        has_changed |= replica.raft.transfer(&mut context.raft());
+    }
+    has_changed
+}
+
+/// The outcome of [`spare_followers`].
+pub(super) struct Decision {
+    /// Whether commits need the full disks.
+    needs_all: bool,
+    has_changed: bool,
+}
+
+/// Decides what each follower gets.
+pub(super) fn spare_followers(replica: &mut Replica, context: &Context<'_>) -> Decision {
+    let followers = replica.raft.leading().expect("it leads").progress.clone();
     let needs_all = needs_full_disks(replica, context);
     let mut has_changed = false;
     replica.sparing.is_active = false;
@@ -75,12 +92,7 @@ pub(super) fn review(replica: &mut Replica, context: &mut Context<'_>) -> bool {
         replica.raft.note_disk(follower.node, disk);
         has_changed |= disk != follower.disk;
     }
-    if needs_all && (is_full_here || replica.sparing.is_active) {
-        announce_need(replica, context);
-    } else if is_full_here && !was_transferring && !Flaw::FullLeaderStays.active(context.flaw) {
-        has_changed |= replica.raft.transfer(&mut context.raft());
-    }
-    has_changed
+    Decision { needs_all, has_changed }
 }
 
 /// Whether the voters with disk are no majority, or have been one for too long only with followers

@@ -5,6 +5,7 @@ mod leader;
 
 use crate::context::Context;
 use crate::replica::Replica;
+use crate::ring::Level;
 use crate::time::Instant;
 
 pub(super) use follower::takes;
@@ -39,6 +40,14 @@ impl Sparing {
             self.tells_at = context.now.mono.plus(context.config.timing.resend_every);
         }
         is_due
+    }
+}
+
+/// A new leader decides before its first append, which would otherwise carry entries to a full disk.
+pub(super) fn begin_term(replica: &mut Replica, context: &mut Context<'_>) {
+    if context.peers.rooms.is_tight() && context.ring.level() >= Level::RELEASE_0_6 {
+        replica.sparing.lacks_majority_since = None;
+        leader::spare_followers(replica, context);
     }
 }
 
