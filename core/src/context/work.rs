@@ -140,7 +140,7 @@ impl Context<'_> {
     /// Takes a piece of a long message. Returns its frame once that is complete.
     pub(crate) fn take_piece(&mut self, from: NodeId, piece: &Piece<'_>) -> Option<Vec<u8>> {
         if piece.from == 0 {
-            self.lines.drop_large_unfinished(from, piece.number, self.link_share());
+            self.lines.make_room(from, piece, self.link_share());
         }
         self.lines.arrive(from, piece, self.now.mono)
     }

@@ -32,8 +32,6 @@ struct Line {
     sent: usize,
     /// Frames that are arriving, oldest first.
     arriving: VecDeque<Arriving>,
-    /// When the last piece came from another node.
-    heard_at: Instant,
 }
 
 /// A frame that waits to be sent.
@@ -56,10 +54,15 @@ struct Arriving {
     ahead: BTreeMap<u64, Vec<u8>>,
     /// Its length, once its last piece is here.
     length: Option<u64>,
+    /// When its last piece came from another node.
+    heard_at: Instant,
 }
 
-/// Frames that may arrive from one node at once. Earlier ones have lost a piece.
+/// Frames of any size that may arrive from one node at once.
 const ARRIVING: usize = 4;
+/// Further ones may, up to this number and [`MOST_AHEAD`] bytes: a network that reorders messages
+/// mixes the pieces of many short frames. Earlier frames have lost a piece.
+const MOST_ARRIVING: usize = 256;
 
 /// No network lets more bytes overtake a piece, so that one is lost.
 const MOST_AHEAD: usize = 2 << 20;
@@ -210,19 +213,31 @@ impl Line {
     }
 
     /// See [`Lines::arrive`].
-    fn arrive(&mut self, piece: &Piece<'_>, pool: &mut BufferPool) -> Option<Vec<u8>> {
+    fn arrive(
+        &mut self,
+        piece: &Piece<'_>,
+        now: Instant,
+        pool: &mut BufferPool,
+    ) -> Option<Vec<u8>> {
         let arriving = &mut self.arriving;
         let known = arriving.iter().position(|frame| frame.number == piece.number);
         let at = known.unwrap_or_else(|| {
-            if arriving.len() == ARRIVING {
+            while is_crowded(arriving) {
                 arriving.pop_front();
             }
             arriving.push_back(Arriving { number: piece.number, ..Arriving::default() });
             arriving.len() - 1
         });
         let whole = arriving[at].take(piece, pool);
+        arriving[at].heard_at = now;
         if whole { arriving.remove(at).map(|frame| frame.bytes) } else { None }
     }
+}
+
+/// Whether the oldest of these frames has to make room for another.
+fn is_crowded(arriving: &VecDeque<Arriving>) -> bool {
+    let bytes = || arriving.iter().map(Arriving::memory).sum::<usize>();
+    arriving.len() >= MOST_ARRIVING || (arriving.len() >= ARRIVING && bytes() > MOST_AHEAD)
 }
 
 /// The long messages to and from all nodes.
@@ -336,9 +351,8 @@ impl Lines {
         piece: &Piece<'_>,
         now: Instant,
     ) -> Option<Vec<u8>> {
-        self.line(from).heard_at = now;
         let mut pool = core::mem::take(&mut self.pool);
-        let frame = self.line(from).arrive(piece, &mut pool);
+        let frame = self.line(from).arrive(piece, now, &mut pool);
         self.pool = pool;
         frame
     }
@@ -360,17 +374,19 @@ impl Lines {
         self.opening.iter().any(|&(from, arrived)| from == node && arrived <= deadline)
     }
 
-    /// A node begins a frame. Forgets its earlier ones of more than `most` bytes: they have lost a
-    /// piece, unless the network reorders messages.
-    pub(crate) fn drop_large_unfinished(&mut self, from: NodeId, number: u64, most: usize) {
-        self.line(from).arriving.retain(|it| it.number >= number || it.memory() <= most);
+    /// A node begins a frame with this piece. If that has more than `most` bytes, forgets earlier
+    /// frames of that size: there is no room for two. A short frame may just have overtaken them.
+    pub(crate) fn make_room(&mut self, from: NodeId, first: &Piece<'_>, most: usize) {
+        if length_of(first.bytes) > most {
+            self.line(from).arriving.retain(|it| it.number >= first.number || it.memory() <= most);
+        }
     }
 
-    /// Forgets the frames of more than `most` bytes if a live node has sent no piece `since`. It
-    /// has given them up, and may not begin another for a long time.
+    /// Forgets the frames of more than `most` bytes for which a live node has sent no piece
+    /// `since`. It has given them up, or a piece is lost.
     pub(crate) fn drop_abandoned(&mut self, from: NodeId, since: Instant, most: usize) {
-        if self.by_node.get(from.0 as usize).is_some_and(|line| line.heard_at < since) {
-            self.drop_large_unfinished(from, u64::MAX, most);
+        if let Some(line) = self.by_node.get_mut(from.0 as usize) {
+            line.arriving.retain(|it| it.heard_at >= since || it.memory() <= most);
         }
     }
 
@@ -382,9 +398,9 @@ impl Lines {
 
     /// Forgets the frames to a node.
     pub(crate) fn drop_leaving(&mut self, node: NodeId) {
-        let Line { frames, number, arriving, heard_at, .. } = core::mem::take(self.line(node));
+        let Line { frames, number, arriving, .. } = core::mem::take(self.line(node));
         self.waiting -= frames.len();
-        *self.line(node) = Line { number: number + 1, arriving, heard_at, ..Line::default() };
+        *self.line(node) = Line { number: number + 1, arriving, ..Line::default() };
     }
 
     /// Forgets the frames from a node. A new relay is no reason: the node may not notice it, and
@@ -413,13 +429,47 @@ impl Lines {
     }
 
     pub(crate) fn arrive_local(&mut self, from: EngineId, piece: &Piece<'_>) -> Option<Vec<u8>> {
-        self.by_engine.entry(from).or_default().arrive(piece, &mut self.pool)
+        self.by_engine.entry(from).or_default().arrive(piece, Instant(0), &mut self.pool)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn short_frames_arrive_although_their_pieces_are_mixed() {
+        let (mut lines, node, mut frame) = (Lines::default(), NodeId(1), Vec::new());
+        put(&mut frame, &Message::Leading(&[0; 24]));
+        let frames = MOST_ARRIVING as u64 + 1;
+        for number in 0..frames {
+            let first = Piece { number, from: 0, last: false, bytes: &frame[..20] };
+            assert_eq!(lines.arrive(node, &first, Instant(0)), None);
+        }
+        for number in (0..frames).rev() {
+            let rest = Piece { number, from: 20, last: true, bytes: &frame[20..] };
+            let whole = lines.arrive(node, &rest, Instant(0));
+            assert_eq!(whole.as_ref(), (number > 0).then_some(&frame), "the first made room");
+        }
+    }
+
+    #[test]
+    fn only_a_long_frame_takes_the_room_of_another() {
+        let frame_of = |bytes: &[u8]| {
+            let mut frame = Vec::new();
+            put(&mut frame, &Message::Leading(bytes));
+            frame
+        };
+        let (node, long, short) = (NodeId(1), frame_of(&[0; 240]), frame_of(&[0; 24]));
+        for (next, survives) in [(&short, true), (&long, false)] {
+            let mut lines = Lines::default();
+            let first = Piece { number: 0, from: 0, last: false, bytes: &long[..20] };
+            assert_eq!(lines.arrive(node, &first, Instant(0)), None);
+            lines.make_room(node, &Piece { number: 1, bytes: &next[..20], ..first }, 100);
+            let rest = Piece { number: 0, from: 20, last: true, bytes: &long[20..] };
+            assert_eq!(lines.arrive(node, &rest, Instant(0)).is_some(), survives);
+        }
+    }
 
     #[test]
     fn an_arriving_frame_outlasts_the_leaving_ones() {
