@@ -1,6 +1,7 @@
 //! The reasons for which a checker accepts what it would otherwise report, or leaves it unjudged.
 //!
-//! An excuse covers one operation. `sim/PROMISES.md` has a row for each reason.
+//! An excuse covers one operation. `sim/EXCUSES.md` has a row for each reason, except for the open
+//! faults of `sim/PROMISES.md`.
 
 crate::tally::counted! {
     /// Why one operation was excused.

@@ -6,6 +6,9 @@ use std::path::Path;
 
 use driftless_sim::excuse::Excuse;
 
+/// The faults that checkers accept. This number never rises.
+const OPEN_FAULTS: usize = 5;
+
 /// The text of all source files in a folder.
 fn sources(folder: &Path) -> String {
     let paths = fs::read_dir(folder).expect("it exists").map(|it| it.expect("it is listed").path());
@@ -28,13 +31,20 @@ fn names_after<'t>(text: &'t str, start: &'t str) -> impl Iterator<Item = &'t st
     text.split(start).skip(1).filter_map(string).filter(|word| is_name(word))
 }
 
+/// The names in the first column of the tables of a text.
+fn rows_of(text: &str) -> Vec<&str> {
+    text.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect()
+}
+
 #[test]
 fn each_excuse_has_one_row_and_is_used() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = fs::read_to_string(root.join("PROMISES.md")).expect("it exists");
-    let (_, excuses) = page.split_once("## What excuses").expect("it has this section");
-    let mut rows: Vec<_> =
-        excuses.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();
+    let read = |name: &str| fs::read_to_string(root.join(name)).expect("it exists");
+    let (promises, excuses) = (read("PROMISES.md"), read("EXCUSES.md"));
+    let (_, faults) = promises.split_once("## Open faults").expect("it has this section");
+    let mut rows = rows_of(faults);
+    assert_eq!(rows.len(), OPEN_FAULTS, "mend a new fault; lower this number for a mended one");
+    rows.extend(rows_of(&excuses));
     let mut reasons: Vec<_> = Excuse::ALL.iter().map(|reason| format!("{reason:?}")).collect();
     rows.sort_unstable();
     reasons.sort_unstable();
