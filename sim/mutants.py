@@ -30,6 +30,15 @@ from tree_sitter import Language, Node, Parser
 ROOT = Path(__file__).resolve().parent.parent
 COPY = ROOT / "target/mutants"
 PARTS = ["raft", "replica", "engine", "command", "eventual", "crdt"]
+# The files of the five protocols. Of these, only conditions are mutated.
+PROTOCOLS = {
+    "elections": r"raft/(election|slow_disks|transfer|handover)\.rs",
+    "replication": r"raft/(lead|follow|append|progress|resend|membership)\.rs",
+    "reads": r"raft/lease\.rs|replica/(lease|reads|freshness|unapplied)\.rs",
+    "expiry": r"time\.rs|replica/(clock|expiry)\.rs",
+    "gossip": r"swim/(probe|suspicion|refute|indirect|gossip|view|member|anti_entropy)\.rs",
+    "anti-entropy": r"eventual/(rounds|comparison)\.rs|crdt/compare\.rs",
+}
 # A mutant may loop or allocate for ever. A seed takes a fraction of these.
 MOST_SECONDS, MOST_BYTES = 20, 4 << 30
 
@@ -80,6 +89,12 @@ class Mutant:
 
     def part(self) -> str:
         return "scripts" if re.search("script|envelope", str(self.path)) else self.path.parts[2]
+
+    def protocol(self) -> str | None:
+        """The protocol that it belongs to, if it changes a condition of one."""
+        is_condition = re.match(r"(==|!=|[<>]=?|&&|\|\||no !) in |guard ", self.what)
+        names = (it for it, files in PROTOCOLS.items() if re.fullmatch(f"core/src/({files})", str(self.path)))
+        return next(names, None) if is_condition else None
 
     def overlaps(self, other: "Mutant") -> bool:
         return self.path == other.path and self.start < other.end and other.start < self.end
@@ -134,7 +149,7 @@ def mutants_of(path: Path, node: Node) -> Iterator[Mutant]:
 
 def possible() -> list[Mutant]:
     parser, found = Parser(Language(tree_sitter_rust.language())), list[Mutant]()
-    for path in sorted(it for part in PARTS for it in (ROOT / "core/src" / part).rglob("*.rs")):
+    for path in sorted((ROOT / "core/src").rglob("*.rs")):
         if "test" not in str(path.relative_to(ROOT)) and "fixture" not in path.name:
             found += mutants_of(path.relative_to(ROOT), parser.parse(path.read_bytes()).root_node)
     return found
@@ -156,11 +171,15 @@ def again(report: str) -> list[Mutant]:
     return chosen
 
 
-def sample(count: int, seed: int) -> list[Mutant]:
+def sample(count: int, seed: int, *, of_protocols: bool) -> list[Mutant]:
     """Takes from the parts in turn, because `command` alone has more code than most others."""
-    found = possible()
+    if of_protocols:
+        found = [it for it in possible() if it.protocol()]
+    else:
+        found = [it for it in possible() if it.path.parts[2] in PARTS]
     random.Random(seed).shuffle(found)
-    parts = ([it for it in found if it.part() == part] for part in [*PARTS, "scripts"])
+    names, part_of = (PROTOCOLS, Mutant.protocol) if of_protocols else ([*PARTS, "scripts"], Mutant.part)
+    parts = ([it for it in found if part_of(it) == name] for name in names)
     chosen: list[Mutant] = []
     for mutant in chain.from_iterable(zip(*parts, strict=False)):
         if len(chosen) < count and not any(map(mutant.overlaps, chosen)):
@@ -192,7 +211,7 @@ def build(chosen: list[Mutant]) -> dict[int, Mutant]:
     mutants = dict(enumerate(chosen))
     while True:
         places = write(mutants, {it.path for it in chosen})
-        command = ["cargo", "build", "-qr", "-p", "driftless-sim", "--message-format=json"]
+        command = ["cargo", "build", "-q", "-p", "driftless-sim", "--message-format=json"]
         done = subprocess.run(command, cwd=COPY, stdout=subprocess.PIPE, text=True, check=False)
         if done.returncode == 0:
             return mutants
@@ -219,7 +238,7 @@ class Run:
 
 
 def play(arguments: str, mutant: int | None = None) -> Run:
-    command = [str(COPY / "target/release/driftless-sim"), *arguments.split()]
+    command = [str(COPY / "target/debug/driftless-sim"), *arguments.split()]
     environment, pipe = os.environ | {"MUTANT": str(mutant)}, subprocess.PIPE
     with subprocess.Popen(command, cwd=COPY, env=environment, stdout=pipe, stderr=pipe) as process:
         resource.prlimit(process.pid, resource.RLIMIT_CPU, (MOST_SECONDS, MOST_SECONDS))
@@ -247,6 +266,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--mutants", type=int, default=100, help="mutants to play")
     parser.add_argument("--sample", type=int, default=1, help="the seed that chooses them")
+    parser.add_argument("--protocols", action="store_true", help="only conditions of the protocols")
     parser.add_argument("--again", type=Path, help="play those of this earlier output instead")
     parser.add_argument("--seeds", type=int, default=400, help="seeds of the swarm")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="processes at once")
@@ -254,7 +274,8 @@ def main() -> None:
     if arguments.again:
         viable = build(again(arguments.again.read_text()))
     else:
-        viable = build(sample(arguments.mutants * 3 // 2, arguments.sample))
+        count = arguments.mutants * 3 // 2
+        viable = build(sample(count, arguments.sample, of_protocols=arguments.protocols))
     mutants, fates = dict(list(viable.items())[: arguments.mutants]), Counter[str]()
     runs = [f"run --seed {seed}" for seed in range(arguments.seeds)]
     runs += [f"replay scenarios/{it.name}" for it in sorted(COPY.glob("scenarios/*.scn"))]
