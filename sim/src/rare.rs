@@ -123,6 +123,8 @@ crate::tally::counted! {
         AllDisksSlow,
         /// Amid faults, a leader spares a follower that is out of disk. It counts once in a run.
         FollowerSpared,
+        /// A leader does not know yet that a later term has committed.
+        LeaderOutdated,
         /// A read at a follower sees a write at the moment at which WAIT confirms that.
         ReadFollowedWait,
         /// Writes at all nodes of a settled cluster pass a full disk.

@@ -276,6 +276,8 @@ pub enum Flaw {
     SnapshotGoesBeforeClear,
     /// A node numbers the changes of its subscribers from 1 in each life.
     SubscribersCountedPerLife,
+    /// A read shares the round of an earlier turn, as long as that is not confirmed.
+    ReadJoinsEarlierRound,
 }
 
 impl Flaw {

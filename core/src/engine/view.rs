@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::command::connection::{EventualFacts, Measured};
+use crate::config::{Reads, planted};
 use crate::context::Done;
 use crate::crdt::Crdt;
 use crate::engine::clients::topology::Topology;
@@ -18,7 +19,7 @@ use crate::outputs::WorkDone;
 use crate::placement::Partitioning;
 use crate::quorum::Config;
 use crate::raft::{Leading, Role};
-use crate::replica::Replica;
+use crate::replica::{Replica, Rounds};
 use crate::room::Occupancy;
 use crate::session::Kind;
 use crate::store::Store;
@@ -105,6 +106,19 @@ impl<'e> ReplicaView<'e> {
     /// committed.
     pub fn lease_age(&self) -> Option<Span> {
         self.replica.raft().lease_age(self.engine.shared.now.mono)
+    }
+
+    /// Whether it would answer a linearizable read without a message, if one arrived at `now`.
+    pub fn reads_by_lease(&self, now: Instant) -> bool {
+        let Shared { config, flaw, .. } = &self.engine.shared;
+        config.reads == Reads::Lease
+            && self.replica.raft().lease_holds(now, config, *flaw)
+            && (self.serves || planted!(ReadsAfterOrder, config.bug))
+    }
+
+    /// Leader: the rounds that confirm its other reads.
+    pub fn rounds(&self) -> Rounds {
+        self.replica.rounds()
     }
 
     /// The entry of the last eviction that it has proposed, and the report of the full node.

@@ -7,25 +7,24 @@
 use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::ids::{Index, NodeId};
 use crate::quorum::Config;
-use crate::raft::{Context, Journal, Raft};
+use crate::raft::Raft;
 use crate::time::{Instant, Span};
 
 impl Raft {
     /// Whether this leader may answer reads from its applied state, without a message.
-    pub(crate) fn lease_holds<J: Journal>(&self, context: &Context<'_, J>) -> bool {
+    pub(crate) fn lease_holds(&self, now: Instant, config: &EngineConfig, flaw: Flaw) -> bool {
         let Some(leading) = self.leading.as_ref() else {
             return false;
         };
-        let bug = context.config.bug;
+        let bug = config.bug;
         if planted!(self.config().is_alone(), bug, ReadWithoutLease => true) {
             return leading.lease_from.is_some();
         }
         let stays = planted!(!leading.transferring(), bug, ReadsAfterOrder => true);
         let is_young = |age: Span| {
-            age < context.config.timing.lease
-                && Self::lease_bound(age, context.config) <= self.logged_lease(context.flaw)
+            age < config.timing.lease && Self::lease_bound(age, config) <= self.logged_lease(flaw)
         };
-        stays && self.lease_age(context.now).is_some_and(is_young)
+        stays && self.lease_age(now).is_some_and(is_young)
     }
 
     /// How long each successor waits, at least.

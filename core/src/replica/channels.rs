@@ -253,7 +253,8 @@ impl Replica {
         if !waiting.is_empty() && (!settled || self.channels.awaits_subscribers(now)) {
             self.long_commands.plan_report(context);
         }
-        let lease = context.config.reads == Reads::Lease && self.raft.lease_holds(&context.raft());
+        let lease = context.config.reads == Reads::Lease
+            && self.raft.lease_holds(context.now.mono, context.config, context.flaw);
         for mut command in waiting {
             if let Origin::Peer { node, .. } = command.origin {
                 // A node that does not hear this one gets no answer. It sends the command again,

@@ -83,7 +83,7 @@ impl Replica {
             return false;
         }
         self.read_pace.note_read();
-        let holds = self.raft.lease_holds(&context.raft());
+        let holds = self.raft.lease_holds(context.now.mono, context.config, context.flaw);
         if !holds {
             let round = self.round_of_turn();
             self.read_pace.time_round(self.raft.term(), round, context.now.mono);

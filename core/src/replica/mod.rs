@@ -82,6 +82,8 @@ use apart::LongCommands;
 use apply::Applying;
 use feed::brake;
 use forwarding::Answers;
+pub use reads::Rounds;
+
 use freshness::Freshness;
 use queries::WaitingQuery;
 use reads::Reads;
@@ -432,7 +434,7 @@ impl Replica {
         self.lag.reach(self.applied.min(self.raft.durable()), now, timing);
         self.release_log(context);
         self.store.free(context.config.limits.freed_pages);
-        self.reads.end_turn();
+        self.reads.end_turn(context.flaw);
         recall::all(self, outbox, context);
         if self.retires_in.is_some() {
             self.resume_retiring(outbox, context);

@@ -101,7 +101,8 @@ impl Replica {
             }
         };
         let query = Query { question, ..*query };
-        let lease = context.config.reads == Reads::Lease && self.raft.lease_holds(&context.raft());
+        let lease = context.config.reads == Reads::Lease
+            && self.raft.lease_holds(context.now.mono, context.config, context.flaw);
         let round = if lease { 0 } else { self.round_of_turn() };
         let (index, until) = (self.raft.log.last(), context.now.mono.plus(hold));
         let may_lack_piece =

@@ -37,6 +37,18 @@ impl Position {
     }
 }
 
+/// The rounds of messages by which a leader without a lease confirms reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Rounds {
+    /// Counts the reads that have needed a round.
+    pub asked: u64,
+    /// The round that the last of them needs.
+    pub asked_round: u64,
+    /// The newest round that counts as confirmed in this term.
+    pub confirmed: u64,
+}
+
 /// A read that cannot be answered yet.
 #[derive(Debug)]
 pub(crate) struct WaitingRead {
@@ -151,13 +163,24 @@ pub(super) struct Reads {
     pub(super) finds: AnswerBudget,
     /// The round that this turn's reads share; 0 if none was begun.
     turn_round: u64,
+    /// Counts the reads and queries that have needed a round, and names the round of the last.
+    pub(super) asked: u64,
+    pub(super) asked_round: u64,
 }
 
 impl Default for Reads {
     fn default() -> Self {
         let finds = AnswerBudget::new(FIRST_FIND, 1);
         let unfinished = LatestReads::default();
-        Self { waiting: Vec::new(), unfinished, found_bytes: 0, finds, turn_round: 0 }
+        Self {
+            waiting: Vec::new(),
+            unfinished,
+            found_bytes: 0,
+            finds,
+            turn_round: 0,
+            asked: 0,
+            asked_round: 0,
+        }
     }
 }
 
@@ -223,8 +246,10 @@ impl Reads {
     }
 
     /// Later reads need a round of their own.
-    pub(super) fn end_turn(&mut self) {
-        self.turn_round = 0;
+    pub(super) fn end_turn(&mut self, flaw: Flaw) {
+        if !(Flaw::ReadJoinsEarlierRound.active(flaw) && self.needs_leader()) {
+            self.turn_round = 0;
+        }
     }
 
     /// Takes all reads out, because the replica ends.
@@ -414,7 +439,15 @@ impl Replica {
         if self.reads.turn_round == 0 {
             self.reads.turn_round = self.raft.begin_round();
         }
+        self.reads.asked += 1;
+        self.reads.asked_round = self.reads.turn_round;
         self.reads.turn_round
+    }
+
+    /// See [`ReplicaView::rounds`](crate::ReplicaView::rounds).
+    pub(crate) fn rounds(&self) -> Rounds {
+        let Reads { asked, asked_round, .. } = self.reads;
+        Rounds { asked, asked_round, confirmed: self.raft.confirmed_round() }
     }
 
     /// Moves the log's time past this leader's clock. Returns the position after which that is

@@ -46,6 +46,7 @@ impl Checkers {
             partition.forgotten.predates_accepted_loss(&partition.replicas[place]);
         term_monotonic::check(&change, &partition.replicas[place], found);
         applied_monotonic::check(&change, found);
+        self.votes.check(&change, &partition.replicas[place], found);
         if fresh {
             restarted(&change, partition, may_lose && !self.killed.contains(&node), found);
         }

@@ -171,6 +171,8 @@ pub struct Checkers {
     searched: Searched,
     election_safety: ElectionSafety,
     log_matching: LogMatching,
+    votes: consensus::vote_is_earned::VoteIsEarned,
+    rounds: consensus::round_is_fresh::RoundIsFresh,
     promises: PromiseIsDurable,
     replies: ReplyMatchesCommit,
     linearizable: Linearizable,
@@ -213,6 +215,8 @@ impl Checkers {
             searched: Searched::default(),
             election_safety: ElectionSafety::default(),
             log_matching: LogMatching::default(),
+            votes: <_>::default(),
+            rounds: <_>::default(),
             promises: PromiseIsDurable::default(),
             replies: ReplyMatchesCommit::default(),
             linearizable: Linearizable::default(),
@@ -274,10 +278,12 @@ impl Checkers {
             std::hint::cold_path();
             self.on_event(event, (node, id), engine);
         }
+        let has_sent = out.sends.filled().next().is_some();
         for partition in partitions {
             if let Some(view) = &engine.view(partition) {
                 let new = &Observed::of(view);
                 self.look(node, id, new, false);
+                self.rounds.observe(node, &new.state, view.rounds(), has_sent, &mut self.found);
                 let is_astray = self.setup.may_lose_writes && self.note_astray(node, new);
                 if !is_astray && !self.keeps_wrong_keys(partition) {
                     self.exports.past.applied(view);
@@ -323,7 +329,7 @@ impl Checkers {
                 }
             }
         }
-        if out.sends.filled().next().is_some() {
+        if has_sent {
             self.promises.sent(node, id, self.setup.recover_every);
         }
     }
@@ -405,6 +411,7 @@ impl Checkers {
         self.ttl_bounds.starts(at);
         self.ttl_kept.clocks.started(node);
         self.log_pace.started(node);
+        self.rounds.started(node);
         let life = engine.life();
         let disk_damaged = self.cluster.on_node(node).any(|replica| replica.disk_damaged);
         self.lives.started(node, id, life, disk_damaged, &mut self.found);

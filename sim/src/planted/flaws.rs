@@ -137,8 +137,8 @@ const WITNESSES: &[Witness] = &[
     witness!(QueuedWritePassesGuard, "Guarded", "planted/queued_write_passes_guard"),
     witness!(ZerosOverRecords, "PromiseIsDurable", "planted/zeros_over_records"),
     witness!(ZerosEndTheLog, "PromiseIsDurable", "planted/zeros_end_the_log"),
-    witness!(CrashEndsLease, "Linearizable", "planted/crash_ends_lease"),
-    witness!(LongerLeaseUncommitted, "Linearizable", "planted/longer_lease_uncommitted"),
+    witness!(CrashEndsLease, "LeaseIsAlone", "planted/crash_ends_lease"),
+    witness!(LongerLeaseUncommitted, "LeaseIsAlone", "planted/longer_lease_uncommitted"),
     witness!(SlowParticipantFails, "AsDocumented", "planted/slow_participant_fails"),
     witness!(LostEndIsTorn, "PromiseIsDurable", "planted/lost_end_is_torn"),
     witness!(WatchBeforeFounding, "AsDocumented", "watch_waits_for_the_founding"),
@@ -188,6 +188,7 @@ const WITNESSES: &[Witness] = &[
         "Notified",
         "a_late_list_of_subscribers_is_of_an_earlier_life"
     ),
+    witness!(ReadJoinsEarlierRound, "RoundIsFresh", "a_late_read_needs_a_round_of_its_own"),
 ];
 
 thread_local! {

@@ -211,6 +211,13 @@ impl World {
             let changed = engine.finished().iter().copied();
             self.checkers.after_turn(at, place, engine, changed, out);
         }
+        for &id in engine.finished() {
+            self.checkers.ask_outdated_leaders(id, |NodeId(number)| {
+                let node = number as usize - 1;
+                let now = self.machines.nodes[node].clock.read(at.0).mono;
+                self.machines.view(node, id).is_some_and(|view| view.reads_by_lease(now))
+            });
+        }
         if within_budget::applies(&self.options.limits)
             && let Some(what) = within_budget::judge_books(node, engine.books())
         {

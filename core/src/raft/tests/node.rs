@@ -178,7 +178,7 @@ impl Node {
     /// Whether the lease lets this node answer reads.
     pub(super) fn has_lease(&mut self) -> bool {
         let (raft, context) = self.parts();
-        raft.lease_holds(&context)
+        raft.lease_holds(context.now, context.config, context.flaw)
     }
 
     /// Replaces the disk by an empty one.

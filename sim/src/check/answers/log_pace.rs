@@ -1,5 +1,8 @@
-//! The part of [`TtlBounds`](super::ttl_bounds) that needs no read: the time of a log does not jump
-//! forward to the wall clock while its leader has yet to apply an entry, which may set a TTL.
+//! The part of [`TtlBounds`](super::ttl_bounds) that needs no read.
+//!
+//! * While a key has a deadline, the time of its log runs with the leader's monotonic clock.
+//! * It does not jump forward to the wall clock while its leader has yet to apply an entry, which
+//!   may set a TTL.
 
 use std::collections::BTreeMap;
 
@@ -23,6 +26,8 @@ struct Proposal {
     index: Index,
     stamp: WallTime,
     at: Instant,
+    /// The earliest deadline of the leader's keys.
+    deadline: Option<WallTime>,
 }
 
 impl LogPace {
@@ -53,12 +58,21 @@ impl LogPace {
         let entry = view.entry(index).filter(|it| it.0 == term);
         let Some(stamp) = entry.and_then(|it| stamp_of(it.1)) else { return };
         let stamp = stamp.wall();
-        self.last.insert(place, Proposal { term, index, stamp, at: now.mono });
-        let Some(previous) = previous.filter(|it| view.applied < it.index) else { return };
+        let deadline = view.store().next_deadline();
+        self.last.insert(place, Proposal { term, index, stamp, at: now.mono, deadline });
+        let Some(previous) = previous.filter(|_| !imports) else { return };
         let passed = now.mono.0.saturating_sub(previous.at.0) / 1_000_000;
-        let gain = stamp.0.saturating_sub(previous.stamp.0 + passed);
-        if !imports && stamp == now.wall && gain > passed * SLEW_PPM / 1_000_000 + ROUNDING_MS {
-            let (id, unapplied) = (view.partition.0, previous.index.0);
+        let gain = stamp.ahead_of(previous.stamp) - passed.cast_signed();
+        if gain.unsigned_abs() <= passed * SLEW_PPM / 1_000_000 + ROUNDING_MS {
+            return;
+        }
+        let id = view.partition.0;
+        if deadline.is_some() && deadline == previous.deadline {
+            found.report(NAME, || {
+                format!("the time of partition {id} gains {gain} ms in {passed} ms, beside a TTL")
+            });
+        } else if gain > 0 && stamp == now.wall && view.applied < previous.index {
+            let unapplied = previous.index.0;
             found.report(NAME, || {
                 format!("partition {id} skips {gain} ms before entry {unapplied} is applied")
             });

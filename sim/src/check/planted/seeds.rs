@@ -22,7 +22,7 @@ pub(super) const GENERAL: &[Planted] = table! {
         "any election with slow syncs; the harm needs a crash of a voter just after its vote";
     TermNotDurable: PromiseIsDurable TermMonotonic ElectionSafety,
         "any election; the harm needs a voter that restarts during the election";
-    NoUpToDateCheck: LeaderCompleteness CommittedImmutable TermStartKept,
+    NoUpToDateCheck: VoteIsEarned LeaderCompleteness CommittedImmutable TermStartKept,
         "a follower that is cut off during writes and joins again while the leader is cut off";
     StaleVoteCounted: PromiseIsDurable ElectionSafety,
         "votes that a link holds until the next term, and elections that fail";
@@ -75,11 +75,11 @@ pub(super) const GENERAL: &[Planted] = table! {
     SyncCreditedByIndex: PromiseIsDurable MatchIndexHolds DurableQuorum,
         "a follower whose last entries are replaced during a slow sync";
     // Answers.
-    ReadWithoutLease: Linearizable,
+    ReadWithoutLease: LeaseIsAlone Linearizable,
         "a leader that is cut off with a reading client, while others write a few keys";
     ReadBeforeCommit: Linearizable UsersKnown WholeAnswer,
         "reads at a new leader whose commit index lags: few keys and frequent elections";
-    NoCommitWait: Linearizable,
+    NoCommitWait: LeaseIsAlone Linearizable,
         "a leader that is cut off with a valid lease and a reading client, while another client \
          writes to its successor; elections that are faster than a lease";
     DoubtfulTailIgnored: Linearizable UsersKnown WholeAnswer,
@@ -171,18 +171,18 @@ pub(super) const GENERAL: &[Planted] = table! {
     ClustersMerge: MembershipLattice,
         "datagrams from a node of another cluster, whose id is beyond those of this one";
     // Leases.
-    LeaseForgetsDrift: Linearizable,
+    LeaseForgetsDrift: LeaseIsAlone Linearizable,
         "the largest allowed clock drift, and a leader that is replaced as its lease ends";
-    LeaseFromAnswer: Linearizable,
+    LeaseFromAnswer: LeaseIsAlone Linearizable,
         "acknowledgements that arrive late, and clients that ask the leader during its replacement";
-    TransfersUnsettled: Linearizable WatchGuarantees MovesUnnoticed,
+    TransfersUnsettled: LeaseIsAlone Linearizable WatchGuarantees MovesUnnoticed,
         "a leader that transfers its leadership right after its election, during the previous \
          lease";
-    LeaseBySettings: Linearizable,
+    LeaseBySettings: LeaseIsAlone Linearizable,
         "nodes with different leases, and a leader with a long one that is cut off";
-    ReadsAfterOrder: Linearizable,
+    ReadsAfterOrder: LeaseIsAlone Linearizable,
         "clients that ask a leader after it was cut off with an order to take over in flight";
-    SleepLeftOut: Linearizable,
+    SleepLeftOut: LeaseIsAlone Linearizable,
         "a leader whose machine is suspended until its replacement, and clients that ask it";
     // Several keys.
     FirstKeyDecides: WholeAnswer Linearizable,

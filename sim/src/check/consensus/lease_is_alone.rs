@@ -1,0 +1,48 @@
+//! **`LeaseIsAlone`**: once a later term has committed an entry, no earlier leader would answer a
+//! linearizable read by its lease.
+//!
+//! `Linearizable` sees a wrong lease only if a client reads in the right milliseconds. This asks
+//! each outdated leader what it would do, by its own clock: when another replica of its partition
+//! has taken a turn, and after its own turns. Paused nodes are asked too.
+//!
+//! Finds: `ReadWithoutLease`, `NoCommitWait`, `LeaseForgetsDrift`, `LeaseFromAnswer`,
+//! `LeaseBySettings`, `ReadsAfterOrder`, `TransfersUnsettled`, `CrashEndsLease`,
+//! `LongerLeaseUncommitted`.
+
+use driftless_core::{NodeId, PartitionId, Role};
+
+use crate::check::Checkers;
+use crate::check::cluster_view::Partition;
+use crate::rare::Rare;
+
+/// The name in violations.
+pub(crate) const NAME: &str = "LeaseIsAlone";
+
+impl Checkers {
+    /// A replica of a partition has taken a turn. `would_read` asks the replica of a node.
+    pub(crate) fn ask_outdated_leaders(
+        &mut self,
+        id: PartitionId,
+        would_read: impl Fn(NodeId) -> bool,
+    ) {
+        let Some(Partition { replicas, committed_in, .. }) = self.cluster.partition(id) else {
+            return;
+        };
+        let Some(&(first, newest)) = committed_in.last() else { return };
+        for replica in replicas.iter().filter(|it| it.up && it.state.role == Role::Leader) {
+            if replica.state.term >= newest {
+                continue;
+            }
+            Rare::LeaderOutdated.count_once_if(true);
+            if would_read(replica.node) {
+                self.found.report(NAME, || {
+                    format!(
+                        "partition {}, node {}: would answer a read in term {}, although term {} \
+                         has committed entry {}",
+                        id.0, replica.node.0, replica.state.term.0, newest.0, first.0
+                    )
+                });
+            }
+        }
+    }
+}
