@@ -60,7 +60,14 @@ impl Clients<'_> {
             self.connections.clients[client].last_answer = Some(reply::show(bytes));
         }
         if let Some(place) = pending.place {
-            self.trace.transcript.answered(place, on_one_line(&reply::show(bytes)));
+            let shown = on_one_line(&reply::show(bytes));
+            let is_exec = pending.sent.spec.is_some_and(|spec| spec.name == "exec");
+            let why = if is_exec && shown == "nil" {
+                " (aborted: a watched key has changed)"
+            } else {
+                ""
+            };
+            self.trace.transcript.answered(place, shown + why);
         }
         if self.trace.shows_answers() || (self.trace.enabled() && !is_named) {
             let Pending { since, partition, ref text, .. } = *pending;

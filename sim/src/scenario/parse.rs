@@ -333,8 +333,11 @@ impl Parser<'_> {
             }
             client if self.peek() == Some("says") => {
                 self.at += 1;
-                let answer = self.until_within();
-                Expectation::Says { client: client.to_string(), answer }
+                // Alone, that word is the answer, as it always was.
+                let text = self.until_within();
+                let exact = text.strip_prefix("exactly ");
+                let answer = exact.unwrap_or(&text).to_owned();
+                Expectation::Says { client: client.to_string(), answer, is_exact: exact.is_some() }
             }
             client if self.peek() == Some("waits") => {
                 self.at += 1;

@@ -64,6 +64,9 @@ fn play_lines(lines: &[Line], world: &mut World, has_timeline: bool) -> Result<F
             return Ok(None);
         }
         world.trace.tell(world.now(), Party::Cluster, Kind::Script, format_args!("{}", line.text));
+        if line.at.is_none() && line.action.is_part_of_story() {
+            world.trace.transcript.happens(&line.text);
+        }
         let mut runner = Runner { world, names: &mut names, dialogs: &mut dialogs };
         let failed = runner.act(line).map_err(error)?;
         if let Some(what) = failed {
@@ -394,11 +397,13 @@ impl Runner<'_> {
                 let leader = self.world.leader(partition).map(|node| node + 1);
                 (!there).then(|| format!("the leader is {leader:?}"))
             }
-            Expectation::Says { client, answer } => {
+            Expectation::Says { client, answer, is_exact } => {
                 let client = self.world.named_client(client);
                 self.world.run_while(until, |world| !world.waits(client));
                 let got = self.world.last_answer(client);
-                let fits = got.as_deref().is_some_and(|got| got.starts_with(answer.as_str()));
+                let fits = got.as_deref().is_some_and(|got| {
+                    if *is_exact { got == answer } else { got.starts_with(answer.as_str()) }
+                });
                 (!fits).then(|| format!("the answer is {got:?}"))
             }
             Expectation::Waits(client) => {

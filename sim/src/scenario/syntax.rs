@@ -161,8 +161,8 @@ pub(super) enum Expectation {
     Converged,
     /// A partition has a leader. It may have to be a certain node, or a different one.
     Leader { partition: u32, target: Option<(Target, bool)> },
-    /// The last answer to a client begins with this.
-    Says { client: String, answer: String },
+    /// The last answer to a client begins with this, or is exactly this.
+    Says { client: String, answer: String, is_exact: bool },
     /// A client has no answer yet.
     Waits(String),
     /// A node considers another one to be in this state.
@@ -175,4 +175,22 @@ pub(super) enum Expectation {
     Reached(State),
     /// The trace so far has a line with this text, or has none.
     Seen { text: String, seen: bool },
+}
+
+impl Action {
+    /// Whether the transcript shows its line: a fault, a wait, or commands that have no reply there.
+    pub(super) fn is_part_of_story(&self) -> bool {
+        match self {
+            Self::Expect { what, .. } => {
+                matches!(what, Expectation::Converged | Expectation::Leader { .. })
+            }
+            Self::Cluster { .. }
+            | Self::Ask { .. }
+            | Self::Send { .. }
+            | Self::Open { .. }
+            | Self::Dialog { .. }
+            | Self::Finish => false,
+            _ => true,
+        }
+    }
 }

@@ -1,4 +1,5 @@
-//! The transcript of a scenario: what its scripted clients have sent, and what they got.
+//! The transcript of a scenario: what its scripted clients have sent, and what they got, between
+//! the faults and waits of its script.
 //!
 //! It has no times, and a reply stands beside its command, in the order of the script. So it stays
 //! the same if replies are faster or slower, or if another node leads.
@@ -9,6 +10,8 @@ use std::fmt;
 #[derive(Debug, Default)]
 pub(crate) struct Transcript {
     exchanges: Vec<Exchange>,
+    /// The other lines of the script since the last command.
+    happened: Vec<String>,
 }
 
 /// The place of a command in a transcript.
@@ -17,6 +20,8 @@ pub(crate) struct Place(usize);
 
 #[derive(Debug)]
 struct Exchange {
+    /// The other lines of the script since the command before.
+    happened: Vec<String>,
     client: String,
     command: String,
     reply: Option<String>,
@@ -27,8 +32,14 @@ struct Exchange {
 impl Transcript {
     pub(crate) fn sent(&mut self, client: &str, command: &str) -> Place {
         let (client, command) = (client.into(), command.into());
-        self.exchanges.push(Exchange { client, command, reply: None, heard: Vec::new() });
+        let happened = std::mem::take(&mut self.happened);
+        self.exchanges.push(Exchange { happened, client, command, reply: None, heard: Vec::new() });
         Place(self.exchanges.len() - 1)
+    }
+
+    /// The script has a fault or a wait.
+    pub(crate) fn happens(&mut self, line: &str) {
+        self.happened.push(line.into());
     }
 
     pub(crate) fn answered(&mut self, Place(at): Place, reply: String) {
@@ -47,10 +58,13 @@ impl Transcript {
 
 impl fmt::Display for Transcript {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for Exchange { client, command, reply, heard } in &self.exchanges {
+        for Exchange { happened, client, command, reply, heard } in &self.exchanges {
+            happened.iter().try_for_each(|line| writeln!(out, "    {line}"))?;
             writeln!(out, "{client}: {command} -> {}", reply.as_deref().unwrap_or("(no reply)"))?;
             heard.iter().try_for_each(|message| writeln!(out, "{client} hears {message}"))?;
         }
-        Ok(())
+        // An open command may get its reply because of these.
+        let mut last = self.happened.iter().filter(|_| !self.exchanges.is_empty());
+        last.try_for_each(|line| writeln!(out, "    {line}"))
     }
 }

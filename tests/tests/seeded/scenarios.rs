@@ -124,9 +124,18 @@ fn a_transcript_has_the_order_of_the_script() {
     let text = "cluster nodes=1\nclient s: SUBSCRIBE news\nsend a: BLPOP list 0\nrun 1s\n\
                 client b: RPUSH list x\nclient b: PUBLISH news hi\nsend a: BLPOP list 0\nrun 1s";
     let transcript = "s: SUBSCRIBE news -> [subscribe, news, 1]\ns hears hi in news\n\
-                      a: BLPOP list 0 -> [list, x]\nb: RPUSH list x -> 1\n\
-                      b: PUBLISH news hi -> 1\na: BLPOP list 0 -> (no reply)\n";
+                      a: BLPOP list 0 -> [list, x]\n    run 1s\nb: RPUSH list x -> 1\n\
+                      b: PUBLISH news hi -> 1\na: BLPOP list 0 -> (no reply)\n    run 1s\n";
     assert_eq!(play("", text).as_deref(), Ok(transcript));
+}
+
+#[test]
+fn only_an_exact_expectation_rejects_a_longer_answer() {
+    let with = |expected: &str| {
+        let script = "cluster nodes=1\nclient bob: INCRBY n 99\nexpect bob says";
+        play("", &format!("{script} {expected}")).is_ok()
+    };
+    assert_eq!(["9", "exactly 9", "exactly 99"].map(with), [true, false, true]);
 }
 
 #[test]

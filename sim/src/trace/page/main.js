@@ -4,7 +4,7 @@ import { Chart } from "./chart.js";
 import { List, dot, element } from "./list.js";
 import { FAMILIES, Run, duration, firstAt, milliseconds, outcome } from "./run.js";
 
-/** The page opens with about this number of events before the violation. */
+/** The page opens with at least this number of events before the violation. */
 const BEFORE_VIOLATION = 160;
 
 /** @param {string} selector */
@@ -92,7 +92,12 @@ function goToViolation() {
   if (!run.violation) return;
   const { at } = run.violation;
   const early = chart.events[Math.max(0, firstAt(chart.events, at) - BEFORE_VIOLATION)].at;
-  const span = Math.max(at - early, 2000);
+  const before = chart.events.filter((event) => event.at <= at);
+  const lastOf = (/** @type {string[]} */ kinds) =>
+    before.findLast((event) => kinds.includes(event.kind))?.at ?? at;
+  const start = Math.min(early, lastOf(["fault", "process"]), lastOf(["command"]));
+  // The margin keeps the first of them off the edge.
+  const span = Math.max((at - start) * 1.04, 2000);
   chart.show(at - span, span * 1.06);
   choose(run.violation);
 }
