@@ -329,6 +329,12 @@ impl Timing {
     pub(crate) fn usual_silence(&self) -> Span {
         Span(4 * self.resend_every.0)
     }
+
+    /// How long a waiting command pauses between tries. It gets at least eight in its patience,
+    /// however slow resends are.
+    pub(crate) fn retry_pause(&self) -> Span {
+        Span((self.resend_every.0 / 4).min(self.patience.0 / 8))
+    }
 }
 
 impl Default for Timing {

@@ -211,7 +211,7 @@ impl Outbox {
         let mut waiting = self.items.range_mut(self.sent..).filter(|it| !it.is_done).peekable();
         let Some(client) = waiting.peek().map(|item| item.client()) else { return };
         if self.deferred.is_empty() {
-            self.resume_at = context.now.mono.plus(Span(context.config.timing.resend_every.0 / 4));
+            self.resume_at = context.now.mono.plus(context.config.timing.retry_pause());
         }
         let mut own = Vec::new();
         for item in waiting.filter(|item| item.client() == client) {
@@ -390,8 +390,7 @@ impl Outbox {
         if fate == Fate::Busy && leader.is_some() {
             self.defer(context);
         } else if fate == Fate::Busy {
-            let pause = Span(context.config.timing.resend_every.0 / 4);
-            self.pause_until = context.now.mono.plus(pause);
+            self.pause_until = context.now.mono.plus(context.config.timing.retry_pause());
         }
     }
 

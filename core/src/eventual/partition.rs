@@ -27,7 +27,7 @@ use crate::ring::{Ack, Change};
 use crate::rng::Chance;
 use crate::session::Holding;
 use crate::store::Store;
-use crate::time::{Instant, Span};
+use crate::time::Instant;
 use crate::wal::{Durable, RecoveredPartition};
 
 /// An eventual partition of an engine.
@@ -539,7 +539,7 @@ impl EventualPartition {
         }
         // No event says that a pause is over, or that the log has finished with a replica.
         let polls = self.has_commands() || (is_wanted && context.begun && self.replica.is_none());
-        let poll = polls.then(|| now.plus(Span(config.timing.resend_every.0 / 4)));
+        let poll = polls.then(|| now.plus(config.timing.retry_pause()));
         let replica = self.replica.as_ref().map(|replica| replica.deadline(context));
         [poll, replica, self.inbox.deadline()].into_iter().flatten().min()
     }

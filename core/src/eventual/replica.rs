@@ -569,7 +569,7 @@ impl EventualReplica {
         let (now, config) = (context.now.mono, context.config);
         if self.crdt.is_apart() {
             // Snapshots and rounds may be due, but wait for the write.
-            return now.plus(Span(config.timing.resend_every.0 / 4));
+            return now.plus(config.timing.retry_pause());
         }
         let has_room = self.has_room(config);
         let goes_on = self.crdt.has_work()

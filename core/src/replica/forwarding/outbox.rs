@@ -482,8 +482,7 @@ impl Outbox {
             self.hint = None;
             self.ask += 1;
         }
-        self.pause_until =
-            Some(context.now.mono.plus(Span(context.config.timing.resend_every.0 / 4)));
+        self.pause_until = Some(context.now.mono.plus(context.config.timing.retry_pause()));
     }
 
     /// The oldest command begins to wait again.

@@ -18,7 +18,7 @@ use crate::replica::Replica;
 use crate::replica::forwarding::{Answers, Outbox};
 use crate::resp::ArgsBuffer;
 use crate::ring::{Phase, Ring};
-use crate::time::{Instant, Span};
+use crate::time::Instant;
 
 /// The attempt that only asks for outcomes. No leader takes its commands, since it names no term.
 const INQUIRY: u64 = u64::MAX;
@@ -142,7 +142,7 @@ impl Stranded {
     #[cold]
     pub(crate) fn go_on(&mut self, context: &mut Context<'_>) -> Vec<(PartitionId, StoredRequest)> {
         let (now, mut ready) = (context.now.mono, Vec::new());
-        let again = now.plus(Span(context.config.timing.resend_every.0 / 4));
+        let again = now.plus(context.config.timing.retry_pause());
         self.waiting.retain(|id, waiting| {
             if waiting.ask_at <= now {
                 waiting.ask_at = again;

@@ -321,7 +321,7 @@ impl Waits {
         if Flaw::RefusedWaitAsksLate.active(context.flaw) {
             return;
         }
-        let soon = context.now.mono.plus(Span(context.config.timing.resend_every.0 / 4));
+        let soon = context.now.mono.plus(context.config.timing.retry_pause());
         let wait = self.counting.iter_mut().filter(|wait| wait.ticket == ticket);
         for written in wait.flat_map(|it| &mut it.written).filter(|it| it.partition == partition) {
             (written.ask_at, written.is_refused) = (written.ask_at.min(soon), true);
