@@ -141,10 +141,13 @@ impl Clients<'_> {
         let are_low = |it: &Limits| {
             it.waiting_reads <= 2 || it.waiting_bytes.min(it.uncommitted_bytes) <= 4 << 10
         };
-        let mut leaders = route.consensus.iter().filter_map(|id| machines.leader(*id));
-        (are_low(&options.limits)
-            || leaders.any(|node| are_low(&machines.engine_config(node, 0, options).limits)))
-            && self.connections.clients.iter().any(|it| it.answered_at > pending.since)
+        let leaders = || route.consensus.iter().filter_map(|id| machines.leader(*id));
+        let is_small = are_low(&options.limits)
+            || leaders().any(|node| are_low(&machines.engine_config(node, 0, options).limits));
+        let has_moved = self.connections.clients.iter().any(|it| it.answered_at > pending.since);
+        // The simulator makes some long commands take seconds.
+        let mut engines = leaders().flat_map(|node| &machines.nodes[node].threads);
+        is_small && (has_moved || engines.any(|it| !it.work.is_empty()))
     }
 
     /// Whether a slow disk has kept the engine of a client from adopting a ring since then.
