@@ -189,9 +189,11 @@ mod tests {
 
     #[test]
     fn the_history_follows_mset() {
-        let text = "cluster nodes=3 seed=7 bug=ReadWithoutLease\nname old = leader\n\
-                    client c1 at old: MSET a 1 b 1\npause old\npartition old | rest\nrun 3s\n\
-                    client c2 at follower: MSET a 2 b 2\nsend c1: MGET b a\nresume old\nrun 10ms";
+        let text = "cluster nodes=3 seed=7 max_staleness=300ms bug=StaleUnbounded\n\
+                    name left = follower\nclient c1 at leader: MSET {t}a 1 {t}b 1\n\
+                    client c2 at left: READONLY\nclient c2: MGET {t}b {t}a\nrun 100ms\n\
+                    partition left | rest\nclient c1: MSET {t}a 2 {t}b 2\nrun 500ms\n\
+                    send c2: MGET {t}b {t}a\nrun 10ms";
         let failed = replay(text).expect("it parses").failed.unwrap_or_default();
         assert!(failed.starts_with("Linearizable"), "{failed}");
     }

@@ -178,7 +178,7 @@ pub(super) enum Expectation {
 }
 
 impl Action {
-    /// Whether the transcript shows its line: a fault, a wait, or commands that have no reply there.
+    /// Whether the transcript shows its line: a fault, a wait, or commands without a reply there.
     pub(super) fn is_part_of_story(&self) -> bool {
         match self {
             Self::Expect { what, .. } => {

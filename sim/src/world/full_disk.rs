@@ -136,7 +136,9 @@ impl Trial<'_> {
         let most = self.world.options.limits.log_bytes as u64;
         let leader = self.world.leader(self.partition);
         let log = leader.and_then(|it| self.world.machines.view(it, self.partition));
-        match log.filter(|view| view.log_bytes > most.max(2 * VALUE_BYTES)) {
+        // A log that begins after the entries of the full node is kept for another follower.
+        let kept = log.filter(|view| view.before.0 <= self.last_index());
+        match kept.filter(|view| view.log_bytes > most.max(2 * VALUE_BYTES)) {
             Some(view) => Err(format!("the log piles up for a full node; {}", view.log_bytes)),
             None => Ok(()),
         }

@@ -43,7 +43,7 @@ impl Sparing {
     }
 }
 
-/// A new leader decides before its first append, which would otherwise carry entries to a full disk.
+/// A new leader decides before its first append, which could carry entries to a full disk.
 pub(super) fn begin_term(replica: &mut Replica, context: &mut Context<'_>) {
     if context.peers.rooms.is_tight() && context.ring.level() >= Level::RELEASE_0_6 {
         replica.sparing.lacks_majority_since = None;

@@ -82,7 +82,7 @@ pub(crate) enum Seen {
     KindChange,
     /// Its node has lost the entry or the number of a write, and no other node could tell it more.
     RecordLost,
-    /// A few commands fill the queues of a leader, which serves other clients or runs a long command.
+    /// A few commands fill the queues of a leader that serves others or runs a long command.
     FullQueue,
     /// Its node, or a node of its partitions, has had little memory left for clients.
     ClientsCrowded,
