@@ -259,6 +259,7 @@ impl Context<'_> {
         if self.machines.now < machine.disk_faults.stalled_until {
             // The disk stalled while the sync was under way.
             let at = machine.disk_faults.stalled_until;
+            machine.threads[thread].worker.slow_until = at;
             let (node, thread) = (node as u8, thread as u8);
             self.machines.queue.push(at, SimEvent::Synced { node, thread, boot, token });
             return;

@@ -4,7 +4,7 @@
 use std::hint::cold_path;
 use std::mem;
 
-use driftless_core::engine::longest_frame;
+use driftless_core::engine::{frames, kind_of_frame, longest_frame};
 use driftless_core::event::MoveStep;
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::ring::Level;
@@ -152,7 +152,9 @@ impl World {
                 |node, id| self.machines.view(node, id).is_some_and(|view| view.damaged);
             let heals = |node| self.partitions().any(|id| is_damaged(node, id));
             let reads_log = moves || (0..self.machines.nodes.len()).any(heals);
+            let mut sent = out.sends.filled().flat_map(|(_, bytes)| frames(bytes));
             if self.machines.receiver_of_snapshot().is_none()
+                && !sent.any(|frame| kind_of_frame(frame) == "Piece")
                 && !(reads_log && self.options.network.reordering)
             {
                 let what = format!("node {} and others answer each other without end", node + 1);

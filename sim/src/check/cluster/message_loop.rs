@@ -1,6 +1,7 @@
 //! **`MessageLoop`**: nodes do not answer each other's messages without end. A chain of messages
 //! soon leads to a write or an answer to a client, or waits for a timer. Only the chunks of a
-//! snapshot may form a longer chain, and the log for an empty replica on links that reorder.
+//! snapshot and the pieces of a long message may form a longer chain, and the log for an empty
+//! replica on links that reorder.
 //!
 //! Finds: `UnreachableLeaderFollowed`.
 
