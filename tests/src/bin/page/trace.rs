@@ -145,8 +145,11 @@ fn a_violation(browser: &Browser, pictures: &Path) {
         assert_eq!(browser.text("#violation span"), failure);
         assert_eq!(browser.text("#list .chosen span"), failure);
         let (from, until) = range(browser);
-        assert!(at / 4.0 < from && from < at && at < until, "{at} in {from} to {until}");
-        assert!(is_painted(browser, "bad") && !is_painted(browser, "lasting"));
+        // The story ends ten seconds after the crash. The founding lies before the view.
+        let crash = at - 10_000.0;
+        assert!(crash / 2.0 < from && from < crash, "the crash at {crash} is just after {from}");
+        assert!(at < until, "{at} is before {until}");
+        assert!(is_painted(browser, "bad") && is_painted(browser, "lasting"), "it shows a fault");
         assert!(steer(browser, "0").0 < 1.0, "the whole run is shown");
         for band in ["leader", "follower", "lasting"] {
             assert!(is_painted(browser, band), "a band for {band}");
