@@ -90,8 +90,7 @@ pub(crate) use across::{
 pub(crate) use audience::stored::has_audience;
 pub(crate) use audience::{Audience, Party, Update};
 pub use blocking::{awaited_keys, awaited_kind, put_back, timeout};
-pub(crate) use budget::SavedBudget;
-pub(crate) use budget::{Budget, may_multiply, multiplies};
+pub(crate) use budget::{Budget, SavedBudget, may_multiply, multiplies};
 pub use changes::ChangesOptions;
 pub(crate) use channels::begin_message;
 pub use channels::{

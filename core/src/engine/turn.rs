@@ -3,8 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::command::connection::Withheld;
-use crate::command::connection::{Buffered, LatencyEvent, Measured, NodeAddress, Saves};
+use crate::command::connection::{Buffered, LatencyEvent, Measured, NodeAddress, Saves, Withheld};
 use crate::context::{Done, Origin, open_apart, read_queue::Way};
 use crate::engine::clients::{self, crowding, departed};
 use crate::engine::inbound::Verdict;

@@ -54,14 +54,14 @@ struct Arriving {
     ahead: BTreeMap<u64, Vec<u8>>,
     /// Its length, once its last piece is here.
     length: Option<u64>,
-    /// When its last piece came from another node.
+    /// When its latest piece came from another node.
     heard_at: Instant,
 }
 
 /// Frames of any size that may arrive from one node at once.
 const ARRIVING: usize = 4;
-/// Further ones may, up to this number and [`MOST_AHEAD`] bytes: a network that reorders messages
-/// mixes the pieces of many short frames. Earlier frames have lost a piece.
+/// This many may arrive at once if they hold at most [`MOST_AHEAD`] bytes: a network that reorders
+/// messages mixes the pieces of many short frames. Earlier frames have lost a piece.
 const MOST_ARRIVING: usize = 256;
 
 /// No network lets more bytes overtake a piece, so that one is lost.
@@ -439,7 +439,9 @@ mod tests {
 
     #[test]
     fn short_frames_arrive_although_their_pieces_are_mixed() {
-        let (mut lines, node, mut frame) = (Lines::default(), NodeId(1), Vec::new());
+        let node = NodeId(1);
+        let mut lines = Lines::default();
+        let mut frame = Vec::new();
         put(&mut frame, &Message::Leading(&[0; 24]));
         let frames = MOST_ARRIVING as u64 + 1;
         for number in 0..frames {
@@ -460,7 +462,9 @@ mod tests {
             put(&mut frame, &Message::Leading(bytes));
             frame
         };
-        let (node, long, short) = (NodeId(1), frame_of(&[0; 240]), frame_of(&[0; 24]));
+        let node = NodeId(1);
+        let long = frame_of(&[0; 240]);
+        let short = frame_of(&[0; 24]);
         for (next, survives) in [(&short, true), (&long, false)] {
             let mut lines = Lines::default();
             let first = Piece { number: 0, from: 0, last: false, bytes: &long[..20] };

@@ -82,11 +82,10 @@ use apart::LongCommands;
 use apply::Applying;
 use feed::brake;
 use forwarding::Answers;
-pub use reads::Rounds;
-
 use freshness::Freshness;
 use queries::WaitingQuery;
 use reads::Reads;
+pub use reads::Rounds;
 use touched::Touched;
 use unapplied::Unapplied;
 

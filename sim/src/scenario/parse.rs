@@ -333,7 +333,7 @@ impl Parser<'_> {
             }
             client if self.peek() == Some("says") => {
                 self.at += 1;
-                // Alone, that word is the answer, as it always was.
+                // With nothing after it, `exactly` is the expected answer itself.
                 let text = self.until_within();
                 let exact = text.strip_prefix("exactly ");
                 let answer = exact.unwrap_or(&text).to_owned();

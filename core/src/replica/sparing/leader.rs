@@ -95,8 +95,8 @@ pub(super) fn spare_followers(replica: &mut Replica, context: &Context<'_>) -> D
     Decision { needs_all, has_changed }
 }
 
-/// Whether the voters with disk are no majority, or have been one for too long only with followers
-/// that are being fed.
+/// Whether commits need the full disks: the other voters are no majority, or their majority has
+/// waited too long for the feed of a follower.
 fn needs_full_disks(replica: &mut Replica, context: &Context<'_>) -> bool {
     let Replica { raft, sparing, .. } = replica;
     let is_fed = |follower: &Progress| matches!(follower.state, State::Files | State::Snapshot);

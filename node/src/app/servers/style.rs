@@ -5,9 +5,7 @@ use std::io::{IsTerminal as _, stdout};
 
 use serde_json::Value;
 
-use crate::app::output::Output;
-
-use crate::app::output::without_controls;
+use crate::app::output::{Output, without_controls};
 
 /// A reply as text for people: a heading, and indented lines.
 pub(super) fn for_people(reply: &Value) -> String {
