@@ -179,6 +179,12 @@ pub(super) fn request_limit(connection: &mut Connection) -> io::Result<usize> {
     Ok(pair.and_then(|pair| number(pair.get(1)?)).unwrap_or(64 << 20))
 }
 
+/// The bytes of writes for one transaction at a node with this request limit. Each transaction
+/// waits for a few round trips, so larger ones are faster between regions.
+pub(super) fn batch_bytes(request_limit: usize) -> usize {
+    (request_limit / 8).clamp(512 << 10, 4 << 20)
+}
+
 /// The database that a command selects.
 pub(super) fn selected(words: &[&[u8]]) -> Option<u64> {
     let [name, index] = words else { return None };

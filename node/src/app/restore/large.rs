@@ -2,7 +2,7 @@
 //! sparse. It is built under another name, and renamed.
 //!
 //! That draft has a TTL, so an interrupted run leaves nothing behind for long. It may also be
-//! evicted or flushed, so the transaction of each part first checks that it is still there.
+//! evicted or flushed, so each transaction first checks that it is still there.
 
 use std::io;
 
@@ -14,11 +14,13 @@ use super::plan::OldKey;
 use super::tally::{Fate, Outcome};
 use super::target::{Target, is_refusal};
 use crate::app::cli::load::large::{LargeKeys, saves_memory};
-use crate::app::replay::{borrowed, owned};
+use crate::app::replay::{Words, batch_bytes, borrowed, owned, request_limit};
 use crate::app::resp::{Answer, Connection, unexpected};
 
 /// Half of the smallest request that a node may be limited to.
 const MOST_BYTES: u64 = 512 << 10;
+/// A transaction takes no further part after this many commands.
+const MOST_WRITES: usize = 1_000;
 /// Milliseconds that a draft outlives its last part.
 const DRAFT_TTL: &[u8] = b"600000";
 
@@ -59,19 +61,43 @@ fn draft_name(name: &[u8], partitioning: &Partitioning) -> io::Result<Vec<u8>> {
 }
 
 fn build(connection: &mut Connection, draft: &[u8], key: &OldKey) -> io::Result<()> {
-    let (mut has_begun, mut bitmaps) = (false, LargeKeys::new(key.keyspace));
-    each_part(draft, &key.payload, |part| {
-        let writes = bitmaps.take(part, |_| true).unwrap_or_else(|| vec![owned(part)]);
-        let mut commands = vec![vec![b"EXISTS".as_slice(), draft]];
-        commands.extend(writes.iter().map(borrowed));
-        commands.push(vec![b"PEXPIRE", draft, DRAFT_TTL]);
+    let most = batch_bytes(request_limit(connection)?);
+    let mut bitmaps = LargeKeys::new(key.keyspace);
+    let mut draft = Draft { name: draft, has_begun: false, writes: Vec::new(), bytes: 0 };
+    each_part(draft.name, &key.payload, |part| {
+        let bytes: usize = part.iter().map(|word| word.len()).sum();
+        if draft.bytes + bytes > most || draft.writes.len() >= MOST_WRITES {
+            draft.extend(connection)?;
+        }
+        draft.writes.extend(bitmaps.take(part, |_| true).unwrap_or_else(|| vec![owned(part)]));
+        draft.bytes += bytes;
+        Ok(())
+    })?;
+    draft.extend(connection)
+}
+
+/// A key under its temporary name, and the writes that wait for the next transaction.
+struct Draft<'a> {
+    name: &'a [u8],
+    has_begun: bool,
+    writes: Vec<Words>,
+    bytes: usize,
+}
+
+impl Draft<'_> {
+    fn extend(&mut self, connection: &mut Connection) -> io::Result<()> {
+        let mut commands = vec![vec![b"EXISTS".as_slice(), self.name]];
+        commands.extend(self.writes.iter().map(borrowed));
+        commands.push(vec![b"PEXPIRE", self.name, DRAFT_TTL]);
         let answers = transact(connection, &commands)?;
-        if has_begun && answers[0] != Answer::Integer(1) {
+        if self.has_begun && answers[0] != Answer::Integer(1) {
             return Err(io::Error::other("its draft was evicted or deleted"));
         }
-        has_begun |= answers.last() == Some(&Answer::Integer(1));
+        self.has_begun |= answers.last() == Some(&Answer::Integer(1));
+        self.writes.clear();
+        self.bytes = 0;
         Ok(())
-    })
+    }
 }
 
 fn rename(

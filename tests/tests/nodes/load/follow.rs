@@ -10,6 +10,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::spawn;
 
 use driftless_tests::cluster::{PATIENCE, binary, until};
+use rustix::process::Signal;
+use serde_json::Value;
 
 use super::{Node, arrays, file};
 
@@ -165,6 +167,31 @@ fn a_follower_resumes_where_it_was_and_lets_no_key_expire_before_the_cutover() {
     assert_eq!(node.ask("-n 3 mget n kept ends three"), "2 1 3");
     assert_eq!(node.ask("pexpiretime text"), "4000000000000");
     assert_eq!(node.ask("hpexpiretime hash fields 2 a b"), "4000000000001 -1");
+}
+
+/// Each transaction costs a few round trips, so their number decides the speed between regions.
+#[test]
+fn a_follower_that_lags_applies_megabytes_in_each_transaction() {
+    let (primary, node) = (Primary::start(), Node::start());
+    let _follower = Tool::start(&node, &["follow", &primary.address]);
+    let mut link = primary.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb")]);
+    link.write_all(&arrays(&["SET first 1"])).expect("the follower reads");
+    wait_for(&node, "get first", "1");
+    let transactions = || {
+        let checkpoint: Value = serde_json::from_str(&node.ask("get driftless:follow")).unwrap();
+        checkpoint["stamp"][1].as_u64().unwrap()
+    };
+    let before = transactions();
+    // The stream waits in the spool while the node is paused.
+    node.0.signal(0, Signal::STOP);
+    let value = "v".repeat(100_000);
+    for key in 0..320 {
+        link.write_all(&arrays(&[&format!("SET {key} {value}")])).expect("the follower reads");
+    }
+    node.0.signal(0, Signal::CONT);
+    wait_for(&node, "strlen 319", "100000");
+    let count = transactions() - before;
+    assert!(count < 32, "32 MB take {count} transactions");
 }
 
 /// A proxy cuts the link at a transaction, and delivers that before its retry, or during it.

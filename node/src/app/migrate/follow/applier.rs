@@ -15,7 +15,7 @@ use super::marker::Marker;
 use super::spool::{Item, Spool};
 use super::start::Beginning;
 use super::target::Target;
-use super::write::{Batch, Step, Write, cannot_apply, with_absolute_ttl};
+use super::write::{Batch, Cost, Step, Write, cannot_apply, with_absolute_ttl};
 use super::{Copier, IDLE, copies, feed};
 use crate::app::cli::progress::{Progress, Unit};
 use crate::app::migrate::checkpoint::{Checkpoint, Position};
@@ -68,7 +68,8 @@ impl Copier for Applier {
         if let Some(snapshot) = self.checked.take() {
             return self.load(snapshot, target).map(|()| true);
         }
-        match self.pending.take().map_or_else(|| self.spool.take(), |it| Ok(Some(it)))? {
+        let take = || self.spool.take(replay::batch_bytes(target.request_bytes()));
+        match self.pending.take().map_or_else(take, |it| Ok(Some(it)))? {
             None => return Ok(false),
             Some(Item::Failed(error)) => return Err(error),
             Some(Item::Snapshot(file, id, offset)) => {
@@ -143,7 +144,7 @@ impl Applier {
         let progress = Progress::new("receiving", Unit::Bytes(None), "the source");
         let mut shown = 0;
         while self.beginning != Beginning::Empty || !self.spool.status().is_granted {
-            match self.spool.take()? {
+            match self.spool.take(replay::batch_bytes(target.request_bytes()))? {
                 None => sleep(IDLE),
                 Some(Item::Failed(error)) => return Err(error),
                 Some(Item::Snapshot(file, id, offset)) => {
@@ -235,7 +236,11 @@ impl Applier {
         match step.map_err(|why| cannot_apply(words, &why))? {
             Step::Nothing => (),
             Step::Select(keyspace) => self.keyspace = keyspace,
-            Step::Transaction(begins) => self.is_in_transaction = begins,
+            Step::Transaction(false) => self.is_in_transaction = false,
+            Step::Transaction(true) => {
+                self.is_in_transaction = true;
+                self.batch.begin_transaction();
+            }
             Step::Write(words, cost) => {
                 let end = self.reached.as_ref().map(|(_, offset)| offset + length);
                 self.batch.push(Write { keyspace: self.keyspace, words, end }, cost);
@@ -246,7 +251,8 @@ impl Applier {
         if let Some((_, offset)) = &mut self.reached {
             *offset += length;
         }
-        if self.batch.is_full(self.is_in_transaction) { self.commit(target) } else { Ok(()) }
+        let is_full = self.batch.is_full(self.is_in_transaction, target.request_bytes());
+        if is_full { self.commit(target) } else { Ok(()) }
     }
 
     fn commit(&mut self, target: &mut Target) -> io::Result<()> {
@@ -273,7 +279,7 @@ impl Applier {
                 }
                 for key in keys {
                     let words = vec![b"UNLINK".to_vec(), key];
-                    self.batch.push(Write { keyspace, words, end: None }, 0);
+                    self.batch.push(Write { keyspace, words, end: None }, Cost::default());
                 }
                 if !self.batch.writes.is_empty() {
                     self.commit(target)?;

@@ -11,8 +11,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Bytes of the stream in one file, which is freed once it is applied.
 const FILE_BYTES: u64 = 64 << 20;
-/// Bytes of the stream that are taken at a time.
-const TAKEN_BYTES: u64 = 256 << 10;
 
 /// Bytes that arrive within this many milliseconds share their time of arrival.
 const ARRIVAL_MS: u64 = 100;
@@ -108,12 +106,13 @@ impl Spool {
         }
     }
 
-    pub(super) fn take(&self) -> io::Result<Option<Item>> {
+    /// The next item. Of the stream, it has at most so many bytes.
+    pub(super) fn take(&self, most: usize) -> io::Result<Option<Item>> {
         let mut queue = self.queue();
         loop {
             let is_last = queue.len() == 1;
             if let Some(Stored::Stream(file, unread)) = queue.front_mut() {
-                let pieces = read(file, unread).map_err(|error| self.blame(&error))?;
+                let pieces = read(file, unread, most as u64).map_err(|error| self.blame(&error))?;
                 if !pieces.is_empty() || is_last {
                     return Ok((!pieces.is_empty()).then_some(Item::Stream(pieces)));
                 }
@@ -132,8 +131,12 @@ impl Spool {
 }
 
 /// Takes the first bytes of these ranges. The last range stays, as it marks the end of the file.
-fn read(file: &File, unread: &mut VecDeque<(Range<u64>, i64)>) -> io::Result<Vec<(Vec<u8>, i64)>> {
-    let (mut pieces, mut room) = (Vec::new(), TAKEN_BYTES);
+fn read(
+    file: &File,
+    unread: &mut VecDeque<(Range<u64>, i64)>,
+    most: u64,
+) -> io::Result<Vec<(Vec<u8>, i64)>> {
+    let (mut pieces, mut room) = (Vec::new(), most);
     for (range, arrived) in unread.iter_mut().filter(|it| !it.0.is_empty()) {
         let length = (range.end - range.start).min(room);
         if length == 0 {

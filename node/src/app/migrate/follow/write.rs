@@ -11,15 +11,14 @@ use crate::app::migrate::checkpoint::KEY;
 use crate::app::migrate::source::Slots;
 use crate::app::replay::{self, Postponed, Words};
 
-/// The cost of a full batch, in bytes.
-const BATCH_COST: usize = 512 << 10;
-/// A transaction of the source stays in one batch up to this cost.
-const TRANSACTION_COST: usize = 8 << 20;
-/// What a command costs besides its bytes. So a transaction stays below 65,535 commands, even
-/// with a SELECT before each.
-const COMMAND_COST: usize = 320;
-/// The same for a command that may copy a stored value. A transaction has one result limit for all.
-const COPY_COST: usize = BATCH_COST / 16;
+/// A transaction of the source stays in one batch up to this weight.
+const TRANSACTION_WEIGHT: usize = 8 << 20;
+/// What a command weighs besides its bytes. So a batch stays below 65,535 commands.
+const COMMAND_WEIGHT: usize = 320;
+/// The same for a command that may copy a stored value.
+const COPY_WEIGHT: usize = 32 << 10;
+/// A batch ends after this many of those, because its transaction has one result limit for all.
+const MOST_COPIES: usize = 16;
 /// The bytes of a key that an error shows.
 const SHOWN_BYTES: usize = 100;
 
@@ -56,6 +55,13 @@ pub(super) struct Write {
     pub(super) end: Option<u64>,
 }
 
+/// What a write adds to its batch.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Cost {
+    bytes: usize,
+    may_copy: bool,
+}
+
 /// What a command of the source asks for.
 #[derive(Debug)]
 pub(super) enum Step {
@@ -63,8 +69,7 @@ pub(super) enum Step {
     Select(u64),
     /// MULTI (`true`) or EXEC.
     Transaction(bool),
-    /// A write, and its cost.
-    Write(Words, usize),
+    Write(Words, Cost),
     /// FLUSHALL (`true`) or FLUSHDB.
     Flush(bool),
     /// A change of functions or scripts, which can be repeated.
@@ -104,8 +109,8 @@ impl Step {
     }
 }
 
-/// Checks all that does not depend on the stored keys. Returns the cost.
-pub(super) fn check(words: &Words, slots: &Slots, most: usize) -> Result<usize, String> {
+/// Checks all that does not depend on the stored keys.
+pub(super) fn check(words: &Words, slots: &Slots, most: usize) -> Result<Cost, String> {
     let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
     let args = buffer.compose(&mut bytes, &replay::borrowed(words));
     let spec = replay::check(&args, most)?;
@@ -120,9 +125,9 @@ pub(super) fn check(words: &Words, slots: &Slots, most: usize) -> Result<usize, 
             return Err(MOVING.to_owned());
         }
     }
-    let copies = spec.keys.len() > 1 && !matches!(spec.name, "lmove" | "rpoplpush" | "smove")
+    let may_copy = spec.keys.len() > 1 && !matches!(spec.name, "lmove" | "rpoplpush" | "smove")
         || matches!(spec.name, "move" | "swapdb");
-    Ok(args.bytes_len() + if copies { COPY_COST } else { COMMAND_COST })
+    Ok(Cost { bytes: args.bytes_len(), may_copy })
 }
 
 /// A pop as a trim, because the popped elements would count towards the result limit.
@@ -215,17 +220,29 @@ pub(super) fn cannot_apply<W: AsRef<[u8]>>(words: &[W], why: &str) -> io::Error 
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     pub(super) writes: Vec<Write>,
-    cost: usize,
+    weight: usize,
+    copies: usize,
+    /// Its weight when the last transaction of the source began.
+    before_transaction: usize,
 }
 
 impl Batch {
-    pub(super) fn push(&mut self, write: Write, cost: usize) {
+    pub(super) fn push(&mut self, write: Write, cost: Cost) {
         self.writes.push(write);
-        self.cost += cost;
+        self.weight += cost.bytes + if cost.may_copy { COPY_WEIGHT } else { COMMAND_WEIGHT };
+        self.copies += usize::from(cost.may_copy);
     }
 
-    pub(super) fn is_full(&self, is_in_transaction: bool) -> bool {
-        self.cost >= if is_in_transaction { TRANSACTION_COST } else { BATCH_COST }
+    pub(super) fn begin_transaction(&mut self) {
+        self.before_transaction = self.weight;
+    }
+
+    /// `request_limit` is that of the target.
+    pub(super) fn is_full(&self, is_in_transaction: bool, request_limit: usize) -> bool {
+        if is_in_transaction {
+            return self.weight - self.before_transaction >= TRANSACTION_WEIGHT;
+        }
+        self.weight >= replay::batch_bytes(request_limit) || self.copies >= MOST_COPIES
     }
 }
 

@@ -457,7 +457,8 @@ impl Mirror {
             let cost = cost.map_err(|why| cannot_copy(key, &why))?;
             batch.push(Write { keyspace, words, end: None }, cost);
         }
-        if batch.is_full(false) { self.commit(std::mem::take(batch), target) } else { Ok(()) }
+        let is_full = batch.is_full(false, target.request_bytes());
+        if is_full { self.commit(std::mem::take(batch), target) } else { Ok(()) }
     }
 
     fn commit(&mut self, Batch { writes, .. }: Batch, target: &mut Target) -> io::Result<()> {
