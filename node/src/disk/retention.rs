@@ -89,6 +89,7 @@ impl Retention {
     pub(crate) fn note_flush(&self, engine: EngineId, flush: AppliedFlush) {
         let folder = self.path.join(LogFolder::Engine(engine).name());
         self.pins.get(&folder).inspect(|pins| pins.note(flush));
+        self.ledger.note_applied(flush.at);
     }
 
     /// A snapshot in the folder of an engine is about to be synced.

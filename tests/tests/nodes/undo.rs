@@ -23,11 +23,15 @@ fn undo(cluster: &Cluster, flags: &[&str]) -> (i32, String) {
 
 /// Sends commands in one pipeline.
 fn send(cluster: &Cluster, commands: &str) {
+    send_to(cluster, 0, commands);
+}
+
+fn send_to(cluster: &Cluster, at: usize, commands: &str) {
     let mut all = pipe();
     for words in commands.split("; ").map(|it| it.split(' ').collect::<Vec<_>>()) {
         all.cmd(words[0]).arg(&words[1..]);
     }
-    all.exec(&mut client(cluster, 0)).unwrap();
+    all.exec(&mut client(cluster, at)).unwrap();
 }
 
 /// Overwrites a key until each node has removed this segment.
@@ -139,6 +143,22 @@ fn a_restore_warns_of_a_node_that_gossip_does_not_know() {
         (status["unheard_nodes"] == serde_json::json!([3])).then_some(())
     });
     expect(undo(&cluster, &[]), 0, &["node 3 are left out", "2 of 2 keys are restored"]);
+}
+
+#[test]
+fn status_shows_a_flush_whose_node_is_down() {
+    let mut cluster = Cluster::start(3, &[]);
+    client(&cluster, 0);
+    send_to(&cluster, 2, "MSET a 1 b 2; FLUSHALL");
+    let status = |cluster: &Cluster| run(cluster, &["status"], "").1;
+    let said = until("the flush is listed", || {
+        Some(status(&cluster)).filter(|it| it.contains("FLUSHALL"))
+    });
+    assert!(!said.contains("keys were flushed at"), "{said}");
+    cluster.kill(2);
+    until("the flush is noted", || {
+        status(&cluster).contains("keys were flushed at 2").then_some(())
+    });
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! What `driftless status` says about the past of a node, kept across restarts: how far its history
-//! reaches, and the latest flushes of its clients.
+//! reaches, the latest flushes of its clients, and the last one that it has applied.
 //!
 //! No restore depends on it. So it is written in the background, and never synced.
 
@@ -35,6 +35,9 @@ struct Facts {
     unbroken_from_ms: u64,
     /// Oldest first.
     flushes: VecDeque<FlushFacts>,
+    /// The Unix time of the last flush that a replica here has applied, whoever has sent it.
+    #[serde(default)]
+    flushed_ms: Option<u64>,
     #[serde(skip)]
     is_unsaved: bool,
 }
@@ -64,6 +67,15 @@ impl Ledger {
 
     pub(crate) fn flushes(&self) -> Vec<FlushFacts> {
         lock(&self.facts).flushes.iter().cloned().collect()
+    }
+
+    pub(crate) fn flushed_ms(&self) -> Option<u64> {
+        lock(&self.facts).flushed_ms
+    }
+
+    /// A replica has applied a flush of this time.
+    pub(super) fn note_applied(self: &Arc<Self>, WallTime(at): WallTime) {
+        self.change(|it| it.flushed_ms = it.flushed_ms.max(Some(at)));
     }
 
     /// A file that was in use until this time is deleted, or a log has skipped to a snapshot then.

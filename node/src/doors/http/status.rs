@@ -103,6 +103,8 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
             context.node.0
         ));
     }
+    let flushes = past::flushes(stats.values().flatten());
+    notes.extend(past::unlisted_flush(stats.values().flatten(), &flushes));
     state["problems"] = json!(overview.problems);
     state["notes"] = json!(notes);
     let details = members.iter().map(|(node, member)| {
@@ -111,7 +113,6 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     });
     let details: Vec<_> = details.collect();
     let history_from_ms = past::of_cluster(&status.ring(), &details);
-    let flushes = past::flushes(stats.values().flatten());
     let report = Report {
         overview,
         partitions_under_replicated,
