@@ -39,8 +39,10 @@ impl Driver {
                 self.status.update_ring(self.engine.ring());
                 (self.status_stale, self.status_due) = (true, Instant(0));
             }
-            // Another node may be the first one of an eventual partition now.
-            self.status_stale |= matches!(event, Event::PeerSilent { .. });
+            if let Event::PeerSilent { .. } = event {
+                // Another node may be the first one of an eventual partition now.
+                (self.status_stale, self.status_due) = (true, Instant(0));
+            }
             if let Event::SnapshotInstalled { .. } = event {
                 self.runtime_settings.retention().ledger.note_gap(crate::clock::wall());
             }

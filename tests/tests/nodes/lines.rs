@@ -234,3 +234,24 @@ fn a_shutdown_by_a_line_needs_the_password() {
             .map_or(Some(()), |stream| stream.shutdown(Shutdown::Both).ok().and(None))
     });
 }
+
+#[test]
+fn a_reply_names_no_server_whose_death_its_node_has_noticed() {
+    let mut cluster = crate::eventual::start(3, &["--engines=1"]);
+    let server_at = |client: &mut Client| {
+        let reply = client.ask(r#"{"command":"SET","key":"k","value":"v"}"#);
+        reply["server_id"].as_u64().expect("a node serves") as usize - 1
+    };
+    let dead = server_at(&mut Client::new(cluster.lines_address(0)));
+    let other = (dead + 1) % 3;
+    let mut client = Client::new(cluster.lines_address(other));
+    let (warning, node) = ("no heartbeats from a node", format!("node={}", dead + 1));
+    let warnings = |cluster: &Cluster| {
+        cluster.log(other).lines().filter(|it| it.contains(warning) && it.contains(&node)).count()
+    };
+    let before = warnings(&cluster);
+    server_at(&mut client);
+    cluster.kill(dead);
+    until("the node notices the crash", || (warnings(&cluster) > before).then_some(()));
+    assert_ne!(server_at(&mut client), dead);
+}

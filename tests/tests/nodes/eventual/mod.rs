@@ -20,7 +20,7 @@ use redis::{Connection, FromRedisValue, RedisResult, cmd};
 use tonic::transport::Channel;
 
 /// Starts nodes whose keyspace 0 is eventual, and waits until all replicas are filled.
-fn start(nodes: usize, arguments: &[&str]) -> Cluster {
+pub(crate) fn start(nodes: usize, arguments: &[&str]) -> Cluster {
     let cluster = Cluster::start(nodes, &[&["--eventual", "0"], arguments].concat());
     await_healthy(&cluster);
     cluster
