@@ -278,6 +278,30 @@ pub enum Flaw {
     SubscribersCountedPerLife,
     /// A read shares the round of an earlier turn, as long as that is not confirmed.
     ReadJoinsEarlierRound,
+    /// An undo brings back only the keys that the last flush of a burst has taken.
+    UndoForgetsBurst,
+    /// A probe fails at its timeout, before other members could reach its target.
+    SuspectsAtTimeout,
+    /// Each change of a member gives it another turn in the present round of probes.
+    ChangesProlongRound,
+    /// Each request for a vote claims that the leader has ordered it.
+    EveryVoteClaimsTransfer,
+    /// A leader that was ordered to take over waits for the old lease.
+    TransferAwaitsLease,
+    /// The time of a log without deadlines stays behind a wall clock that was set forward.
+    FreeLogStaysBehind,
+    /// A leader notes no offset to its wall clock in the log.
+    OffsetNeverNoted,
+    /// An eventual replica compares its records although the summary has its own digest.
+    EqualDigestsCompared,
+    /// A read of all keys does not wait for the earlier writes of its connection.
+    KeylessReadPassesWrite,
+    /// The writes that wait behind a very large one are given up after their patience.
+    LargeWriteEndsPatience,
+    /// A leader transfers its leadership between two parts of a very large write.
+    TransferAmidLargeWrite,
+    /// An undo looks for the last flush by its time alone, even across a resharding.
+    UndoOrdersByTime,
 }
 
 impl Flaw {

@@ -116,6 +116,16 @@ impl<'e> ReplicaView<'e> {
             && (self.serves || planted!(ReadsAfterOrder, config.bug))
     }
 
+    /// The milliseconds by which its log is ahead of its leader's wall clock, as that has noted.
+    pub fn noted_offset(&self) -> i64 {
+        self.store().leader_skew()
+    }
+
+    /// Whether its log has had streams, scripts or transactions. Its time never jumps then.
+    pub fn keeps_pace(&self) -> bool {
+        self.store().retention().is_some()
+    }
+
     /// Leader: the rounds that confirm its other reads.
     pub fn rounds(&self) -> Rounds {
         self.replica.rounds()

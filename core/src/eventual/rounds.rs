@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::Context;
 use crate::crdt::{Crdt, Receiving};
 use crate::dots::Seen;
@@ -173,7 +173,8 @@ impl Rounds {
 
     /// Takes out a summary that needs no comparison.
     fn take_settled(&mut self, crdt: &Crdt, context: &Context<'_>) -> Option<Outcome> {
-        let is_equal = |offer: &Offer| offer.head.digest == crdt.digest();
+        let trusts_digest = !Flaw::EqualDigestsCompared.active(context.flaw);
+        let is_equal = |offer: &Offer| offer.head.digest == crdt.digest() && trusts_digest;
         let is_covered = |offer: &Offer| {
             planted!(!offer.is_thorough && is_ahead(crdt, offer), context.config.bug, DigestIgnored => {
                 !offer.head.leaving && crdt.seen().is_superset(&offer.seen)

@@ -372,7 +372,8 @@ pub(crate) enum Fate {
     /// The attempt ends before this command: the node does not lead in that term, or has no filled
     /// eventual replica. The answer names the leader if it is known.
     NotLeader,
-    /// The attempt ends before this command: the leader is busy.
+    /// The attempt ends before this command: the leader is busy. It adds a byte if the cause is a
+    /// large write that advances.
     Busy,
     /// The attempt ends before this command: an earlier one was lost.
     Gap,

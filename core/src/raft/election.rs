@@ -191,13 +191,15 @@ impl Raft {
     }
 
     fn request_vote<J: Journal>(&self, to: NodeId, pre: bool, context: &mut Context<'_, J>) {
+        let is_ordered =
+            self.electing.transferred || Flaw::EveryVoteClaimsTransfer.active(context.flaw);
         let request = RequestVote {
             partition: self.partition,
             term: Term(self.term.0 + u64::from(pre)),
             last: self.log.last(),
             last_term: self.log.last_term(),
             pre,
-            transfer: !pre && self.electing.transferred,
+            transfer: !pre && is_ordered,
             pair: self.config().is_in_pair(to),
         };
         message::send(context.sends, to.0, &Message::RequestVote(request));
@@ -429,7 +431,9 @@ impl Raft {
         self.campaign_at = None;
         self.electing.end();
         let alone = self.config().is_alone();
-        let no_lease = alone || self.electing.transferred;
+        let is_ordered =
+            self.electing.transferred && !Flaw::TransferAwaitsLease.active(context.flaw);
+        let no_lease = alone || is_ordered;
         let hold_until = if planted!(no_lease, context.config.bug, NoCommitWait => true) {
             context.now
         } else {

@@ -15,7 +15,7 @@ use core::hint::cold_path;
 
 use crate::bytes::Reader;
 use crate::command;
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::{Context, Request};
 use crate::entry;
 use crate::ids::{Index, PartitionId};
@@ -73,6 +73,7 @@ impl Replica {
         let is_current = self.raft.leads() && self.applied == self.raft.log.last();
         // A piece may bring deadlines that count from the time of its locks.
         let is_free = self.store.next_deadline().is_none() && !self.store.has_locks();
+        let is_free = is_free && !Flaw::FreeLogStaysBehind.active(context.flaw);
         if is_current && is_free && !self.keeps_pace(context) {
             return self.log_clock.nearest(now.wall);
         }
@@ -205,6 +206,7 @@ impl Replica {
         let millis = self.clock(context).ahead_of(context.now.wall);
         let is_foreign = noted.is_some_and(|it| it.millis != 0 && it.node != context.config.node);
         let is_wrong = millis.abs_diff(noted.map_or(0, |it| it.millis)) >= OFFSET_STEP_MS;
+        let is_wrong = is_wrong && !Flaw::OffsetNeverNoted.active(context.flaw);
         let millis = if millis.unsigned_abs() < OFFSET_STEP_MS { 0 } else { millis };
         (is_foreign || is_wrong).then_some(millis)
     }

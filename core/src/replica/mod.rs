@@ -426,7 +426,8 @@ impl Replica {
             self.note_offset(context);
         }
         brake::acknowledge(self, context);
-        self.raft.has_duties = self.reads.needs_leader() || self.owes_events(context.flaw);
+        self.raft.has_duties =
+            self.reads.needs_leader() || self.owes_events(context.flaw) || self.owes_parts(context);
         self.raft.send_appends(&mut context.raft());
         self.continue_snapshot(context);
         self.follow_catch_up();

@@ -1,6 +1,7 @@
 //! What a replica does when its engine reports an event: of another node, of the disk, or of this
 //! node. A method that returns `bool` says whether the replica has to finish in this turn.
 
+use crate::config::Flaw;
 use crate::context::Context;
 use crate::event::StepDown;
 use crate::ids::{Index, NodeId, Term};
@@ -126,26 +127,36 @@ impl Replica {
     }
 
     /// The node is about to stop, so a leader transfers its leadership. Without a successor it
-    /// resigns, once it has published its events.
+    /// resigns, once it has published its events. A very large write ends first, because it may
+    /// take longer than a transfer can.
     pub(crate) fn retire(&mut self, context: &mut Context<'_>) {
-        if !self.raft.leads() || self.raft.transfer(&mut context.raft()) {
+        let owes_parts = self.owes_parts(context);
+        if !self.raft.leads() || !owes_parts && self.raft.transfer(&mut context.raft()) {
             return;
         }
-        if self.owes_events(context.flaw) {
+        if owes_parts || self.owes_events(context.flaw) {
             self.retires_in = Some(self.raft.term());
         } else {
             self.resign(context);
         }
     }
 
-    /// Retires at the end of a turn, unless events still hold that up.
+    /// Retires at the end of a turn, unless events or a large write still hold that up.
     #[cold]
     pub(super) fn resume_retiring(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        if !self.owes_events(context.flaw) && self.retires_in.take() == Some(self.raft.term()) {
+        let is_held_up = self.owes_events(context.flaw) || self.owes_parts(context);
+        if !is_held_up && self.retires_in.take() == Some(self.raft.term()) {
             self.retire(context);
             // A former leader gives its waiting commands back.
             self.finish(outbox, context);
         }
+    }
+
+    /// Whether parts of a large batch have yet to enter the log.
+    #[inline]
+    pub(super) fn owes_parts(&self, context: &Context<'_>) -> bool {
+        let will_be_cut = || self.batch.bytes() > context.config.limits.entry_bytes;
+        (self.is_proposing() || will_be_cut()) && !Flaw::TransferAmidLargeWrite.active(context.flaw)
     }
 
     /// Gives up the leadership without a successor.

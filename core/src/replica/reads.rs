@@ -424,6 +424,7 @@ impl Replica {
     ) -> Index {
         let last = if self.batch.is_empty() { self.raft.log.last() } else { self.batch_index() };
         let names_none = spec.keys.is_empty() && spec.scope != Scope::Exec;
+        let names_none = names_none && !Flaw::KeylessReadPassesWrite.active(context.flaw);
         if names_none || spec.runs_script() || !command::patterns(spec, args).is_empty() {
             needed = last;
         }

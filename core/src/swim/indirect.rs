@@ -86,3 +86,22 @@ impl IndirectProbes {
         assert!(self.probes.len() <= PROBES_MAX, "indirect probes are limited");
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_ack_of_its_target_ends_a_probe_and_makes_room_for_another() {
+        let mut probes = IndirectProbes::default();
+        let start = |probes: &mut IndirectProbes, sequence| {
+            let requester = (SocketAddr::from(([127, 0, 0, 1], 1)), sequence);
+            probes.start(Instant(0), sequence, requester, NodeId(2), Span::millis(600))
+        };
+        assert!((1..=PROBES_MAX as u32).all(|sequence| start(&mut probes, sequence)));
+        assert!(!start(&mut probes, 0));
+        assert_eq!(probes.finish(1, NodeId(3)), None);
+        assert!(probes.finish(1, NodeId(2)).is_some());
+        assert!(start(&mut probes, 0));
+    }
+}

@@ -32,7 +32,7 @@ use self::probe::Prober;
 use self::refute::Presence;
 use self::seeds::Seeds;
 use self::view::{Expired, Outcome, View};
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::event::{Event, Liveness};
 use crate::ids::NodeId;
 use crate::rng::{Chance, Seed};
@@ -64,6 +64,7 @@ pub(crate) struct Swim {
     now: Instant,
     wake_at: Option<Instant>,
     started: bool,
+    pub(crate) flaw: Flaw,
 }
 
 impl Swim {
@@ -98,6 +99,7 @@ impl Swim {
             now: Instant(0),
             wake_at: None,
             started: false,
+            flaw: Flaw::None,
             config,
         }
     }
@@ -304,7 +306,7 @@ impl Swim {
         out.liveness.push((node, liveness));
         out.events.push(Event::Member { node, liveness, incarnation });
         if member.is_live() && self.presence == Presence::Member {
-            self.prober.add(node);
+            self.prober.add(node, self.flaw);
             self.prober.wake(self.now, self.config.timing.probe_every);
         }
     }

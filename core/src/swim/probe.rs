@@ -3,6 +3,7 @@
 //! (section 3.1). If it does not answer them either, they send a nack (Lifeguard). So a failed
 //! probe shows whose connection is bad.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::Swim;
@@ -10,7 +11,7 @@ use super::config::ClusterOutputs;
 use super::member::Member;
 use super::message::Message;
 use super::view::{Outcome, View};
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::event::Liveness;
 use crate::ids::NodeId;
 use crate::rng::Chance;
@@ -21,6 +22,8 @@ use crate::time::{Instant, Span};
 pub(crate) struct Prober {
     /// The members left in this round, the next one last.
     round: Vec<NodeId>,
+    /// The members that have had their turn in this round.
+    visited: BTreeSet<NodeId>,
     probe: Option<Probe>,
     /// When the next period begins; `None` without other members.
     next_at: Option<Instant>,
@@ -46,7 +49,15 @@ struct Probe {
 
 impl Prober {
     pub(crate) fn new(chance: Chance) -> Self {
-        Self { round: Vec::new(), probe: None, next_at: None, sequence: 0, helper: None, chance }
+        Self {
+            round: Vec::new(),
+            visited: BTreeSet::new(),
+            probe: None,
+            next_at: None,
+            sequence: 0,
+            helper: None,
+            chance,
+        }
     }
 
     /// Starts probing, after a random part of the period: nodes that start together then probe at
@@ -57,9 +68,11 @@ impl Prober {
         }
     }
 
-    /// Adds a new or revived member at a random position of this round.
-    pub(crate) fn add(&mut self, node: NodeId) {
-        if !self.round.contains(&node) {
+    /// Adds a new or revived member at a random position of this round. None gets a second turn,
+    /// or members that keep changing would prolong the round for ever.
+    pub(crate) fn add(&mut self, node: NodeId, flaw: Flaw) {
+        let has_had_turn = self.visited.contains(&node) && !Flaw::ChangesProlongRound.active(flaw);
+        if !has_had_turn && !self.round.contains(&node) {
             let at = self.chance.up_to(self.round.len() as u64);
             self.round.insert(at as usize, node);
         }
@@ -70,6 +83,7 @@ impl Prober {
         self.probe = None;
         self.next_at = None;
         self.round.clear();
+        self.visited.clear();
     }
 
     /// A new sequence number for a ping.
@@ -119,10 +133,12 @@ impl Prober {
         for _ in 0..2 {
             while let Some(node) = self.round.pop() {
                 if node != own && view.member(node).is_some_and(Member::is_live) {
+                    self.visited.insert(node);
                     return Some(node);
                 }
             }
             let all = usize::try_from(view.live()).expect("the number of members is limited");
+            self.visited.clear();
             self.round = view.pick(&mut self.chance, all, Member::is_live);
         }
         None
@@ -167,12 +183,13 @@ impl Swim {
         let subject = (member.liveness != Liveness::Alive).then_some(target);
         let sequence = self.prober.next_sequence();
         self.prober.next_at = Some(self.now.plus(period));
+        let lasts = if Flaw::SuspectsAtTimeout.active(self.flaw) { timeout } else { period };
         self.prober.probe = Some(Probe {
             target,
             incarnation,
             sequence,
             indirect_at: Some(self.now.plus(timeout.min(period))),
-            ends_at: self.now.plus(period),
+            ends_at: self.now.plus(lasts),
             helpers_asked: 0,
             nacks: 0,
         });

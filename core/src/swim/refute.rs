@@ -146,7 +146,7 @@ impl Swim {
         self.announce(Liveness::Alive, out);
         let others = self.view.pick(&mut self.peers, usize::MAX, Member::is_live);
         for node in others {
-            self.prober.add(node);
+            self.prober.add(node, self.flaw);
             self.prober.wake(self.now, self.config.timing.probe_every);
         }
     }

@@ -10,16 +10,17 @@
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use super::Fetch;
 use super::flushes::{Flush, Search};
 use super::stretch::{self, Cursor, Stretch};
 use super::timeline::UNCERTAIN_MS;
-use crate::config::EngineConfig;
-use crate::ids::{Index, PartitionId};
+use crate::config::{EngineConfig, Flaw};
+use crate::ids::{Index, PartitionId, Term};
 use crate::offline::{Content, Keys};
 use crate::outputs::FileId;
-use crate::placement::KeyspaceSet;
+use crate::placement::{KeyspaceSet, Partitioning};
 use crate::replica::offline::Replay;
 use crate::ring::Ring;
 use crate::time::WallTime;
@@ -51,6 +52,7 @@ pub struct FlushHistory {
     logs: BTreeMap<PartitionId, Vec<Log>>,
     /// The engines' copies of the ring. After a resharding, only an old one has the old partitions.
     rings: Vec<Ring>,
+    flaw: Flaw,
 }
 
 #[derive(Debug)]
@@ -86,6 +88,18 @@ pub struct Rescue {
     last: Flush,
 }
 
+impl Rescue {
+    /// The entries from the first flush of the burst to the last.
+    pub fn entries(&self) -> RangeInclusive<Index> {
+        self.first.index..=self.last.index
+    }
+
+    /// The term of the last of those.
+    pub fn term(&self) -> Term {
+        self.last.term
+    }
+}
+
 /// Why the files cannot undo a flush.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -105,7 +119,19 @@ pub enum NoUndo {
 impl FlushHistory {
     /// A history without sources.
     pub fn new(which: WhichFlush, wanted: KeyspaceSet) -> Self {
-        Self { which, wanted, sources: Vec::new(), logs: BTreeMap::new(), rings: Vec::new() }
+        Self {
+            which,
+            wanted,
+            sources: Vec::new(),
+            logs: BTreeMap::new(),
+            rings: Vec::new(),
+            flaw: Flaw::None,
+        }
+    }
+
+    /// Plants a bug, for simulations.
+    pub fn plant(&mut self, flaw: Flaw) {
+        self.flaw = flaw;
     }
 
     /// See [`super::History::add_source`].
@@ -141,9 +167,15 @@ impl FlushHistory {
 
     /// Finds the flush, and a log for it in each partition.
     pub fn choose(&self, newest: &Ring) -> Result<Undo, NoUndo> {
+        // Later partitions have the later flushes, whatever clocks have shown.
+        let generation = |id| {
+            let mut all = self.rings.iter().chain([newest]).map(Ring::partitioning);
+            let first = all.find(|it| it.has(id)).map(Partitioning::first);
+            first.filter(|_| !Flaw::UndoOrdersByTime.active(self.flaw))
+        };
         let meant = self.logs.keys().filter_map(|id| Some((*id, *self.burst(*id).first()?)));
         let meant = match self.which {
-            WhichFlush::Last => meant.max_by_key(|(_, flush)| flush.at),
+            WhichFlush::Last => meant.max_by_key(|(id, flush)| (generation(*id), flush.at)),
             WhichFlush::SentAt(_) => meant.min_by_key(|(_, flush)| flush.at),
         };
         let (partition, flush) = meant.ok_or(NoUndo::NotFound)?;
@@ -178,7 +210,8 @@ impl FlushHistory {
             cursors.push(Cursor { stretch, at, end, state: (replay, is_sound, rescue.first) });
         }
         stretch::walk(source, &mut cursors, fetch, |(replay, is_sound, first), entry| {
-            if entry.index == first.index {
+            let is_again = entry.index > first.index && Flaw::UndoForgetsBurst.active(self.flaw);
+            if entry.index == first.index || is_again {
                 replay.store_mut().begin_rescue();
             }
             *is_sound &= replay.add_entry((entry.term, entry.index), entry.bytes, config).is_ok();

@@ -37,7 +37,7 @@ use crate::context::read_queue::is_swamped;
 use crate::context::{Arrival, Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
-use crate::message::{Fate, Forward};
+use crate::message::{self, Answer, Fate, Forward, Message};
 use crate::replica::{Replica, anyone_tells, recall};
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
@@ -138,11 +138,14 @@ pub(crate) fn receive(
     let receiver = replica.receivers.entry(from).or_default();
     match receiver.arrive((life, attempt), forward.place, context.config.bug) {
         Arrival::Next if fate == Fate::Done => receiver.take(id),
+        Arrival::Next if fate == Fate::Busy => {
+            receiver.refuse();
+            say_busy(origin, replica, context);
+            return Ok(false);
+        }
         Arrival::Next => {
             receiver.refuse();
-            let first =
-                if fate == Fate::Busy { replica.held.return_before(origin) } else { origin };
-            context.not_taken(partition, first, fate, term, leader);
+            context.not_taken(partition, origin, fate, term, leader);
             return Ok(false);
         }
         Arrival::Gap(first) => {
@@ -169,6 +172,25 @@ pub(crate) fn receive(
         replica.accept_read(&request, context);
     }
     Ok(true)
+}
+
+/// Returns a command to its node, with those of that node that are held before it.
+#[cold]
+fn say_busy(origin: Origin, replica: &mut Replica, context: &mut Context<'_>) {
+    let Origin::Peer { node, life, attempt, id } = replica.held.return_before(origin) else {
+        unreachable!("the commands come from another node");
+    };
+    let answer = Answer {
+        partition: replica.id,
+        life,
+        attempt,
+        id,
+        fate: Fate::Busy,
+        term: replica.raft.term(),
+        leader: replica.raft.leader(),
+        bytes: if large_write::advances(replica, context) { large_write::AT_WORK } else { &[] },
+    };
+    message::send(&mut context.out.sends, node.0, &Message::Answer(answer));
 }
 
 /// Decodes a forwarded command. `None` if the engine had no room for its arguments.

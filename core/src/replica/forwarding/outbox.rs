@@ -17,7 +17,7 @@ use crate::message::{Answer, Fate, Forward, Sequence};
 use crate::replica::Replica;
 use crate::replica::channels::repeat_latest_change;
 use crate::replica::forwarding::early::EarlyReplies;
-use crate::replica::forwarding::large_write::AwaitedBatch;
+use crate::replica::forwarding::large_write::{self, AwaitedBatch};
 use crate::replica::forwarding::no_leader::{NO_LEADER, why_no_leader};
 use crate::replica::forwarding::queue::{Queue, Resend};
 use crate::replica::submissions::patience_with;
@@ -59,7 +59,7 @@ pub(crate) struct Outbox {
     pause_until: Option<Instant>,
     /// The leader that the last refusal named, if out of reach. Contact with it ends the pause.
     unreached: Option<(NodeId, Term)>,
-    /// No command is given up before then, because the leader works on earlier ones of this node.
+    /// No command is given up before then, because the leader works on earlier ones.
     patient_until: Instant,
     /// Whether all its commands have come by [`Outbox::push_unordered`].
     is_unordered: bool,
@@ -168,7 +168,11 @@ impl Outbox {
         context: &mut Context<'_>,
     ) {
         if !self.queue.is_empty() && self.patient_until <= context.now.mono {
-            self.give_up_overdue(id, replica, context);
+            if replica.is_some_and(|it| large_write::advances(it, context)) {
+                self.stay_patient(context);
+            } else {
+                self.give_up_overdue(id, replica, context);
+            }
         }
         if self.early.bytes() > 0 {
             self.release_early(context);
@@ -445,6 +449,9 @@ impl Outbox {
                 return false;
             }
             Fate::NotLeader | Fate::Busy | Fate::Gap => {
+                if fate == Fate::Busy && answer.bytes == large_write::AT_WORK {
+                    self.stay_patient(context);
+                }
                 let current = attempt == self.attempt;
                 // The receiver ignores the rest of the attempt, even if this command is done.
                 if self.queue.take_back(id, attempt) || current {
@@ -483,6 +490,13 @@ impl Outbox {
             self.ask += 1;
         }
         self.pause_until = Some(context.now.mono.plus(context.config.timing.retry_pause()));
+    }
+
+    /// The leader has shown that it works. So no command is given up before its next sign is due.
+    fn stay_patient(&mut self, context: &Context<'_>) {
+        let timing = &context.config.timing;
+        let next = context.now.mono.plus(timing.usual_silence().min(timing.patience));
+        self.patient_until = self.patient_until.max(next);
     }
 
     /// The oldest command begins to wait again.

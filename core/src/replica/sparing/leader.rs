@@ -18,7 +18,8 @@ use crate::time::{Instant, Span};
 const FEW_BYTES: u64 = 128 << 10;
 /// A share counts for this many [`resend_every`](crate::config::Timing).
 const SHARE_PERIODS: u64 = 4;
-/// Writes wait for this many of them while a follower with disk is fed. Most feeds are shorter.
+/// Writes wait for this many of them while a follower with disk is fed, but at most for half of
+/// their patience. Most feeds are shorter.
 const FEED_PERIODS: u64 = 4;
 
 /// The last share of each follower, and when it came.
@@ -116,7 +117,8 @@ fn needs_full_disks(replica: &mut Replica, context: &Context<'_>) -> bool {
         return false;
     }
     let since = *sparing.lacks_majority_since.get_or_insert(context.now.mono);
-    let most = Span(FEED_PERIODS * context.config.timing.resend_every.0);
+    let timing = &context.config.timing;
+    let most = Span((FEED_PERIODS * timing.resend_every.0).min(timing.patience.0 / 2));
     !has_majority(&is_sound) || context.now.mono.since(since) >= most
 }
 

@@ -95,6 +95,54 @@ fn a_superseded_process_takes_over_when_the_other_dies() {
 }
 
 #[test]
+fn a_duplicate_process_may_join_through_its_namesake() {
+    let mut world = World::new(4, Bug::None);
+    (1..=2).for_each(|node| world.start(node));
+    world.run(5_000);
+    let mut namesake = config(2, &[2]);
+    namesake.address = address(12);
+    namesake.incarnation = 90;
+    world.start_as(12, namesake);
+    world.run(2_000);
+    assert!(world.has_event(12, Event::DuplicateNode { node: NodeId(2) }));
+}
+
+#[test]
+fn a_superseded_process_ends_the_suspicion_of_its_namesake_itself() {
+    let mut world = World::new(4, Bug::None);
+    world.timing.digest_every = Span::millis(500);
+    (1..=2).for_each(|node| world.start(node));
+    world.run(5_000);
+    let mut namesake = config(2, &[1]);
+    namesake.address = address(12);
+    namesake.incarnation = 90;
+    world.start_as(12, namesake);
+    world.run(5_000);
+    world.kill(2);
+    world.time_until(10_000, |world| world.sees(12, 2, Liveness::Suspect));
+    world.kill(1);
+    world.run(20_000);
+    let own = world.view(12, 2).expect("a node knows itself");
+    assert_eq!((own.address, own.liveness), (address(12), Liveness::Alive));
+}
+
+#[test]
+fn a_superseded_process_leaves_without_a_word() {
+    let mut world = World::cluster(4, Bug::None, 3);
+    let mut namesake = config(2, &[1]);
+    namesake.address = address(12);
+    namesake.incarnation = 90;
+    world.start_as(12, namesake);
+    world.run(10_000);
+    world.leave(12);
+    world.run(1_000);
+    world.leave(12);
+    world.run(10_000);
+    assert!(world.agree_alive(&[1, 2, 3]));
+    assert_eq!(world.count(Liveness::Left), 0);
+}
+
+#[test]
 fn a_node_does_not_answer_for_a_dead_one_at_the_same_address() {
     let mut world = World::cluster(6, Bug::None, 3);
     world.kill(2);

@@ -40,3 +40,17 @@ fn members_are_limited() {
         assert!(host.sent < 60 * 20, "nodes that are not admitted cause no load");
     }
 }
+
+#[test]
+fn a_dead_member_makes_room_for_a_new_one() {
+    let mut world = World::new(3, Bug::None);
+    world.timing.members_max = 3;
+    (1..=3).for_each(|node| world.start(node));
+    world.run(20_000);
+    world.kill(3);
+    world.run(20_000);
+    world.start(4);
+    world.run(20_000);
+    assert!(world.sees(1, 4, Liveness::Alive) && world.sees(2, 4, Liveness::Alive));
+    assert!(world.view(1, 3).is_none());
+}

@@ -103,10 +103,8 @@ impl Outbox {
         self.window.widen(&self.queue);
         if self.queue.first() != oldest {
             self.heard(context);
-            let timing = &context.config.timing;
-            let next = context.now.mono.plus(timing.usual_silence().min(timing.patience));
             if !Flaw::AdvancingQueueGivenUp.active(context.flaw) {
-                self.patient_until = self.patient_until.max(next);
+                self.stay_patient(context);
             }
         }
         // After a long answer, a few commands may still be on their way at a time. Otherwise all
