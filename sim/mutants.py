@@ -9,9 +9,9 @@ Only their expectations and the checkers count there, not the snapshots of their
 """
 
 import argparse
+import hashlib
 import json
 import os
-import random
 import re
 import resource
 import shutil
@@ -21,7 +21,7 @@ from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from itertools import chain
+from itertools import chain, zip_longest
 from pathlib import Path
 
 import tree_sitter_rust
@@ -171,18 +171,22 @@ def again(report: str) -> list[Mutant]:
     return chosen
 
 
-def sample(count: int, seed: int, *, of_protocols: bool) -> list[Mutant]:
-    """Takes from the parts in turn, because `command` alone has more code than most others."""
+def sample(places: range, seed: int, *, of_protocols: bool) -> list[Mutant]:
+    """Takes from the parts in turn, because `command` alone has more code than most others.
+
+    A hash of each description gives the order, so a change elsewhere in the core keeps the sample.
+    """
     if of_protocols:
         found = [it for it in possible() if it.protocol()]
     else:
         found = [it for it in possible() if it.path.parts[2] in PARTS]
-    random.Random(seed).shuffle(found)
+    found.sort(key=lambda it: hashlib.sha256(f"{seed} {it.path} {it.what}".encode()).digest())
     names, part_of = (PROTOCOLS, Mutant.protocol) if of_protocols else ([*PARTS, "scripts"], Mutant.part)
     parts = ([it for it in found if part_of(it) == name] for name in names)
     chosen: list[Mutant] = []
-    for mutant in chain.from_iterable(zip(*parts, strict=False)):
-        if len(chosen) < count and not any(map(mutant.overlaps, chosen)):
+    in_turn = [it for it in chain.from_iterable(zip_longest(*parts)) if it]
+    for mutant in in_turn[places.start :]:
+        if len(chosen) < len(places) and not any(map(mutant.overlaps, chosen)):
             chosen.append(mutant)
     print(f"{len(chosen)} of {len(found)} possible mutants")
     return chosen
@@ -249,33 +253,38 @@ def play(arguments: str, mutant: int | None = None) -> Run:
     return Run(checker if process.returncode else None, re.findall(r"hash (\w{16})", said), met)
 
 
-def hunt(number: int, plain: dict[str, Run]) -> tuple[str, str]:
+def hunt(number: int, plain: dict[str, Run], tries: int) -> tuple[str, str]:
     """What becomes of a mutant, and the details."""
-    met, changed = [arguments for arguments, run in plain.items() if number in run.met], 0
-    for arguments in met:
+    met = [arguments for arguments, run in plain.items() if number in run.met]
+    seeds = [it for it in met if it.startswith("run")]
+    played = seeds[:tries] + met[len(seeds) :][:tries]
+    changed = 0
+    for count, arguments in enumerate(played, 1):
         run = play(arguments, number)
         if run.failure:
             finder = "seed" if arguments.startswith("run") else "scenario"
-            return f"caught by a {finder}", f"{run.failure} in {arguments}"
+            return f"caught by a {finder}", f"{run.failure} in {arguments}, try {count}"
         changed += run.hash != plain[arguments].hash
     fate = "change runs unnoticed" if changed else "change no run" if met else "are never met"
-    return fate, f"met in {len(met)} runs, changes {changed}"
+    return fate, f"met in {len(seeds)} seeds and {len(met) - len(seeds)} scenarios, changes {changed} of {len(played)}"
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--mutants", type=int, default=100, help="mutants to play")
     parser.add_argument("--sample", type=int, default=1, help="the seed that chooses them")
+    parser.add_argument("--skip", type=int, default=0, help="begin at this place of the sample")
     parser.add_argument("--protocols", action="store_true", help="only conditions of the protocols")
     parser.add_argument("--again", type=Path, help="play those of this earlier output instead")
     parser.add_argument("--seeds", type=int, default=400, help="seeds of the swarm")
+    parser.add_argument("--tries", type=int, default=400, help="seeds, and scenarios, for each mutant")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="processes at once")
     arguments = parser.parse_args()
     if arguments.again:
         viable = build(again(arguments.again.read_text()))
     else:
-        count = arguments.mutants * 3 // 2
-        viable = build(sample(count, arguments.sample, of_protocols=arguments.protocols))
+        places = range(arguments.skip, arguments.skip + arguments.mutants * 3 // 2)
+        viable = build(sample(places, arguments.sample, of_protocols=arguments.protocols))
     mutants, fates = dict(list(viable.items())[: arguments.mutants]), Counter[str]()
     runs = [f"run --seed {seed}" for seed in range(arguments.seeds)]
     runs += [f"replay scenarios/{it.name}" for it in sorted(COPY.glob("scenarios/*.scn"))]
@@ -284,7 +293,7 @@ def main() -> None:
         for name, run in plain.items():
             if run.failure:
                 sys.exit(f"`{name}` fails without a mutant: {run.failure}")
-        hunts = pool.map(lambda number: hunt(number, plain), mutants)
+        hunts = pool.map(lambda number: hunt(number, plain, arguments.tries), mutants)
         for (number, mutant), (fate, how) in zip(mutants.items(), hunts, strict=True):
             fates[fate] += 1
             verdict = "caught" if fate.startswith("caught") else "SURVIVES"

@@ -137,6 +137,10 @@ crate::tally::counted! {
         ReplicaUnseen,
         /// A record outlives a deadline that was set while a replica had an older level.
         ExpiryBeforeUpgrade,
+        /// An undo fails for a flush that each partition has logged on its own.
+        FlushBeforeUpgrade,
+        /// An undo fails for a burst of flushes, and some replica has got a snapshot.
+        MovedAmidBurst,
         /// A final test of blocked clients was too slow, or met an election or a new life.
         HandoverDisturbed,
         /// The client of a final check has lost its connection, or got no usable reply.

@@ -378,7 +378,7 @@ fn replay(file: &PathBuf, bug: Option<&str>, view: &View) -> Result<ExitCode, St
 fn bugs(only: Option<&str>, seeds: u64, jobs: Option<usize>) -> Result<ExitCode, String> {
     let (bugs, witnesses) = (planted::select(only), flaws::select(only));
     if bugs.is_empty() && witnesses.is_empty() {
-        return Err("unknown bug".into());
+        return Err("unknown bug; `planted` without `--only` lists and plays all".into());
     }
     say!("{:<26} {:>8}  checker", "bug", "seed");
     let mut missed = 0;

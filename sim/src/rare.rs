@@ -95,6 +95,8 @@ crate::tally::counted! {
         ExportCompared,
         /// The same for a point-in-time export.
         PastExportCompared,
+        /// The keys that an undo has rebuilt are compared with the model.
+        UndoCompared,
         /// An export finishes a transaction across partitions.
         ExportAppliedPiece,
         /// A leader answers a read after the end of its lease, and does not renew that.

@@ -28,7 +28,7 @@ pub struct Violations {
 }
 
 /// Checkers whose invariants hold even after the accepted loss of most disks.
-const KEPT: [&str; 13] = [
+const KEPT: [&str; 17] = [
     super::best_copy_leads::NAME,
     super::one_owner::NAME,
     super::config_overlap::NAME,
@@ -39,6 +39,10 @@ const KEPT: [&str; 13] = [
     super::membership_lattice::NAME,
     super::members_converged::NAME,
     super::false_suspicion::NAME,
+    super::gossip::belief_is_grounded::NAME,
+    super::gossip::news_spreads::NAME,
+    super::gossip::probes_go_on::NAME,
+    super::gossip::views_are_compared::NAME,
     super::liveness::CONVERGED,
     super::liveness::LIVENESS,
     super::liveness::TERM_GROWTH,

@@ -6,6 +6,7 @@
 pub mod cluster_view;
 pub mod eventual;
 pub(crate) mod export_fits;
+pub(crate) mod gossip;
 pub mod history;
 pub(crate) mod incidents;
 pub mod losses;
@@ -13,6 +14,7 @@ pub mod lost_writes;
 pub mod observe;
 pub mod planted;
 pub mod terms;
+pub(crate) mod wire;
 
 mod after_turn;
 mod answers;
@@ -173,6 +175,7 @@ pub struct Checkers {
     log_matching: LogMatching,
     votes: consensus::vote_is_earned::VoteIsEarned,
     rounds: consensus::round_is_fresh::RoundIsFresh,
+    pub(crate) wire: wire::Wire,
     promises: PromiseIsDurable,
     replies: ReplyMatchesCommit,
     linearizable: Linearizable,
@@ -182,6 +185,7 @@ pub struct Checkers {
     pub(crate) ttl_kept: ttl_kept::TtlKept,
     pub(crate) membership: MembershipLattice,
     false_suspicion: FalseSuspicion,
+    gossip: gossip::Gossip,
     lives: LifeGrows,
     /// The newest ring.
     ring: Option<Arc<Ring>>,
@@ -217,6 +221,7 @@ impl Checkers {
             log_matching: LogMatching::default(),
             votes: <_>::default(),
             rounds: <_>::default(),
+            wire: wire::Wire::default(),
             promises: PromiseIsDurable::default(),
             replies: ReplyMatchesCommit::default(),
             linearizable: Linearizable::default(),
@@ -226,6 +231,7 @@ impl Checkers {
             ttl_kept: ttl_kept::TtlKept::default(),
             membership: MembershipLattice::default(),
             false_suspicion: FalseSuspicion::default(),
+            gossip: gossip::Gossip::default(),
             lives: LifeGrows::default(),
             ring: None,
             has_lost_rings: false,
@@ -246,6 +252,7 @@ impl Checkers {
     /// An engine begins a turn, and has read both of its clocks.
     pub(crate) fn begins_turn(&mut self, at: Moment, node: NodeId, now: Now) {
         self.log_pace.begins_turn(now);
+        self.wire.begins_turn(now.mono);
         self.clock_shows(at, node, now.wall);
     }
 
@@ -279,10 +286,21 @@ impl Checkers {
             self.on_event(event, (node, id), engine);
         }
         let has_sent = out.sends.filled().next().is_some();
+        self.wire.ends_turn(node, out);
+        for view in engine.eventual_views() {
+            self.wire.check_rounds(node, &view, &out.events, &mut self.found);
+        }
         for partition in partitions {
             if let Some(view) = &engine.view(partition) {
                 let new = &Observed::of(view);
+                if let Some(all) = self.cluster.partition(partition)
+                    && engine.finished().contains(&partition)
+                {
+                    let details = wire::Details::of(view, engine.ring().level());
+                    self.wire.check(node, all, new, details, &mut self.found);
+                }
                 self.look(node, id, new, false);
+                consensus::lease_is_alone::ask_ahead(node, view, self.wire.now(), &mut self.found);
                 self.rounds.observe(node, &new.state, view.rounds(), has_sent, &mut self.found);
                 let is_astray = self.setup.may_lose_writes && self.note_astray(node, new);
                 if !is_astray && !self.keeps_wrong_keys(partition) {
@@ -291,8 +309,7 @@ impl Checkers {
                 self.replies.follow_seal(partition, view.store());
                 self.owners.observe(view, &mut self.found);
                 self.ttl_kept.observe(at, node, view);
-                let imports = !engine.ring().partitioning().has(partition);
-                self.log_pace.observe(node, view, imports, &mut self.found);
+                self.log_pace.observe(node, view, engine, &mut self.found);
                 self.check_evictions(view.store());
                 if let Some(changes) = &mut self.watched_changes
                     && !is_astray
@@ -412,6 +429,7 @@ impl Checkers {
         self.ttl_kept.clocks.started(node);
         self.log_pace.started(node);
         self.rounds.started(node);
+        self.wire.started(node);
         let life = engine.life();
         let disk_damaged = self.cluster.on_node(node).any(|replica| replica.disk_damaged);
         self.lives.started(node, id, life, disk_damaged, &mut self.found);
@@ -458,6 +476,12 @@ impl Checkers {
     /// A membership machine has restarted, and its view starts empty.
     pub fn gossip_started(&mut self, node: NodeId) {
         self.membership.started(node);
+        self.gossip.started(node);
+    }
+
+    /// Judges the datagrams of a membership turn. Call [`Checkers::after_gossip`] first.
+    pub(crate) fn check_gossip(&mut self, turn: &gossip::Turn<'_>) {
+        self.gossip.check(turn, &mut self.found);
     }
 
     /// A membership machine has finished a turn.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use cpu_time::ThreadTime;
 use driftless_core::cluster::{Cluster, ClusterConfig, ClusterOutputs, GossipTiming};
 use driftless_core::config::{Bug, EngineConfig};
+use driftless_core::engine::{frames, kind_of_frame};
 use driftless_core::extra::ExtraConfig;
 use driftless_core::placement::{Placement, Site};
 use driftless_core::resp::ArgsBuffer;
@@ -36,12 +37,22 @@ pub(super) struct Fleet {
     pub(super) nodes: Vec<Node>,
     /// How long a message between engines takes.
     pub(super) link_delay: Time,
+    pub(super) work: Work,
     /// These messages, in the order of their arrival.
     in_flight: VecDeque<InFlight>,
     /// The inputs of the next tick.
     next: Vec<(NodeId, Input)>,
     out: Outputs,
     gossip_out: ClusterOutputs,
+}
+
+/// What all engines have done so far, besides heartbeats.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Work {
+    pub(super) messages: u64,
+    /// The messages of a turn to one node share a write to their socket.
+    pub(super) packets: u64,
+    pub(super) syncs: u64,
 }
 
 pub(super) struct Node {
@@ -96,9 +107,17 @@ impl Fleet {
         let member =
             |node: NodeId| Member { zone: (node.0 % ZONES).to_string(), ..Member::new(node) };
         let ring = Ring::found(&placement, ids().map(member).collect(), Settings::default());
-        let (in_flight, next, out, gossip_out) = <_>::default();
-        let mut fleet =
-            Self { now: 0, nodes: Vec::new(), link_delay: TICK, in_flight, next, out, gossip_out };
+        let (work, in_flight, next, out, gossip_out) = <_>::default();
+        let mut fleet = Self {
+            now: 0,
+            nodes: Vec::new(),
+            link_delay: TICK,
+            work,
+            in_flight,
+            next,
+            out,
+            gossip_out,
+        };
         for id in ids() {
             let seed = Seed::from_number(id.0.into());
             let recovery = Recovery::new(EngineConfig::new(CLUSTER, id), &placement, seed, &[]);
@@ -231,12 +250,17 @@ impl Fleet {
             out.wake_at.filter(|_| node.commands.is_empty()).map_or(0, |(at, _)| at.0);
         let due = self.now + self.link_delay;
         out.sends.drain(|to, bytes| {
+            let is_periodic = |it: &&[u8]| matches!(&*kind_of_frame(it), "Heartbeat" | "Room");
+            let messages = frames(bytes).filter(|it| !is_periodic(it)).count() as u64;
+            self.work.messages += messages;
+            self.work.packets += messages.min(1);
             let frames = Input::Frames(node.id, std::mem::take(bytes));
             self.in_flight.push_back(InFlight { due, to: NodeId(to), frames });
         });
         out.replies.drain(|_, bytes| node.replies.append(bytes));
         next.extend(out.work.drain(..).map(|work| (node.id, Input::Worked(work.run()))));
         for operation in &out.disk.ops {
+            self.work.syncs += u64::from(matches!(operation, DiskOp::Sync { .. }));
             if let DiskOp::Sync { token, .. } | DiskOp::Report { token } = operation {
                 next.push((node.id, Input::Synced(*token)));
             }

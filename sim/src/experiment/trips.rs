@@ -1,5 +1,5 @@
-//! The trips experiment: counts the round trips between nodes that a request waits for, and the log
-//! entries that reads append.
+//! The trips experiment: counts the round trips between nodes that a request waits for, the log
+//! entries that reads append, and the work of requests that cross partitions.
 //!
 //! Links are slow, and all else is quick. So the time of a request tells its round trips.
 
@@ -7,14 +7,16 @@ use driftless_core::budget::Budget;
 use driftless_core::extra::ExtraConfig;
 use driftless_core::resp::{Value, decode};
 use driftless_core::ring::Level;
-use driftless_core::{NodeId, PartitionId, Span};
+use driftless_core::{NodeId, PartitionId, Role, Span};
 
-use super::fleet::{Fleet, Node};
+use super::fleet::{Fleet, Node, Work};
 use crate::queue::{MS, SECOND, Time};
 
 const ROUND_TRIP: Time = 100 * MS;
 /// How often a connection sends each request.
 const TRIES: usize = 5;
+/// The same for counts of work. Each try has other keys.
+const WORK_TRIES: u64 = 20;
 /// The pause in which the work that follows a reply ends.
 const REST: Time = 350 * MS;
 /// The limit of every wait.
@@ -48,6 +50,10 @@ pub fn measure() -> Result<String, String> {
     lines.push(format!(
         "\nSynced log entries for 500 GETs, 20 ms apart, on 16 partitions: {entries}"
     ));
+
+    lines.push(format!("\nWork of all nodes for one request, as the mean of {WORK_TRIES}"));
+    lines.extend(work_table("3 nodes, 1 partition", &mut start(3, 1)?)?);
+    lines.extend(work_table("5 nodes, 16 partitions", &mut start(5, 16)?)?);
     Ok(lines.join("\n"))
 }
 
@@ -84,6 +90,28 @@ fn across_partitions() -> Vec<Request> {
             REST,
             [format!("EVAL {INCR_ALL} 20 {}", keys[..20].join(" "))],
         ),
+    ]
+}
+
+/// Requests on several keys without a hash tag. The first is one of a file system.
+fn ordinary_requests(number: u64) -> [Request; 3] {
+    let keys: Vec<_> = (0..10).map(|key| format!("k{number}:{key}")).collect();
+    let create = [
+        format!("WATCH inode{number} dir{number}"),
+        format!("GET inode{number}"),
+        format!("HGET dir{number} name"),
+        "MULTI".into(),
+        format!("HSET dir{number} name file"),
+        format!("SET inode{number} 1"),
+        format!("SET file{number} 1"),
+        "INCRBY space 4096".into(),
+        "INCR inodes".into(),
+        "EXEC".into(),
+    ];
+    [
+        request("WATCH, 2 reads, 5 writes", 0, create),
+        request("atomic MSET of 10", 0, [format!("MSET {} 1", keys.join(" 1 "))]),
+        request("atomic MGET of 10", 0, [format!("MGET {}", keys.join(" "))]),
     ]
 }
 
@@ -138,6 +166,34 @@ fn cell(fleet: &mut Fleet, node: NodeId, request: &Request) -> Result<String, St
     }
     let [first, .., last] = trips;
     Ok(format!("{first:.1} {last:>4.1}"))
+}
+
+/// The lines of a table with the work of ordinary requests, also that after their replies.
+fn work_table(title: &str, fleet: &mut Fleet) -> Result<Vec<String>, String> {
+    send(fleet, NodeId(1), &request("setting", REST, ["RING SET atomic-multi-key yes"]))?;
+    let heads = ["messages", "packets", "entries", "syncs"].map(|it| format!("{it:>10}"));
+    let mut lines = vec![format!("\n{title:<30}{}", heads.concat())];
+    for (row, Request { name, .. }) in ordinary_requests(0).iter().enumerate() {
+        fleet.run(SECOND, |_| false);
+        let before = work_of(fleet);
+        for number in 0..WORK_TRIES {
+            send(fleet, NodeId(1), &ordinary_requests(number)[row])?;
+        }
+        fleet.run(REST, |_| false);
+        let counts = work_of(fleet).into_iter().zip(before).map(|(now, before)| now - before);
+        let means = counts.map(|count| format!("{:>10.1}", count as f64 / WORK_TRIES as f64));
+        lines.push(format!("  {name:<28}{}", means.collect::<Vec<_>>().concat()));
+    }
+    Ok(lines)
+}
+
+/// The messages, packets, entries and syncs so far. An entry counts once for all its replicas.
+fn work_of(fleet: &Fleet) -> [u64; 4] {
+    let engines = fleet.nodes.iter().map(|node| &node.engine);
+    let views = engines.flat_map(|it| it.partitions().filter_map(|id| it.view(id)));
+    let entries = views.filter(|view| view.role == Role::Leader).map(|view| view.last.0).sum();
+    let Work { messages, packets, syncs } = fleet.work;
+    [messages, packets, entries, syncs]
 }
 
 fn entries_of_sparse_reads(fleet: &mut Fleet) -> Result<u64, String> {

@@ -172,6 +172,10 @@ impl Generator {
                 }
             }
         }
+        if words.chance.chance(1, 5) {
+            // It has to see the writes before it, although it names none of their keys.
+            burst.commands.push(vec!["DBSIZE".into()]);
+        }
         burst
     }
 

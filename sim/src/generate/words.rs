@@ -13,6 +13,24 @@ use crate::check::model::database::{Bytes, Field, Value, payload};
 /// The number of ids that the generator remembers.
 const IDS: usize = 8;
 
+/// Texts that a collection must not store as numbers, and numbers at the edges of their widths.
+const LOOKALIKES: [&str; 14] = [
+    "01",
+    "00",
+    "+1",
+    "-0",
+    "-1",
+    "1.0",
+    "1e1",
+    "1a",
+    "1\0",
+    "256",
+    "4294967296",
+    "18446744073709551615",
+    "18446744073709551616",
+    "184467440737095516150",
+];
+
 /// What answers have told the generator.
 #[derive(Debug, Default)]
 pub(super) struct Heard {
@@ -174,11 +192,13 @@ impl<'a> Words<'a> {
             "key" => self.key(group),
             "list" | "set" | "zset" | "names" => self.key(name),
             "tag" => self.tag.into(),
+            "member" if chance.chance(1, 40) => pick(chance, &LOOKALIKES).into(),
             "member" if self.repeats > 3 => chance.up_to(2 * self.repeats).to_string().into(),
             "member" if chance.chance(1, 200) => "m".repeat(70).into(),
             "member" => {
                 pick(chance, &["0", "1", "2", "3", "0", "1", "a", "b", "ab", "", "17"]).into()
             }
+            "lookalike" => pick(chance, &LOOKALIKES).into(),
             "text" => (0..pick(chance, &[9, 44, 45, 65, 300]))
                 .map(|_| pick(chance, b"abc\0\xFF"))
                 .collect(),

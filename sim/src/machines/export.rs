@@ -20,9 +20,9 @@ use crate::planted::flaws;
 use crate::queue::{MS, Time};
 
 /// The files of one engine.
-struct Source {
-    config: EngineConfig,
-    disk: Disk,
+pub(super) struct Source {
+    pub(super) config: EngineConfig,
+    pub(super) disk: Disk,
 }
 
 /// The files of some nodes, and the best copy of each partition in them.
@@ -69,7 +69,7 @@ impl Context<'_> {
         }
     }
 
-    fn copy_files(&mut self, node: usize) -> Vec<Source> {
+    pub(super) fn copy_files(&mut self, node: usize) -> Vec<Source> {
         let copy = |thread| {
             let config = self.machines.engine_config(node, thread, self.options);
             let mut disk = self.machines.nodes[node].threads[thread].disk.clone();
@@ -174,7 +174,7 @@ impl Source {
 }
 
 /// Surveys all engines of a node, around their damage if they have any.
-fn survey(engines: &[Source]) -> Survey {
+pub(super) fn survey(engines: &[Source]) -> Survey {
     let mut all = Survey::default();
     all.plant(flaws::planted());
     for source in engines {

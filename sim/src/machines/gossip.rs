@@ -8,6 +8,7 @@ use driftless_core::rng::Seed;
 use driftless_core::{ClusterId, NodeId};
 
 use crate::check::Moment;
+use crate::check::gossip::{Datagram, Turn};
 use crate::machines::addresses::Address;
 use crate::machines::chances::Concern;
 use crate::machines::event::SimEvent;
@@ -16,6 +17,7 @@ use crate::machines::node::{Input, NEVER};
 use crate::machines::tracing::id_of;
 use crate::machines::wake_ups::CHECK_EVERY;
 use crate::machines::{Context, Machines};
+use crate::planted::flaws;
 use crate::queue::Time;
 
 /// The cluster of all simulated nodes.
@@ -48,7 +50,10 @@ impl Context<'_> {
         let machine = &mut self.machines.nodes[node];
         let number = self.options.seed ^ (node as u64 + 1) << 56 ^ u64::from(machine.boot) << 40;
         let gossip = &mut machine.gossip;
-        gossip.machine = Some(Cluster::new(config, Seed::from_number(number)));
+        gossip
+            .machine
+            .insert(Cluster::new(config, Seed::from_number(number)))
+            .plant(flaws::planted());
         gossip.incarnation = incarnation;
         (gossip.wake, gossip.armed, gossip.leaving) = (None, NEVER, false);
         self.checkers.gossip_started(NodeId(node as u32 + 1));
@@ -127,7 +132,9 @@ impl Context<'_> {
         let mut out = self.machines.gossip_out.take().unwrap_or_default();
         out.clear();
         let mut turn = cluster.turn(time, &mut out);
+        let mut received = Vec::new();
         for (from, bytes) in gossip.inbox.drain(..) {
+            received.extend(Datagram::read(CLUSTER, from.socket(), &bytes));
             self.hash.bytes(tag::IN, (node as u32, from.0.into()), &bytes);
             turn.receive(from.socket(), &bytes);
             self.machines.pool.give(bytes);
@@ -135,7 +142,8 @@ impl Context<'_> {
         for address in self.machines.address_book.look_up(node, now) {
             turn.seed(address);
         }
-        if mem::take(&mut gossip.leaving) {
+        let leaves = mem::take(&mut gossip.leaving);
+        if leaves {
             turn.leave();
         }
         turn.finish();
@@ -144,6 +152,20 @@ impl Context<'_> {
             cluster.check();
         }
         self.checkers.after_gossip(Moment(now), NodeId(node as u32 + 1), &out);
+        let sent = out.datagrams.iter().filter_map(|(to, range)| {
+            Datagram::read(CLUSTER, *to, &out.bytes[range.start as usize..range.end as usize])
+        });
+        self.checkers.check_gossip(&Turn {
+            node: id_of(node),
+            address: self.machines.address_book.of(node).socket(),
+            now: time.mono,
+            timing: &self.options.gossip,
+            received,
+            sent: sent.collect(),
+            leaves,
+            machine: cluster,
+            wake_at: out.wake_at.map(|(at, _)| at),
+        });
         let is_known = |other| cluster.members().any(|member| member.node == other);
         self.checkers.membership.note_forgotten(id_of(node), is_known);
         self.carry_out_gossip(node, &out);

@@ -25,6 +25,7 @@ pub(crate) mod setup;
 pub(crate) mod side;
 pub(crate) mod tracing;
 mod trouble;
+mod undo;
 mod views;
 pub(crate) mod wake_ups;
 mod work;

@@ -189,6 +189,26 @@ const WITNESSES: &[Witness] = &[
         "a_late_list_of_subscribers_is_of_an_earlier_life"
     ),
     witness!(ReadJoinsEarlierRound, "RoundIsFresh", "a_late_read_needs_a_round_of_its_own"),
+    witness!(UndoForgetsBurst, "UndoIsExact", "an_undo_takes_a_burst_of_flushes_as_one"),
+    witness!(SuspectsAtTimeout, "BeliefIsGrounded", "planted/suspects_at_timeout"),
+    witness!(ChangesProlongRound, "ProbesGoOn", "planted/changes_prolong_round"),
+    witness!(EveryVoteClaimsTransfer, "MessagesAreTrue", "planted/every_vote_claims_transfer"),
+    witness!(TransferAwaitsLease, "NoStepIsMissed", "planted/transfer_awaits_lease"),
+    witness!(FreeLogStaysBehind, "TtlBounds", "planted/free_log_stays_behind"),
+    witness!(OffsetNeverNoted, "TtlBounds", "planted/offset_never_noted"),
+    witness!(EqualDigestsCompared, "RoundsAreTrue", "planted/equal_digests_compared"),
+    witness!(KeylessReadPassesWrite, "AsModelled", "planted/keyless_read_passes_write"),
+    witness!(LargeWriteEndsPatience, "ErrorFits", "writes_wait_behind_a_very_large_one"),
+    witness!(
+        TransferAmidLargeWrite,
+        "NoStepIsMissed",
+        "a_leader_ends_a_very_large_write_before_it_hands_over"
+    ),
+    witness!(
+        UndoOrdersByTime,
+        "UndoIsExact",
+        "an_undo_finds_the_last_flush_after_clocks_went_back"
+    ),
 ];
 
 thread_local! {

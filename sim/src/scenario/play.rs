@@ -79,8 +79,13 @@ fn play_lines(lines: &[Line], world: &mut World, has_timeline: bool) -> Result<F
     if !lines.iter().any(|line| matches!(line.action, Action::Finish)) {
         world.checkers.at_end(Moment(world.now()));
         world.check_serial_orders();
+        world.judge_undos();
     }
     Ok(None)
+}
+
+fn describe_answer(answer: Option<String>) -> String {
+    answer.map_or("the client has no answer".into(), |it| format!("the answer is `{it}`"))
 }
 
 fn unmet(line: &Line, what: &str) -> String {
@@ -404,12 +409,12 @@ impl Runner<'_> {
                 let fits = got.as_deref().is_some_and(|got| {
                     if *is_exact { got == answer } else { got.starts_with(answer.as_str()) }
                 });
-                (!fits).then(|| format!("the answer is {got:?}"))
+                (!fits).then(|| describe_answer(got))
             }
             Expectation::Waits(client) => {
                 let client = self.world.named_client(client);
                 let got = self.world.last_answer(client);
-                (!self.world.waits(client)).then(|| format!("the answer is {got:?}"))
+                (!self.world.waits(client)).then(|| describe_answer(got))
             }
             Expectation::Sees { target, other, liveness } => {
                 let (target, other) = (self.node(target)?, self.node(other)?);

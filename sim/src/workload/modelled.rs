@@ -175,11 +175,15 @@ impl Modelled {
             1 if has_users => format!("AUTH m{} any , ACL WHOAMI", chance.index(self.users.len())),
             _ => String::new(),
         };
-        let words = if line.is_empty() {
+        let mut words = if line.is_empty() {
             self.generator.of_rule("parking", chance, 0)
         } else {
             line.split(' ').map(Vec::from).collect()
         };
+        if has_users && words[0].starts_with(b"WAIT") {
+            // A user may lack the right to MULTI, and would then wait for ever.
+            *words.last_mut().expect("it has a timeout") = "1".into();
+        }
         let start = commands[..end].iter().rposition(|command| command[0] == b"MULTI");
         let at = chance.between(start.expect("EXEC ends a transaction") as u64 + 1, end as u64);
         commands.splice(at as usize..at as usize, commands_in(&words));

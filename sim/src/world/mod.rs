@@ -47,6 +47,7 @@ mod scenario_api;
 mod slow_disks;
 mod state;
 mod turn;
+mod undos;
 
 use driftless_core::rng::Seed;
 
@@ -69,6 +70,7 @@ use crate::workload::Workloads;
 use crate::world::faults::effects::Effects;
 use crate::world::health::{Probes, watch_health};
 use crate::world::turn::Turns;
+use crate::world::undos::Undos;
 
 pub use crate::machines::counts::Counts;
 pub(crate) use crate::nemesis::action::{Action, LinkFault, NodeFault};
@@ -101,6 +103,7 @@ pub struct World {
     leader_stays: LeaderStays,
     probes: Probes,
     turns: Turns,
+    undos: Undos,
 }
 
 impl World {
@@ -111,7 +114,10 @@ impl World {
 
     /// The same for a scenario without a timeline.
     pub(crate) fn with_shared_streams(options: Options) -> Self {
-        Self::with_streams(Streams::shared, options)
+        let mut world = Self::with_streams(Streams::shared, options);
+        // Its scripted clients may select the keyspaces of the model, also beside a workload.
+        world.connections.follows_logs = true;
+        world
     }
 
     fn with_streams(streams: fn(Seed) -> Streams, options: Options) -> Self {
@@ -132,6 +138,7 @@ impl World {
             leader_stays: LeaderStays::default(),
             probes: Probes::default(),
             turns: Turns::default(),
+            undos: Undos::default(),
             machines,
             options,
         };

@@ -37,6 +37,7 @@ use crate::world::health::check_health;
 use crate::world::process::Stop;
 use crate::world::replica_reads::check_reads_after_wait;
 use crate::world::restraint::check_restraint;
+use crate::world::undos::undo_last_flush;
 
 /// How long clients go on after the heal.
 const LAST_COMMANDS: Time = 2 * SECOND;
@@ -242,7 +243,9 @@ impl World {
         {
             self.report_violation(watch_guarantees::NAME, what);
         }
+        undo_last_flush(self);
         clients!(self).check_model();
+        self.judge_undos();
         self.checkers.at_end(Moment(self.machines.now));
         check_subscribers(self);
         check_caches(self);

@@ -5,6 +5,7 @@ use driftless_core::resp::ArgsBuffer;
 use driftless_core::ring::Level;
 use driftless_core::{Admission, ClientId, NodeId, Turn};
 
+use crate::check::wire::Wire;
 use crate::hash::{ByteHash, TraceHash};
 use crate::machines::node::Input;
 use crate::machines::releases::Releases;
@@ -13,7 +14,9 @@ use crate::pool::Pool;
 
 /// Plays inputs into a turn.
 pub(super) struct Player<'w, 't> {
+    pub(super) node: NodeId,
     pub(super) turn: &'w mut Turn<'t>,
+    pub(super) wire: &'w mut Wire,
     pub(super) hash: &'w mut TraceHash,
     pub(super) pool: &'w mut Pool,
     pub(super) args: &'w mut ArgsBuffer,
@@ -55,6 +58,7 @@ impl Player<'_, '_> {
             }
             Input::Reset(node) => {
                 self.hash.number(tag::INPUT, 3 << 56 | u64::from(node.0));
+                self.wire.resets(node);
                 self.turn.peer_reset(node);
             }
             Input::Refused(node) => {
@@ -123,10 +127,12 @@ impl Player<'_, '_> {
         let partial = &mut self.partial[from.0 as usize - 1];
         if partial.is_empty() {
             let used = self.turn.receive(from, &bytes);
+            self.wire.receives(self.node, from, &bytes[..used]);
             partial.extend_from_slice(&bytes[used..]);
         } else {
             partial.extend_from_slice(&bytes);
             let used = self.turn.receive(from, partial);
+            self.wire.receives(self.node, from, &partial[..used]);
             partial.drain(..used);
         }
         self.pool.give(bytes);

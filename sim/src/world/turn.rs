@@ -84,7 +84,9 @@ impl World {
         heap.inspect(|heap| turn.heap(*heap));
         report_unsent((node, now), &self.machines.network, &mut state.sends, &mut turn);
         let mut player = Player {
+            node: id_of(node),
             turn: &mut turn,
+            wire: &mut self.checkers.wire,
             hash: &mut self.hash,
             pool: &mut self.machines.pool,
             args: &mut self.turns.args,

@@ -1,6 +1,6 @@
-//! Plays every scenario in `scenarios/`, which must succeed. Its snapshot is the transcript of its
-//! scripted clients, or the whole trace if it is a story. A second run of each story must equal the
-//! first, and at full volume that of each scenario.
+//! Plays every scenario in `scenarios/`, which must succeed. Its snapshot is its opening comment
+//! and the transcript of its scripted clients, or the whole trace if it is a story. A second run of
+//! each story must equal the first, and at full volume that of each scenario.
 //! Those in `scenarios/planted/` have no snapshot: `sim/tests/runs/planted.rs` plays them.
 
 use std::collections::BTreeMap;
@@ -62,7 +62,9 @@ fn play(name: &str, text: &str) -> Result<String, String> {
     if is_repeated && replay(text).as_ref() != Ok(&report) {
         return Err("it differs the second time".into());
     }
-    Ok(if is_story { report.trace } else { trace.transcript() })
+    let told = if is_story { report.trace } else { trace.transcript() };
+    let summary = text.split_inclusive('\n').take_while(|line| line.starts_with('#'));
+    Ok(if is_story || told.is_empty() { told } else { summary.chain([&*told]).collect() })
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //!
 //! Das, Gupta, Motivala, *SWIM* (DSN 2002), section 3.1 (indirect probes).
 //!
-//! Finds: `NoIndirectProbe`.
+//! Finds: `NoIndirectProbe`, unless `ProbesGoOn` sees it first.
 
 use driftless_core::{Liveness, NodeId};
 

@@ -4,7 +4,7 @@
 //! Das, Gupta, Motivala, *SWIM* (DSN 2002), section 3: every failed member is detected by all
 //! others (strong completeness). Section 4.2: a wrongly suspected member refutes the suspicion.
 //!
-//! Finds: `RefuteWithoutIncarnation`, `SuspicionForever`.
+//! Finds: `RefuteWithoutIncarnation`, `SuspicionForever`, unless another checker is first.
 
 use driftless_core::{Liveness, NodeId};
 

@@ -5,14 +5,17 @@
 //! each outdated leader what it would do, by its own clock: when another replica of its partition
 //! has taken a turn, and after its own turns. Paused nodes are asked too.
 //!
+//! Few runs have a failover while the length of leases changes. So a leader is also asked about the
+//! moment at which a successor without its uncommitted entries would stop waiting.
+//!
 //! Finds: `ReadWithoutLease`, `NoCommitWait`, `LeaseForgetsDrift`, `LeaseFromAnswer`,
 //! `LeaseBySettings`, `ReadsAfterOrder`, `TransfersUnsettled`, `CrashEndsLease`,
 //! `LongerLeaseUncommitted`.
 
-use driftless_core::{NodeId, PartitionId, Role};
+use driftless_core::{Instant, NodeId, PartitionId, ReplicaView, Role};
 
 use crate::check::Checkers;
-use crate::check::cluster_view::Partition;
+use crate::check::cluster_view::{Partition, Violations};
 use crate::rare::Rare;
 
 /// The name in violations.
@@ -44,5 +47,30 @@ impl Checkers {
                 });
             }
         }
+    }
+}
+
+/// Checks a replica that has finished a turn at `now`.
+pub(in crate::check) fn ask_ahead(
+    node: NodeId,
+    view: &ReplicaView<'_>,
+    now: Instant,
+    found: &mut Violations,
+) {
+    let wait = view.config_at(view.commit).lease;
+    let has_successor = view.config.voters.len() > 1 || !view.config.outgoing.is_empty();
+    if view.config.lease <= wait || !has_successor {
+        return;
+    }
+    let Some(age) = view.lease_age() else { return };
+    if view.reads_by_lease(Instant(now.0 + wait.0.saturating_sub(age.0))) {
+        found.report(NAME, || {
+            format!(
+                "partition {}, node {}: would answer a read after the {} ms that a successor waits",
+                view.partition.0,
+                node.0,
+                wait.as_millis()
+            )
+        });
     }
 }

@@ -28,7 +28,7 @@ pub(super) const GENERAL: &[Planted] = table! {
         "votes that a link holds until the next term, and elections that fail";
     StepDownClearsVote: PromiseIsDurable TermMonotonic ElectionSafety,
         "two candidates in one term: equal election timeouts, and delays of about a timeout";
-    DamagedVotes: LeaderCompleteness CommittedImmutable ElectionSafety Liveness DurableQuorum ConfigOverlap,
+    DamagedVotes: MessagesAreTrue LeaderCompleteness CommittedImmutable ElectionSafety Liveness DurableQuorum ConfigOverlap,
         "bit rot at the end of a follower's log, a restart, and an election without the leader";
     LifeReused: LifeGrows Linearizable,
         "restarts; the harm needs forwarded counters while the forwarding node restarts";
@@ -63,7 +63,7 @@ pub(super) const GENERAL: &[Planted] = table! {
         "an old leader that returns with uncommitted entries, and one entry in each append";
     QuorumIsHalf: DurableQuorum PromiseIsDurable ElectionSafety Linearizable,
         "an even number of replicas, or a network partition into halves";
-    UnsortedQuorum: DurableQuorum LeaderCompleteness,
+    UnsortedQuorum: NoStepIsMissed DurableQuorum LeaderCompleteness,
         "five nodes, and followers of different speed: one slow disk or link";
     PreviousTermIgnored: LogMatching CommittedImmutable AppliedMonotonic,
         "an old leader with uncommitted entries that gets several entries of its successor";
@@ -160,13 +160,14 @@ pub(super) const GENERAL: &[Planted] = table! {
     SkewIgnored: UnixTimeKept, "Unix times in commands, after a clock was put back";
     OldDeadlineStays: TtlBounds AsModelled,
         "keys with a time to live that are overwritten without one, and read later";
-    RefuteWithoutIncarnation: MembersConverged,
+    RefuteWithoutIncarnation: NewsSpreads MembersConverged,
         "message loss or pauses that cause a suspicion, and then a refutation";
-    LowerIncarnationWins: MembershipLattice MembersConverged,
+    LowerIncarnationWins: NewsSpreads MembershipLattice MembersConverged,
         "delayed and duplicated datagrams around restarts and refutations";
     DeadRevivedByRumour: MembershipLattice, "gossip that a link holds until a node is dead";
-    SuspicionForever: MembersConverged, "a node that stays broken after the heal";
-    NoIndirectProbe: FalseSuspicion,
+    SuspicionForever: BeliefIsGrounded MembersConverged,
+        "a node that stays broken after the heal";
+    NoIndirectProbe: ProbesGoOn FalseSuspicion,
         "datagrams lost between two nodes in one direction at the end of a run";
     ClustersMerge: MembershipLattice,
         "datagrams from a node of another cluster, whose id is beyond those of this one";

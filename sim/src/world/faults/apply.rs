@@ -11,6 +11,7 @@ use crate::world::World;
 use crate::world::faults::effects::Effect;
 use crate::world::faults::engines::change_engines;
 use crate::world::process::Stop;
+use crate::world::undos::undo_flushes;
 
 impl World {
     /// Carries out an action, as far as the state of its victim allows.
@@ -36,7 +37,10 @@ impl World {
                 self.begin(Effect::DropKind, *span);
             }
             Action::Upgrade => self.upgrade_older_node(),
-            &Action::Export(nodes, ago) => context!(self).export(nodes, ago),
+            &Action::Export(nodes, ago) => {
+                context!(self).export(nodes, ago);
+                undo_flushes(self, nodes);
+            }
             &Action::Engines(engines, span) => change_engines(self, engines, span),
             Action::Heal => self.heal_links(),
             Action::Quiet(span) => self.machines.quiet_until = self.machines.now + span,

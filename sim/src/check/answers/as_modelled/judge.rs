@@ -29,8 +29,8 @@ pub(super) struct Floors {
 }
 
 impl Floors {
-    /// The next commands on these keys take effect at this step or later. After a read, so do all
-    /// reads.
+    /// The next commands on these keys or on all keys take effect at this step or later. After a
+    /// read, so do all reads.
     pub(super) fn raise(&mut self, work: &Work, (home, step): (PartitionId, usize)) {
         self.keys.extend(work.places().into_iter().map(|place| ((home, place), step)));
         if only_reads(work) {
@@ -41,7 +41,11 @@ impl Floors {
     fn of(&self, work: &Work, home: PartitionId) -> usize {
         let keys = work.places().into_iter().filter_map(|place| self.keys.get(&(home, place)));
         let read = self.reads.get(&home).filter(|_| only_reads(work));
-        keys.chain(read).copied().max().unwrap_or(0)
+        let keyspace = work.requests[0].keyspace;
+        let reads_all = only_reads(work) && !work.is_transaction && work.places().is_empty();
+        let earlier = self.keys.iter().filter(|_| reads_all);
+        let earlier = earlier.filter(|((id, place), _)| *id == home && place.0 == keyspace);
+        keys.chain(read).chain(earlier.map(|it| it.1)).copied().max().unwrap_or(0)
     }
 }
 
@@ -178,7 +182,9 @@ impl Judge<'_> {
         let spec = work.requests[0].spec;
         let mut waiting = BTreeMap::new();
         if work.is_reading_transaction() && self.lies_in(home, work) {
-            let end = log.first_change(self.watched.0, self.watched.1).unwrap_or(steps.end);
+            // The turn that has answered WATCH may have applied earlier writes first.
+            let watching = Moment(self.watched.1.0.saturating_add(1));
+            let end = log.first_change(self.watched.0, watching).unwrap_or(steps.end);
             let run =
                 |step: usize| log.steps[step].1.clone().run(work, log.site(self.partitioning));
             answers.extend((first..end).map(|step| (step, run(step))));

@@ -55,6 +55,16 @@ pub(super) enum Cause {
     Replacement,
 }
 
+/// A write in the log, with all that it did.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Write<'a> {
+    pub(super) index: Index,
+    pub(super) work: &'a Work,
+    pub(super) effects: &'a [Effect],
+    /// The state after it.
+    pub(super) state: &'a State,
+}
+
 /// The log of one partition.
 #[derive(Debug)]
 pub(super) struct Log {
@@ -137,6 +147,26 @@ impl Log {
     /// The term of the last committed entry.
     pub(super) fn term(&self) -> Term {
         self.links[self.links.len() - 1].term
+    }
+
+    /// The term of an entry, if that is committed.
+    pub(super) fn term_at(&self, index: Index) -> Option<Term> {
+        self.links.get(index.0 as usize).map(|link| link.term)
+    }
+
+    /// The writes that concern the model, in their order.
+    pub(super) fn each_write(&self) -> impl Iterator<Item = Write<'_>> {
+        assert!(!self.has_lost_writes, "the steps of lost writes stay");
+        let steps = self.causes.iter().filter_map(|(step, cause)| match cause {
+            Cause::Writes(effects) => Some((&self.steps[*step].1, effects)),
+            Cause::Eviction(_) | Cause::Replacement => None,
+        });
+        self.writes.iter().zip(steps).map(|((index, work), (state, effects))| Write {
+            index: Index(*index as u64),
+            work,
+            effects,
+            state,
+        })
     }
 
     /// Whether a replica has applied all entries, and removed the keys that have expired by them.

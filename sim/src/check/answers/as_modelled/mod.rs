@@ -13,7 +13,7 @@
 //!
 //! Finds: `CopyForgetsDeadline`, `MSetNxSetsSome`, `FlushMissesKeyspace`, `EvictedByName`,
 //! `ScriptIgnoresKeyPatterns`, `FailedScriptUndone`, `OnlyFirstStreamAwaited`,
-//! `WatchAcrossAlwaysFails`, `RangeEndsAtFullPage`.
+//! `WatchAcrossAlwaysFails`, `RangeEndsAtFullPage`, `KeylessReadPassesWrite`.
 
 mod aborts;
 mod across;
@@ -33,6 +33,7 @@ mod session;
 mod state;
 mod stored;
 mod texts;
+pub(crate) mod undos;
 mod users;
 mod versions;
 mod waits;
@@ -131,6 +132,7 @@ pub struct AsModelled {
     /// The most that a clock runs fast, in parts per million.
     drift_ppm: u64,
     may_be_full: bool,
+    has_eventual: bool,
     /// Whether the cluster has to accept transactions across partitions.
     pub(crate) must_cross: bool,
     /// The lowest feature level that any engine goes by.
@@ -155,6 +157,7 @@ impl AsModelled {
             unblocked_at: None,
             drift_ppm: 1_000_000,
             may_be_full: true,
+            has_eventual: false,
             must_cross: false,
             level: None,
         }
@@ -190,6 +193,7 @@ impl AsModelled {
         rows: &mut RowCounts,
     ) -> Result<(), Finding> {
         self.follow_ring(at, *engine.ring().partitioning());
+        self.has_eventual |= !engine.ring().eventual_keyspaces().is_empty();
         let flushes_cross = self.must_cross
             && self.level >= Some(Level::RELEASE_0_4)
             && self.partitionings.iter().all(|it| it.0.partitions() > 1);
@@ -310,6 +314,7 @@ impl AsModelled {
             session.watches_all_since = Moment(u64::MAX);
         }
         session.must_cross = self.must_cross && !reader.in_cluster_mode;
+        session.has_eventual = self.has_eventual;
         session.has_no_limits = session.must_cross && self.level >= Some(Level::RELEASE_0_4);
         let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {

@@ -62,6 +62,8 @@ pub(super) struct Session {
     pub(super) may_be_full: bool,
     /// Whether it may use keys of several partitions at once, at any node.
     pub(super) must_cross: bool,
+    /// Whether some keyspace is eventual, so that FLUSHALL joins no transaction.
+    pub(super) has_eventual: bool,
     /// Whether that also goes for patterns, undeclared keys and commands on all keys.
     pub(super) has_no_limits: bool,
     connection: Connection,
@@ -84,6 +86,7 @@ impl Default for Session {
             outdated: 0,
             may_be_full: false,
             must_cross: false,
+            has_eventual: false,
             has_no_limits: false,
             user: "default".into(),
             connection,
@@ -276,6 +279,9 @@ impl Session {
         partitionings: &[Partitioning],
     ) -> bool {
         let is_joined = self.transaction.is_some() || request.spec.name == "watch";
+        if is_joined && self.has_eventual && request.spec.name == "flushall" {
+            return is_error(answer, &["CROSSSLOT"]);
+        }
         let queued =
             self.transaction.iter().flat_map(|it| &it.queued).filter(|it| may_join(it.spec));
         let earlier: Vec<_> = queued.chain(&self.watched).filter(|_| is_joined).collect();

@@ -72,17 +72,20 @@ fn is_marker(name: &[u8]) -> bool {
 }
 
 /// The keys in which two databases differ.
-fn differences<'a>(one: &'a Database, other: &'a Database) -> impl Iterator<Item = &'a Place> {
+pub(super) fn differences<'a>(
+    one: &'a Database,
+    other: &'a Database,
+) -> impl Iterator<Item = &'a Place> {
     let changed = one.iter().filter(|(place, item)| {
         other.get(place).is_none_or(|it| !std::rc::Rc::ptr_eq(it, item) && it != *item)
     });
     changed.chain(other.iter().filter(|(place, _)| one.get(place).is_none())).map(|it| it.0)
 }
 
-fn show_key((keyspace, name): &Place) -> String {
+pub(super) fn show_key((keyspace, name): &Place) -> String {
     format!("{} of keyspace {keyspace}", name.escape_ascii())
 }
 
-fn show_value(database: &Database, place: &Place) -> String {
+pub(super) fn show_value(database: &Database, place: &Place) -> String {
     database.get(place).map_or("nothing".into(), ToString::to_string)
 }
