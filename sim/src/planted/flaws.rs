@@ -185,7 +185,7 @@ const WITNESSES: &[Witness] = &[
     ),
     witness!(
         SubscribersCountedPerLife,
-        "Notified",
+        "expect",
         "a_late_list_of_subscribers_is_of_an_earlier_life"
     ),
     witness!(ReadJoinsEarlierRound, "RoundIsFresh", "a_late_read_needs_a_round_of_its_own"),
