@@ -41,7 +41,8 @@ impl Driver {
             }
             if let Event::PeerSilent { .. } = event {
                 // Another node may be the first one of an eventual partition now.
-                (self.status_stale, self.status_due) = (true, Instant(0));
+                self.status_stale = true;
+                self.status_due = Instant(0);
             }
             if let Event::SnapshotInstalled { .. } = event {
                 self.runtime_settings.retention().ledger.note_gap(crate::clock::wall());

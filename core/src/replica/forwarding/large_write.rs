@@ -21,7 +21,9 @@ pub(super) fn advances(replica: &Replica, context: &Context<'_>) -> bool {
     if !replica.has_large_batch() || Flaw::LargeWriteEndsPatience.active(context.flaw) {
         return false;
     }
-    let (raft, now, patience) = (&replica.raft, context.now.mono, context.config.timing.patience);
+    let raft = &replica.raft;
+    let now = context.now.mono;
+    let patience = context.config.timing.patience;
     raft.commits(now, patience) && (raft.leads() || raft.commit_age(now) < patience)
 }
 

@@ -35,7 +35,7 @@ struct Facts {
     unbroken_from_ms: u64,
     /// Oldest first.
     flushes: VecDeque<FlushFacts>,
-    /// The Unix time of the last flush that a replica here has applied, whoever has sent it.
+    /// The Unix time of the last flush that this node applied, from any node's client.
     #[serde(default)]
     flushed_ms: Option<u64>,
     #[serde(skip)]

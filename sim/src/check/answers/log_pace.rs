@@ -151,7 +151,7 @@ impl Proposal {
     }
 }
 
-/// What the clock of a log may gain or lose in so many milliseconds.
+/// How far a log's clock may drift in `passed` milliseconds.
 fn slack(passed: u64) -> u64 {
     passed * SLEW_PPM / 1_000_000 + ROUNDING_MS
 }

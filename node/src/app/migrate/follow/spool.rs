@@ -106,7 +106,7 @@ impl Spool {
         }
     }
 
-    /// The next item. Of the stream, it has at most so many bytes.
+    /// Takes the next item. A part of the stream has at most `most` bytes.
     pub(super) fn take(&self, most: usize) -> io::Result<Option<Item>> {
         let mut queue = self.queue();
         loop {
@@ -136,7 +136,8 @@ fn read(
     unread: &mut VecDeque<(Range<u64>, i64)>,
     most: u64,
 ) -> io::Result<Vec<(Vec<u8>, i64)>> {
-    let (mut pieces, mut room) = (Vec::new(), most);
+    let mut pieces = Vec::new();
+    let mut room = most;
     for (range, arrived) in unread.iter_mut().filter(|it| !it.0.is_empty()) {
         let length = (range.end - range.start).min(room);
         if length == 0 {
