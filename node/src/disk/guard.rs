@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use driftless_core::{EngineId, FileId};
 
 use super::claim::{ADDRESSES, IDENTITY, instance_in};
+use super::errors::with_advice;
 use super::inventory::{Fate, Inventory, is_gone};
 use super::keeping::KEEPING;
 use super::names::file_name;
@@ -39,6 +40,8 @@ pub(super) struct Watched {
     rescue: Rescue,
     alarm: AtomicBool,
     is_marked: AtomicBool,
+    /// Whether the last check was denied access.
+    lacks_rights: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -58,6 +61,7 @@ impl Watched {
             rescue,
             alarm: AtomicBool::new(false),
             is_marked: AtomicBool::new(false),
+            lacks_rights: AtomicBool::new(false),
             state: Mutex::default(),
         };
         this.check_small_files();
@@ -68,9 +72,10 @@ impl Watched {
     fn check_small_files(&self) {
         let text = match fs::read_to_string(self.path.join(IDENTITY)) {
             Ok(text) if !text.is_empty() => text,
-            Err(error) if !is_gone(&error) => return,
+            Err(error) if !is_gone(&error) => return self.warn_of_rights(&error),
             _ => return self.raise(None, Fate::Lost, IDENTITY.to_owned()),
         };
+        self.lacks_rights.store(false, Ordering::Relaxed);
         let is_unchanged = self.lock().loss.texts.get(IDENTITY) == Some(&text);
         match is_unchanged.then_some(self.instance).or_else(|| instance_in(&text)) {
             Some(instance) if instance == self.instance => {
@@ -83,6 +88,18 @@ impl Watched {
             Some(_) => self.raise(None, Fate::Replaced, IDENTITY.to_owned()),
             // Somebody edits it. The next start reports what stays wrong.
             None => {}
+        }
+    }
+
+    /// Open files keep working without rights, so the node would otherwise fail much later, and
+    /// without notice.
+    fn warn_of_rights(&self, error: &io::Error) {
+        let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
+        if is_denied && !self.lacks_rights.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                problem = with_advice(error),
+                "cannot read its data directory, and will stop when it needs another file"
+            );
         }
     }
 

@@ -42,7 +42,9 @@ impl Harm {
     pub(super) fn is_explained(self, when: When, words: &str) -> bool {
         let pairs: &[[&str; 2]] = match (self, when) {
             (Self::Mode(..), _) => &[["Permission denied", "chown"]],
-            (Self::FillDisk, _) => &[["No space left", "free space"]],
+            (Self::FillDisk, _) => {
+                &[["No space left", "free space"], ["disk is full", "add space"]]
+            }
             (Self::NoNetwork, _) => &[["cannot listen", "network"]],
             (Self::NoDns, _) => &[["cannot resolve", "set advertise"]],
             (Self::OlderCopy, _) => &[["was replaced", "rescued"]],

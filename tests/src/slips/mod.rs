@@ -180,6 +180,10 @@ impl Cell {
             When::Running => self.go_on_writing(site),
         }
         let outcome = self.judge(site)?;
+        if harm == Harm::Mode(Files::Directory, 0o000) {
+            // A node that still serves must warn as well: it stops at its next file.
+            slipping.clone().try_for_each(|at| site.await_explanation(at, harm, when))?;
+        }
         if self.column == Column::One {
             site.await_keys(2)?;
             site.await_write(2)?;

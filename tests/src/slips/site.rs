@@ -9,7 +9,7 @@ use redis::{Commands as _, Connection, RedisResult};
 
 use super::files::{self, Files};
 use super::harm::{Harm, older_copy};
-use super::{PAUSE, machine};
+use super::{PAUSE, When, machine};
 use crate::cluster::{Cluster, PATIENCE};
 use crate::http::{Kept, Response};
 
@@ -96,6 +96,17 @@ impl Site {
 
     pub(super) fn await_keys(&self, at: usize) -> Result<(), String> {
         wait(&format!("node {} serves no keys", at + 1), || self.serves_keys(at))
+    }
+
+    /// Waits until the log of a node has the cause and the next step.
+    pub(super) fn await_explanation(
+        &self,
+        at: usize,
+        harm: Harm,
+        when: When,
+    ) -> Result<(), String> {
+        let is_explained = || Ok(harm.is_explained(when, &self.log(at, false)));
+        wait(&format!("node {} does not warn", at + 1), is_explained)
     }
 
     /// Ends all nodes, as a service manager does or else at once.

@@ -24,6 +24,14 @@ fn unreadable_logs_end_the_start_and_stay_as_they_are() {
 }
 
 #[test]
+fn a_running_node_warns_once_it_has_lost_the_rights_to_its_directory() {
+    let slip = Slip::named("unreadable-directory-running").unwrap();
+    let cell = Cell { slip, column: Column::Lone };
+    // It may or may not need another file meanwhile.
+    assert_eq!(cell.play(binary()).err(), None, "repeat it: {}", cell.command());
+}
+
+#[test]
 fn a_cluster_without_its_logs_waits_until_they_are_back() {
     check("deleted-logs", Column::All, Outcome::Refuses);
 }
