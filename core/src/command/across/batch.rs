@@ -139,10 +139,10 @@ impl Batch {
         self.transactions.iter().map(Execution::requests).sum()
     }
 
-    /// Lets the first round bring excerpts from the remote participants, if a script may use them.
+    /// Lets the first round bring excerpts from the remote participants, if later rounds may use them.
     pub(crate) fn ask_for_excerpts(&mut self, is_remote: impl Fn(PartitionId) -> bool) {
         let Terms { partitioning, level, .. } = self.rounds.terms;
-        let are_useful = self.transactions.iter().any(|it| it.has_script && it.is_open())
+        let are_useful = self.transactions.iter().any(|it| it.wants_excerpts() && it.is_open())
             && self.sites().keys().any(|id| is_remote(*id));
         if !are_useful || self.was_bisected || level < Level::RELEASE_0_5 {
             return;

@@ -173,6 +173,12 @@ impl Execution {
         self.locks.iter().map(|(partition, _)| *partition).chain(self.reached.iter().copied())
     }
 
+    /// Whether excerpts may save it rounds. A script takes one for each call, and the commands
+    /// behind WATCH wait for the comparison.
+    pub(super) fn wants_excerpts(&self) -> bool {
+        self.has_script || !self.watched.is_empty()
+    }
+
     /// Visits the keys that it names.
     pub(super) fn each_key(&self, mut visit: impl FnMut(Key<'_>)) {
         for (keyspace, name, _) in &self.watched {

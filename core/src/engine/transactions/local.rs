@@ -1,6 +1,6 @@
 //! Drafts at the coordinator. Locked keys are frozen, so any replica that has applied the locks
 //! gives the results of its leader, and so does an excerpt. A script then needs no message for a
-//! call.
+//! call, and neither do the commands behind WATCH.
 //!
 //! **Invariant: these drafts decide nothing.** Whatever fails here or takes long goes to the
 //! leader.
