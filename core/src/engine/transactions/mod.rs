@@ -71,6 +71,9 @@ struct Coordinator {
     sent: BTreeMap<PartitionId, (BatchId, Instant)>,
     /// By participant, the batch up to which its piece can be dropped.
     finished: BTreeMap<PartitionId, BatchId>,
+    /// The same as of the last heartbeat. Each drop costs a commit, for which the next batch waits.
+    /// So the answers to all probes share one, and a later batch often makes it needless.
+    droppable: BTreeMap<PartitionId, BatchId>,
     /// The times of the last batch and of the last script.
     batch_time: WallTime,
     script_time: Micros,
@@ -105,8 +108,8 @@ impl Transactions {
         }
     }
 
-    /// At each heartbeat: asks whether the participants still need their pieces, and whether the
-    /// suspects are back.
+    /// At each heartbeat: gives up the pieces that are applied. Asks whether the participants still
+    /// need the others, and whether the suspects are back.
     pub(super) fn tick(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let Some(coordinator) = self.follow_leader(partitions) else { return };
         if context.ring.level() >= Level::RELEASE_0_4 {
@@ -116,11 +119,12 @@ impl Transactions {
         coordinator.answered_late.retain(|_, at| context.now.mono.since(*at) < remembered);
         coordinator.suspects.retain(|id| context.partitioning.has(*id));
         coordinator.suspects.iter().for_each(|id| send(*id, Order::Probe, partitions, context));
+        let finished = core::mem::take(&mut coordinator.finished);
         let mut has_work = false;
         for (id, batch) in Piece::all_kept(&leader(partitions).store) {
             // A partition has no locks when it is sealed.
-            if context.ring.has_dropped(id) {
-                coordinator.finished.insert(id, batch);
+            if context.ring.has_dropped(id) || finished.get(&id) >= Some(&batch) {
+                coordinator.droppable.insert(id, batch);
                 has_work = true;
             } else {
                 send(id, Order::Probe, partitions, context);
@@ -340,10 +344,10 @@ impl Coordinator {
 
     /// Drops the pieces that are applied. No decision is on its way, so none of them is replaced.
     fn drop_pieces(&mut self, leader: &mut Replica, context: &mut Context<'_>) {
-        let finished = core::mem::take(&mut self.finished);
-        if !finished.is_empty() {
+        let droppable = core::mem::take(&mut self.droppable);
+        if !droppable.is_empty() {
             let kept = Piece::all_kept(&leader.store).into_iter();
-            let applied = kept.filter(|(id, batch)| finished.get(id) >= Some(batch));
+            let applied = kept.filter(|(id, batch)| droppable.get(id) >= Some(batch));
             let steps = applied.map(|(id, batch)| Step::Keep(batch, id, Piece(&[])));
             let steps = steps.map(|step| step.followed_by(&Rope::default()));
             submissions::propose(leader, steps, Vec::new(), context);
