@@ -114,7 +114,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads what [`put_short`] wrote.
-    #[inline]
+    #[inline(always)]
     pub fn short(&mut self) -> Result<&'a [u8], Malformed> {
         match self.u8()? {
             LONG => self.bytes(),

@@ -31,11 +31,25 @@ pub(crate) struct Rooms {
 #[derive(Clone, Copy, Debug)]
 struct Report {
     room: Occupancy,
+    /// These two follow from `room`. They are kept because each script asks for them.
+    lack: Option<Lack>,
+    is_out_of_disk: bool,
     at: Instant,
     /// When the node last had room, or made some.
     progress_at: Instant,
     /// The fewest pending bytes since it last had room.
     least_pending: u64,
+}
+
+impl Report {
+    fn lack_at(&self, now: Instant, patience: Span) -> Option<Lack> {
+        self.lack.map(|lack| match lack {
+            Lack::ForNow(resource) if now.since(self.progress_at) >= patience => {
+                Lack::Full(resource)
+            }
+            Lack::ForNow(_) | Lack::Full(_) => lack,
+        })
+    }
 }
 
 impl Default for Rooms {
@@ -90,19 +104,13 @@ impl Rooms {
 
     /// What a node lacks. A lack that has not eased for `patience` will not end by itself.
     pub(crate) fn lack(&self, node: NodeId, now: Instant, patience: Span) -> Option<Lack> {
-        let report = self.reports.get(&node)?;
-        report.room.lack().map(|lack| match lack {
-            Lack::ForNow(resource) if now.since(report.progress_at) >= patience => {
-                Lack::Full(resource)
-            }
-            Lack::ForNow(_) | Lack::Full(_) => lack,
-        })
+        self.reports.get(&node)?.lack_at(now, patience)
     }
 
     /// Whether a node lacks disk, and its own snapshots will not change that.
     pub(crate) fn is_out_of_disk(&self, node: NodeId, now: Instant, patience: Span) -> bool {
-        self.of(node).is_some_and(Occupancy::is_out_of_disk)
-            || self.lack(node, now, patience) == Some(Lack::Full(Resource::Disk))
+        let Some(report) = self.reports.get(&node) else { return false };
+        report.is_out_of_disk || report.lack_at(now, patience) == Some(Lack::Full(Resource::Disk))
     }
 
     /// Whether the leader of a partition has said lately that it needs a full disk to commit.
@@ -117,9 +125,10 @@ impl Rooms {
 
     /// Takes the report of a node, which may be this one.
     pub(crate) fn note(&mut self, node: NodeId, room: Occupancy, now: Instant) {
+        let lack = room.lack();
         let is_stuck = |before: &&Report| {
             let (old, new) = (before.room.used, room.used);
-            match before.room.lack().filter(|lack| Some(*lack) == room.lack()) {
+            match lack.filter(|_| before.lack == lack) {
                 Some(Lack::ForNow(Resource::Memory)) => {
                     new.memory >= old.memory && new.pending >= before.least_pending
                 }
@@ -129,9 +138,11 @@ impl Rooms {
         };
         let stuck = self.reports.get(&node).filter(is_stuck);
         let progress_at = stuck.map_or(now, |before| before.progress_at);
-        let lacked = self.reports.get(&node).filter(|before| before.room.lack().is_some());
+        let lacked = self.reports.get(&node).filter(|before| before.lack.is_some());
         let least_pending = lacked.map_or(u64::MAX, |it| it.least_pending).min(room.used.pending);
-        self.reports.insert(node, Report { room, at: now, progress_at, least_pending });
+        let is_out_of_disk = room.is_out_of_disk();
+        let report = Report { room, lack, is_out_of_disk, at: now, progress_at, least_pending };
+        self.reports.insert(node, report);
         self.surely_fits = self.surely_fits.min(fitting(&room));
     }
 

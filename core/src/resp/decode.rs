@@ -235,6 +235,10 @@ fn simple(kind: u8, line: &[u8]) -> Result<Value<'_>, Malformed> {
 }
 
 fn integer(line: &[u8]) -> Result<i64, Malformed> {
+    // Most calls of scripts end here. Up to 18 digits cannot overflow.
+    if (1..=18).contains(&line.len()) && line.iter().all(u8::is_ascii_digit) {
+        return Ok(line.iter().fold(0, |sum, digit| 10 * sum + i64::from(digit - b'0')));
+    }
     let text = core::str::from_utf8(line).map_err(|_| Malformed)?;
     text.parse().map_err(|_| Malformed)
 }

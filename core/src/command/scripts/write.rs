@@ -54,7 +54,7 @@ pub(crate) struct ScriptWrite {
     /// `None` before its first turn.
     budget: Option<Budget>,
     /// The script that goes on in the next turn, and its messages.
-    paused: Option<(Script, Vec<Publication>)>,
+    paused: Option<(Box<Script>, Vec<Publication>)>,
     /// In a transaction: the commands that have ended, and their answers.
     place: usize,
     answers: Vec<u8>,
@@ -256,29 +256,19 @@ impl ScriptWrite {
     ) -> Result<(), Retry> {
         let Turn { applying, stamp, result_bytes, call_steps, .. } = *turn;
         let Turn { steps, store, interpreter, .. } = turn;
-        let begun = self.paused.take().map_or_else(
-            || {
-                let seed = store.chance(applying.version).wrapping_add(self.place as u64);
-                // The memory of a store differs from replica to replica.
-                let seed =
-                    planted!(seed, applying.bug, ScriptDrawsOwnChance => store.memory() as u64);
-                let clock = Clock::new(Micros::of(stamp));
-                Script::begin(
-                    command,
-                    (seed, clock, applying.bug),
-                    result_bytes,
-                    store,
-                    interpreter,
-                )
-                .map(|script| (script, Vec::new()))
-            },
-            Ok,
-        );
-        let (mut script, mut published) = match begun {
-            Ok(begun) => begun,
-            Err(complaint) => {
-                reply.error_bytes(&[&complaint]);
-                return Ok(());
+        let (mut script, mut published) = if let Some((script, published)) = self.paused.take() {
+            (*script, published)
+        } else {
+            let seed = store.chance(applying.version).wrapping_add(self.place as u64);
+            // The memory of a store differs from replica to replica.
+            let seed = planted!(seed, applying.bug, ScriptDrawsOwnChance => store.memory() as u64);
+            let inputs = (seed, Clock::new(Micros::of(stamp)), applying.bug);
+            match Script::begin(command, inputs, result_bytes, store, interpreter) {
+                Ok(script) => (script, Vec::new()),
+                Err(complaint) => {
+                    reply.error_bytes(&[&complaint]);
+                    return Ok(());
+                }
             }
         };
         let budget = self.budget.as_ref().expect("the operation has begun");
@@ -294,7 +284,7 @@ impl ScriptWrite {
             script.report_calls(interpreter);
         }
         match progress {
-            Progress::Paused => self.paused = Some((script, published)),
+            Progress::Paused => self.paused = Some((Box::new(script), published)),
             Progress::HandedBack(retry) => {
                 turn.hand_back(rollback_of(command));
                 return Err(retry);
