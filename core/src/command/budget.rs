@@ -250,7 +250,7 @@ const SORT: CommandId = CommandId::named("sort");
 /// Whether a command may multiply with some arguments. This is quick to find out.
 #[inline]
 pub(crate) fn may_multiply(spec: &Spec) -> bool {
-    spec.scope == Scope::Exec || matches!(spec.id, SORT | SETRANGE)
+    matches!(spec.scope, Scope::Exec) || matches!(spec.id, SORT | SETRANGE)
 }
 
 /// Whether a write needs a bound.

@@ -52,6 +52,7 @@ impl Counting {
     #[inline(always)]
     pub(crate) fn split<'a>(args: &Args<'a>) -> Option<(Self, Args<'a>)> {
         let counting = Self::of_prefix(args.get(0)?)?;
+        core::hint::cold_path();
         Some((counting, args.part(1, args.len()).filter(|command| !command.is_empty())?))
     }
 

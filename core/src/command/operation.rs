@@ -114,7 +114,7 @@ pub fn check<'a>(spec: &'static Spec, args: &Args<'a>) -> Result<(), Refusal<'a>
 }
 
 /// Appends a write to `op`, as the log holds it.
-#[inline]
+#[inline(always)]
 pub fn encode(spec: &Spec, keyspace: Keyspace, args: &Args<'_>, op: &mut Vec<u8>) {
     let users = spec.scope == Scope::WriteUsers;
     op.extend_from_slice(&[COMMAND, if users { Keyspace::USERS.0 } else { keyspace.0 }]);
@@ -126,7 +126,7 @@ pub fn encode(spec: &Spec, keyspace: Keyspace, args: &Args<'_>, op: &mut Vec<u8>
 
 /// Like [`encode`], for a write that may build `most` bytes, rounded down to a power of two. It
 /// needs [`crate::ring::Level::BOUNDED`].
-#[inline]
+#[inline(always)]
 pub fn encode_bounded(
     spec: &Spec,
     keyspace: Keyspace,
@@ -309,9 +309,9 @@ pub fn is_import(op: &[u8]) -> bool {
 }
 
 /// The first argument of a command, which is a key for nearly all of them.
-#[inline]
+#[inline(always)]
 pub(crate) fn first_key(op: &[u8]) -> Option<Key<'_>> {
-    let Command { keyspace, bytes, start, .. } = command_of(op)?;
+    let Command { keyspace, bytes, start, .. } = Command::of(op).ok()??;
     Some(Key { keyspace, name: Reader::new(&bytes[start..]).short().ok()? })
 }
 
@@ -392,9 +392,8 @@ fn apply_to(
     reply: &mut Reply<'_>,
     before_return: BeforeReturn<'_>,
 ) -> Result<Applied, Malformed> {
-    let command = match Operation::take(op)? {
-        Operation::Command(command) => command,
-        other => return other.apply(applying, store, reply),
+    let Some(command) = Command::of(op)? else {
+        return Operation::take_other(op)?.apply(applying, store, reply);
     };
     if store.is_sealed() && planted!(true, applying.bug, WritesAfterSeal => false) {
         reply.error(SEALED);
@@ -487,19 +486,16 @@ impl<'a> Operation<'a> {
 
     #[inline(always)]
     fn take(bytes: &'a [u8]) -> Result<Self, Malformed> {
+        match Command::of(bytes)? {
+            Some(command) => Ok(Self::Command(command)),
+            None => Self::take_other(bytes),
+        }
+    }
+
+    /// Reads an operation that is no command.
+    fn take_other(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
         match reader.u8()? {
-            kind @ (COMMAND | BOUNDED..=BOUNDED_LAST) => {
-                let budget =
-                    kind.checked_sub(BOUNDED).map_or(Budget::UNBOUNDED, |power| 1 << power);
-                Command::take(bytes, reader, budget).map(Self::Command)
-            }
-            kind @ (QUOTA | QUOTA_FOR_ALL) => {
-                let quota = Some(Quota { count: reader.u64()?, covers_all: kind != QUOTA });
-                let kind @ BOUNDED..=BOUNDED_LAST = reader.u8()? else { return Err(Malformed) };
-                let command = Command::take(bytes, reader, 1 << (kind - BOUNDED))?;
-                Ok(Self::Command(Command { quota, ..command }))
-            }
             EXPIRE => {
                 let most = reader.u32()?;
                 reader.end()?;
@@ -534,9 +530,20 @@ impl<'a> Operation<'a> {
 }
 
 impl<'a> Command<'a> {
-    /// Reads a command that [`encode`] wrote, all but its arguments.
-    #[inline]
-    fn take(bytes: &'a [u8], mut reader: Reader<'a>, budget: usize) -> Result<Self, Malformed> {
+    /// Reads a command that [`encode`] wrote, all but its arguments. `None` for other operations.
+    #[inline(always)]
+    fn of(bytes: &'a [u8]) -> Result<Option<Self>, Malformed> {
+        let mut reader = Reader::new(bytes);
+        let (budget, quota) = match reader.u8()? {
+            kind @ BOUNDED..=BOUNDED_LAST => (1 << (kind - BOUNDED), None),
+            COMMAND => (Budget::UNBOUNDED, None),
+            kind @ (QUOTA | QUOTA_FOR_ALL) => {
+                let quota = Quota { count: reader.u64()?, covers_all: kind != QUOTA };
+                let kind @ BOUNDED..=BOUNDED_LAST = reader.u8()? else { return Err(Malformed) };
+                (1 << (kind - BOUNDED), Some(quota))
+            }
+            _ => return Ok(None),
+        };
         let keyspace = Keyspace(reader.u8()?);
         let spec = table::write_of(reader.u32()?).ok_or(Malformed)?;
         let known = match spec.scope {
@@ -545,7 +552,7 @@ impl<'a> Command<'a> {
         };
         let start = bytes.len() - reader.len();
         if known {
-            Ok(Self { spec, keyspace, budget, quota: None, bytes, start })
+            Ok(Some(Self { spec, keyspace, budget, quota, bytes, start }))
         } else {
             Err(Malformed)
         }
@@ -554,7 +561,8 @@ impl<'a> Command<'a> {
     /// See [`Quota::room`].
     #[inline(always)]
     pub(super) fn room(&self, store: &Store) -> Grant {
-        self.quota.map_or(Grant::ADMITTED, |quota| quota.room(self.bytes.len(), store))
+        let Some(quota) = self.quota else { return Grant::ADMITTED };
+        quota.room(self.bytes.len(), store)
     }
 
     /// The arguments, the first of them empty.
@@ -586,10 +594,7 @@ impl<'a> Command<'a> {
 
 /// Reads a command out of the log.
 pub(super) fn command_of(op: &[u8]) -> Option<Command<'_>> {
-    match Operation::take(op) {
-        Ok(Operation::Command(command)) => Some(command),
-        _ => None,
-    }
+    Command::of(op).ok()?
 }
 
 /// The keyspace and the words of the command in an operation, as a client would send them.

@@ -537,7 +537,7 @@ impl<'a> Queued<'a> {
         Task::Command { name: self.spec.name, bytes: self.args.bytes_len() }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn read(
         &self,
         store: &Store,

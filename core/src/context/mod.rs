@@ -367,16 +367,16 @@ impl Context<'_> {
     }
 
     /// Not generic, because a copy of the sessions' code for each caller would slow the build.
+    #[inline(never)]
     fn reply_with(&mut self, ticket: Ticket, write: &mut dyn FnMut(&mut Vec<u8>)) {
         self.sessions.answer(ticket, &mut self.out.replies, &mut self.out.closes, write);
     }
 
     /// Answers a client of this engine with encoded bytes.
     pub(crate) fn reply_bytes(&mut self, ticket: Ticket, bytes: &[u8]) {
-        let out = &mut *self.out;
-        self.sessions.answer(ticket, &mut out.replies, &mut out.closes, |buffer| {
-            buffer.extend_from_slice(bytes);
-        });
+        if !self.sessions.answer_at_once(ticket, bytes, &mut self.out.replies) {
+            self.reply_with(ticket, &mut |buffer| buffer.extend_from_slice(bytes));
+        }
     }
 
     /// Answers a command of a partition.

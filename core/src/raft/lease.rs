@@ -12,6 +12,7 @@ use crate::time::{Instant, Span};
 
 impl Raft {
     /// Whether this leader may answer reads from its applied state, without a message.
+    #[inline(always)]
     pub(crate) fn lease_holds(&self, now: Instant, config: &EngineConfig, flaw: Flaw) -> bool {
         let Some(leading) = self.leading.as_ref() else {
             return false;

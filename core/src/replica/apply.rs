@@ -541,15 +541,20 @@ fn is_applied(verdict: Verdict, operation: &[u8], bug: Bug) -> bool {
 }
 
 /// At every few operations of a batch, begins to load the keys of the next ones.
-#[inline]
+#[inline(always)]
 pub(super) fn prefetch(number: u32, operations: &[u8], store: &Store) {
     if (number as usize).is_multiple_of(TOGETHER) {
-        let mut reader = Reader::new(operations);
-        Prefetch::records(|| {
-            let operation = entry::take_operation(&mut reader).ok()??;
-            store.prefetch(command::first_key(operation.bytes)?)
-        });
+        prefetch_keys(operations, store);
     }
+}
+
+#[inline(never)]
+fn prefetch_keys(operations: &[u8], store: &Store) {
+    let mut reader = Reader::new(operations);
+    Prefetch::records(|| {
+        let operation = entry::take_operation(&mut reader).ok()??;
+        store.prefetch(command::first_key(operation.bytes)?)
+    });
 }
 
 /// Stands for a write that nobody here waits for.

@@ -127,8 +127,9 @@ struct Write {
 
 impl Blocked {
     /// Notes a write that will be applied with the entry at `index`.
+    #[inline(always)]
     pub(super) fn note(&mut self, index: Index, name: &[u8], takes: bool) {
-        if self.queues.contains_key(name) {
+        if !self.queues.is_empty() && self.queues.contains_key(name) {
             self.writes.push_back(Write { index, name: name.to_vec(), takes });
         }
     }

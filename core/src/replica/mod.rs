@@ -275,11 +275,15 @@ impl Replica {
 
     /// Whether its limits keep a command of a node out. It takes no writes while it proposes a
     /// large batch.
+    #[inline(always)]
     pub(crate) fn busy(&self, from: NodeId, writes: bool, context: &Context<'_>) -> bool {
-        let (config, open) = (context.config, self.raft.log.bytes_after(self.raft.commit()));
+        let config = context.config;
+        let mut queued = self.held.bytes();
         // A read adds nothing to the log, but it may be held.
-        let uncommitted = open as usize + self.batch.bytes() + self.submissions.bytes;
-        let queued = self.held.bytes() + if writes { uncommitted } else { 0 };
+        if writes {
+            let open = self.raft.log.bytes_after(self.raft.commit());
+            queued += open as usize + self.batch.bytes() + self.submissions.bytes;
+        }
         (writes && !self.memory.write_order.admits(from, self.has_log_room(), context))
             || queued > config.limits.uncommitted_bytes
             || self.recalled.bytes() > config.limits.outbox_bytes

@@ -209,10 +209,14 @@ impl Replica {
     /// Remembers that the next entry may change the keys of a write.
     fn note_touched(&mut self, spec: &Spec, args: &Args<'_>, bug: Bug) {
         let index = self.raft.log.last().next();
-        if !spec.is_plain && !planted!(ReadPassesLongBatch, bug) {
+        let takes = spec.waits_for_element();
+        if spec.is_plain {
+            self.touched.note(args.at(1), index);
+            return self.blocked.note(index, args.at(1), takes);
+        }
+        if !planted!(ReadPassesLongBatch, bug) {
             self.note_consulted(spec, args, index);
         }
-        let takes = spec.waits_for_element();
         command::written(spec, args, |name| {
             let Some(name) = name else {
                 self.touched.note_all(index);
@@ -539,7 +543,7 @@ impl Replica {
 }
 
 /// Appends a write to `op`, with its bound if the cluster has that level.
-#[inline]
+#[inline(always)]
 pub(super) fn encode_write(
     spec: &Spec,
     keyspace: Keyspace,

@@ -50,6 +50,7 @@ impl Touched {
     }
 
     /// The last entry that names a key, or another key of its bucket.
+    #[inline(always)]
     pub(super) fn last_write(&self, name: &[u8]) -> Index {
         self.buckets.get(bucket_of(name)).copied().unwrap_or_default()
     }

@@ -94,16 +94,15 @@ pub fn parse(bytes: &[u8], args: &mut ArgsBuffer, most: usize) -> Result<Parsed,
 /// Like [`parse`], but continues after [`Parsed::Incomplete`], so that each byte is parsed only
 /// once. `args` must be the same, and `bytes` must begin with the same bytes, though they may have
 /// moved. After a complete command, clear `args` or use [`parse`].
-#[inline]
 pub fn parse_more(bytes: &[u8], args: &mut ArgsBuffer, most: usize) -> Result<Parsed, ParseError> {
-    let Progress { at, remaining } = args.progress;
-    if remaining > 0 {
-        return bulks(bytes, args, most, Progress { at, remaining });
+    let mut progress = args.progress;
+    if progress.remaining == 0 {
+        let Some((remaining @ 1.., at)) = short_length(bytes, 0, b'*') else {
+            return parse_first(bytes, args, most);
+        };
+        progress = Progress { at, remaining };
     }
-    if let Some((remaining @ 1.., at)) = short_length(bytes, 0, b'*') {
-        return bulks(bytes, args, most, Progress { at, remaining });
-    }
-    parse_first(bytes, args, most)
+    bulks(bytes, args, most, progress)
 }
 
 /// Checks the lengths that the command at the start of `bytes` has declared so far, for a client
@@ -146,6 +145,7 @@ fn parse_first(bytes: &[u8], args: &mut ArgsBuffer, most: usize) -> Result<Parse
 }
 
 /// Parses the remaining arguments.
+#[inline(always)]
 fn bulks(
     bytes: &[u8],
     args: &mut ArgsBuffer,

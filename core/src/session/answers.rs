@@ -2,12 +2,43 @@
 
 use alloc::vec::Vec;
 
+use crate::message::Ticket;
 use crate::outputs::Buffers;
 use crate::session::tally::Tally;
-use crate::session::{Client, ClientShare, Kind, Slot, State};
+use crate::session::{Client, ClientShare, Kind, Sessions, Slot, State};
 
 /// The capacity that an empty buffer may keep.
 const KEEP_BYTES: usize = 4 << 10;
+
+impl Sessions {
+    /// The short way of [`Sessions::answer`], for an answer that is no error and leaves at once.
+    /// For any other one, it does nothing and returns false.
+    #[inline(always)]
+    pub(crate) fn answer_at_once(
+        &mut self,
+        ticket: Ticket,
+        answer: &[u8],
+        buffers: &mut Buffers,
+    ) -> bool {
+        let Some(Some(client)) = self.clients.get_mut(ticket.client.0 as usize) else {
+            return false;
+        };
+        let Some(slot) = client.slots.front() else { return false };
+        let is_oldest = client.generation == ticket.generation && client.first == ticket.sequence;
+        if !is_oldest || !slot.is_plain() || client.has_more_to_send() || answer.starts_with(b"-") {
+            return false;
+        }
+        client.reads -= usize::from(slot.kind == Kind::Read);
+        self.room.take(answer.len());
+        client.answer_budget.note(answer.len());
+        client.pipeline.note(slot, answer, self.tally.now());
+        client.sent.has_slow |= self.tally.note(client.number, slot, answer);
+        client.slots.pop_front();
+        client.first += 1;
+        buffers.buffer(client.number).extend_from_slice(answer);
+        true
+    }
+}
 
 impl Client {
     /// The number of its newest command, as in a ticket. It must have sent one.
@@ -23,6 +54,12 @@ impl Client {
     /// Whether the client has got only a part of an answer.
     pub(super) fn is_within_answer(&self) -> bool {
         self.slots.front().is_some_and(|slot| slot.continues)
+    }
+
+    /// Whether the next answer may release other answers or messages, or close the connection.
+    #[inline(always)]
+    fn has_more_to_send(&self) -> bool {
+        self.stashed > 0 || !self.messages.is_empty() || self.parking.is_behind || self.closing
     }
 
     /// Answers slot `at`: into the buffer if it is the oldest, else into the stash.

@@ -193,6 +193,12 @@ enum State {
 }
 
 impl Slot {
+    /// Whether its answer goes to the client as it is.
+    #[inline(always)]
+    fn is_plain(&self) -> bool {
+        !self.mute && !self.continues && matches!(self.state, State::Waiting)
+    }
+
     /// Whether it has no answer yet.
     fn is_open(&self) -> bool {
         !matches!(self.state, State::Ready(..) | State::Long(_) | State::Refused(_))
@@ -284,6 +290,7 @@ impl Sessions {
     }
 
     /// Opens a command, and so gives it a place in the order of answers.
+    #[inline(always)]
     pub(crate) fn begin(
         &mut self,
         client: ClientId,
@@ -469,9 +476,7 @@ impl Sessions {
         if Retry::of(&answer).is_none() {
             self.settle_if_kept(ticket);
         }
-        let plain = self.slot(ticket).is_some_and(|slot| {
-            !slot.mute && !slot.continues && matches!(slot.state, State::Waiting)
-        });
+        let plain = self.slot(ticket).is_some_and(|slot| slot.is_plain());
         if ticket.client != ENGINE && !self.is_open(ticket) {
             return;
         }

@@ -20,7 +20,7 @@ pub(crate) struct Prefetch<'a> {
 
 impl Store {
     /// Begins to load the cell of a key. `None` if its table is too small to gain from that.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn prefetch(&self, key: Key<'_>) -> Option<Prefetch<'_>> {
         let table = self.table(key.keyspace)?;
         if table.directory.segments.len() < LEAST_SEGMENTS {

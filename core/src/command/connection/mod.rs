@@ -320,7 +320,7 @@ impl Connection {
 
     /// Notes that a command begins. Returns whether the client gets the reply. Call it once a
     /// command, before the command runs.
-    #[inline]
+    #[inline(always)]
     pub fn begin(&mut self, spec: &'static Spec, args: &Args<'_>, now: Now) -> bool {
         self.last_used = now.mono;
         self.last_command = spec.name;
@@ -383,6 +383,7 @@ impl Connection {
     }
 
     /// Whether a subscriber may not use a command: in RESP2, answers and messages look the same.
+    #[inline(always)]
     pub fn bars_subscriber(&self, spec: &Spec) -> bool {
         self.proto == Proto::Resp2
             && self.is_subscriber()

@@ -223,7 +223,7 @@ impl Spec {
 
 impl Connection {
     /// Whether a command waits for EXEC.
-    #[inline]
+    #[inline(always)]
     pub fn queues(&self, spec: &Spec) -> bool {
         self.transaction.as_ref().is_some_and(|transaction| transaction.open)
             && !matches!(spec.name, "multi" | "exec" | "discard" | "watch" | "reset" | "quit")

@@ -44,10 +44,11 @@ pub(super) mod users_copy;
 
 use alloc::vec;
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::command::connection::{Connection, Measured, Refusals, Settings};
 use crate::command::spec::flag;
-use crate::command::{Collected, CommandId, Counting, KEYRANGE, Scope, Spec};
+use crate::command::{self, Collected, CommandId, Counting, KEYRANGE, Scope, Spec};
 use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
@@ -77,7 +78,7 @@ use crate::time::{Instant, Span};
 pub(super) use asked::Asked;
 use asked::StoredCommand;
 
-pub(super) const WATCH: CommandId = crate::command::WATCH;
+pub(super) const WATCH: CommandId = command::WATCH;
 const RESET: CommandId = CommandId::named("reset");
 
 /// The clients of one engine, besides their connections in [`crate::session::Sessions`].
@@ -206,36 +207,42 @@ impl Clients {
             let state = context.sessions.client(client);
             state.is_some_and(|it| Counting::is_allowed(command, &it.connection))
         });
-        let (counting, args) = match &prefixed {
-            Some((counting, command)) => (*counting, command),
-            None => (Counting::Counted, args),
-        };
+        let (counting, args) = prefixed.unwrap_or((Counting::Counted, *args));
+        let args = &args;
         if self.lacks_memory(client, args, partitions, context) {
             return Admission::Busy;
         }
         let state = context.sessions.client(client).filter(|it| !it.closing && !args.is_empty());
-        let Some(state) = state else { return Admission::Taken };
+        let Some(state) = state else {
+            cold_path();
+            return Admission::Taken;
+        };
         let is_held = state.is_held() && !self.joins_submission((client, state), args, context);
         if is_held || !state.has_room(&context.out.replies, &context.config.limits) {
+            cold_path();
             return Admission::Busy;
         }
-        let command = match Offered::resolve(client, args, counting, state, context) {
-            Ok(command) => command,
+        let spec = match command::resolve(args) {
+            Ok(spec) => spec,
             Err(unresolved) => {
                 admit::refuse_unresolved(client, args, &unresolved, context);
                 return Admission::Taken;
             }
         };
+        let command = Offered::new(client, (spec, args), counting, state, context);
         if !read_window::admits(state, &command, partitions, context) {
+            cold_path();
             return Admission::Busy;
         }
         if state.is_unreachable && command.only_replies() {
+            cold_path();
             return Admission::Taken;
         }
         let Self { checks, users, resharding, tracking, scripts, .. } = self;
         let judges = Judges { users, resharding, tracking, scripts };
         match checks.admit(&command, judges, partitions, context) {
             Err(Stop::Wait) => {
+                cold_path();
                 checks.other_writers.report(&self.router, partitions, context);
                 return Admission::Busy;
             }
@@ -306,7 +313,8 @@ impl Clients {
     ) {
         // Commands that wait or watch may have several keys, so they have no home yet.
         if let (Some(home), Scope::Read | Scope::Write) = (asked.home, asked.spec.scope) {
-            self.router.ask(home, asked, asked.ticket.part, &asked.args, partitions, context);
+            let part = asked.ticket.part;
+            self.router.ask_inline(home, asked, part, &asked.args, partitions, context);
         } else {
             self.start_by_scope(asked, partitions, context);
         }

@@ -299,8 +299,21 @@ impl Router {
     }
 
     /// Asks one partition, in whichever engine it is.
-    #[inline]
     pub(super) fn ask(
+        &self,
+        id: PartitionId,
+        asked: &Asked<'_>,
+        part: u16,
+        args: &Args<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        self.ask_inline(id, asked, part, args, partitions, context);
+    }
+
+    /// The same without a call, for the commands on one key.
+    #[inline(always)]
+    pub(super) fn ask_inline(
         &self,
         id: PartitionId,
         asked: &Asked<'_>,

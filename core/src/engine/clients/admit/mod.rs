@@ -12,9 +12,11 @@ mod refusal;
 pub(super) mod removal;
 mod returning;
 
+use core::hint::cold_path;
+
 use crate::command::connection::Settings;
 use crate::command::spec::flag;
-use crate::command::{self, Counting, Scope, Spec, Unresolved};
+use crate::command::{Counting, Scope, Spec};
 use crate::context::Context;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::scripts::Scripts;
@@ -48,10 +50,15 @@ pub(super) enum Stop {
     Refuse(Bar),
 }
 
-/// The verdict of a check that never refuses.
+/// The verdict of a check that never refuses. Without the hint, the compiler expects each check to
+/// stop half of the commands, and takes the code behind all checks for rare.
 #[inline(always)]
 pub(super) fn wait_if(has_to: bool) -> Verdict {
-    if has_to { Err(Stop::Wait) } else { Ok(()) }
+    if has_to {
+        cold_path();
+        return Err(Stop::Wait);
+    }
+    Ok(())
 }
 
 /// A command that a client offers, with all that follows from its row and its connection.
@@ -86,22 +93,22 @@ impl<'a> Offered<'a> {
         reads && spec.has(flag::READONLY) && !spec.has(flag::BLOCKING) && !queues
     }
 
-    /// Finds the row of a command, and where it would run.
+    /// Finds out where a command would run.
     #[inline(always)]
-    pub(super) fn resolve(
+    pub(super) fn new(
         client: ClientId,
-        args: &'a Args<'a>,
+        (mut spec, args): (&'static Spec, &'a Args<'a>),
         counting: Counting,
         Client { connection, keeping, .. }: &Client,
         context: &Context<'_>,
-    ) -> Result<Self, Unresolved> {
-        let (mut spec, keyspace) = (command::resolve(args)?, connection.keyspace);
+    ) -> Self {
+        let keyspace = connection.keyspace;
         if spec.scope == Scope::Exec {
             spec = transaction::row_of(spec, connection, context.ring);
         }
         let eventual = eventual::level_of(spec, connection, context.ring);
         let partitioning = router::partitioning_for(eventual, context);
-        Ok(Self {
+        Self {
             client,
             spec,
             args,
@@ -114,7 +121,7 @@ impl<'a> Offered<'a> {
             tracks: connection.tracking.is_some(),
             is_guarded: keeping.is_open(),
             disturbs_messages: connection.bars_subscriber(spec),
-        })
+        }
     }
 
     /// Adds it to the total of commands, and returns true, unless it is uncounted.

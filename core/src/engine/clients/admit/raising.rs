@@ -184,7 +184,7 @@ impl Raising {
 }
 
 /// Whether a command may need a higher level than the cluster has. [`Raising::stop`] decides.
-#[inline]
+#[inline(always)]
 fn may_stop(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
     command::exceeds_level(spec, args, level)
         || spec.has_new_options(args, level)

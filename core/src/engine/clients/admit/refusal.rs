@@ -153,6 +153,7 @@ pub(in crate::engine::clients) fn refuse(
 }
 
 /// Answers a command that does not exist, or has too few or too many arguments.
+#[cold]
 pub(in crate::engine::clients) fn refuse_unresolved(
     client: ClientId,
     args: &Args<'_>,

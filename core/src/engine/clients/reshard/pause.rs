@@ -74,7 +74,7 @@ impl Resharding {
         wait_if(self.holds(client, (spec, args), context) && eventual.is_none())
     }
 
-    #[inline]
+    #[inline(always)]
     fn holds(
         &mut self,
         client: ClientId,
