@@ -54,6 +54,18 @@ jobs:
       - name: Test the node in a simulated network
         run: cargo madsim --locked
 
+  instructions:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - name: Install Rust
+        run: rustup toolchain install 1.95 --profile minimal
+      - name: Install Valgrind
+        run: sudo apt-get update && sudo apt-get install --yes valgrind
+      - name: Compare the instructions of the main loads with their baseline
+        run: cargo run --release --locked -p driftless-tests -- instructions
+
   macos:
     runs-on: macos-15
     timeout-minutes: 60
