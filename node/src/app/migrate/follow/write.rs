@@ -13,7 +13,8 @@ use crate::app::replay::{self, Postponed, Words};
 
 /// A transaction of the source stays in one batch up to this weight.
 const TRANSACTION_WEIGHT: usize = 8 << 20;
-/// What a command weighs besides its bytes. So a batch stays below 65,535 commands.
+/// What a command weighs besides its bytes. So a batch stays below 65,535 commands, even if it
+/// ends with the longest transaction, and that has a SELECT before each write.
 const COMMAND_WEIGHT: usize = 320;
 /// The same for a command that may copy a stored value.
 const COPY_WEIGHT: usize = 32 << 10;
@@ -222,12 +223,16 @@ pub(super) struct Batch {
     pub(super) writes: Vec<Write>,
     weight: usize,
     copies: usize,
+    /// The writes that need a SELECT before them.
+    selects: usize,
     /// Its weight when the last transaction of the source began.
     before_transaction: usize,
 }
 
 impl Batch {
     pub(super) fn push(&mut self, write: Write, cost: Cost) {
+        self.selects +=
+            usize::from(self.writes.last().is_some_and(|it| it.keyspace != write.keyspace));
         self.writes.push(write);
         self.weight += cost.bytes + if cost.may_copy { COPY_WEIGHT } else { COMMAND_WEIGHT };
         self.copies += usize::from(cost.may_copy);
@@ -242,7 +247,8 @@ impl Batch {
         if is_in_transaction {
             return self.weight - self.before_transaction >= TRANSACTION_WEIGHT;
         }
-        self.weight >= replay::batch_bytes(request_limit) || self.copies >= MOST_COPIES
+        let weight = self.weight + self.selects * COMMAND_WEIGHT;
+        weight >= replay::batch_bytes(request_limit) || self.copies >= MOST_COPIES
     }
 }
 
