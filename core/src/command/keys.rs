@@ -152,15 +152,15 @@ fn copy<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     Ok(())
 }
 
-/// The keyspace of the second key of a command, if it is not that of the client. A number out of
-/// range names none, since those beyond it are hidden.
+/// The keyspace of the second key of a command, if it is not that of the client. It may be out of
+/// range. That decides whether a script leaves its partition, so old logs depend on it.
 pub(super) fn target_keyspace(spec: &Spec, args: &Args<'_>) -> Option<Keyspace> {
     if spec.name != "copy" {
         return None;
     }
     let mut options = args.iter().skip(3);
     options.find(|option| option.eq_ignore_ascii_case(b"DB"))?;
-    super::keyspaces::keyspace_in(options.next()?)
+    integer(options.next()?).ok().and_then(|number| u8::try_from(number).ok()).map(Keyspace)
 }
 
 /// Copies a value that exists, with its deadline.

@@ -29,7 +29,8 @@ impl KeyspaceSet {
     /// Whether the set has a keyspace.
     #[inline]
     pub fn has(self, keyspace: Keyspace) -> bool {
-        u32::from(self.0) >> keyspace.0 & 1 == 1
+        // COPY may name any number, and old logs depend on how it wraps.
+        u32::from(self.0).wrapping_shr(keyspace.0.into()) & 1 == 1
     }
 
     /// Whether the set has no keyspace.

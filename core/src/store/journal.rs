@@ -226,7 +226,7 @@ impl Store {
                 let hash = table.hasher.hash_key(key.name);
                 table.snapshots.iter_mut().for_each(|it| it.note_restored(hash, &old));
             }
-            (Rollback::Exact, None) => _ = self.table_mut(key.keyspace).remove(key.name),
+            (Rollback::Exact, None) => _ = self.remove_entry(key),
             // The traces of removals stay.
             (Rollback::Rewrite, _) if key.keyspace == Keyspace::IMPORTS => {}
             (Rollback::Rewrite, Some(old)) => {

@@ -415,7 +415,7 @@ impl Store {
     /// Removes a key. Returns whether it existed.
     pub fn remove(&mut self, key: Key<'_>, version: Version) -> bool {
         self.trace_removal(key, version);
-        let exists = self.table_mut(key.keyspace).remove(key.name);
+        let exists = self.remove_entry(key);
         if exists {
             self.changes.note(removal(key, ChangeKind::Removed, version));
         }
@@ -569,6 +569,12 @@ impl Store {
             self.add_tables(keyspace);
         }
         &mut self.tables[usize::from(keyspace.0)]
+    }
+
+    /// Takes a key out of its table. Returns whether it was there. A failed COPY may have named a
+    /// keyspace out of range, which must get no table.
+    fn remove_entry(&mut self, key: Key<'_>) -> bool {
+        key.keyspace <= Keyspace::SCRIPTS && self.table_mut(key.keyspace).remove(key.name)
     }
 
     #[cold]

@@ -109,7 +109,7 @@ impl Store {
             }
             match part.entry(key) {
                 Some(entry) if entry.version == version => self.put_entry(key, entry),
-                None if self.table_mut(key.keyspace).remove(key.name) => {}
+                None if self.remove_entry(key) => {}
                 // A missing key may belong to another partition.
                 Some(_) | None => continue,
             }
@@ -140,7 +140,7 @@ impl Store {
 
     /// Drops a borrowed key that has not changed, without a trace.
     pub(crate) fn give_back(&mut self, key: Key<'_>) {
-        self.table_mut(key.keyspace).remove(key.name);
+        self.remove_entry(key);
     }
 
     /// Takes over what a write has done to some keys of a scratch store, and their events. Unlike

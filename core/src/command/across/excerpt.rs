@@ -15,7 +15,7 @@ use crate::command::across::call::{Action, Call, take_keyspace};
 use crate::command::across::rounds::{Calls, Rounds};
 use crate::command::long::keys_of;
 use crate::config::EngineConfig;
-use crate::ids::{Key, Keyspace, PartitionId};
+use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::{ArgsBuffer, Proto};
 use crate::store::{KeySet, Store};
@@ -45,7 +45,9 @@ impl Excerpts {
     pub(super) fn ask(wanted: BTreeMap<PartitionId, KeySet>, rounds: &mut Rounds) -> Self {
         let free = rounds.terms.most.saturating_sub(rounds.bytes);
         let (most, mut asked) = (MOST_BYTES.min(free / 8 / wanted.len().max(1)), BTreeMap::new());
-        for (id, keys) in wanted {
+        for (id, mut keys) in wanted {
+            // COPY may name a keyspace out of range. Such a call goes to the leader, and fails.
+            keys.retain(|(keyspace, _)| keyspace.0 < KEYSPACES);
             let words = &mut Vec::new();
             put_u32(words, most as u32);
             for (keyspace, name) in &keys {
