@@ -272,8 +272,6 @@ pub enum Flaw {
     DeletesMissFullFollower,
     /// A follower answers a READONLY client, although it has an unapplied write of that key.
     ReadPassesReceivedWrite,
-    /// A snapshot is removed before the deletion of its replica is durable.
-    SnapshotGoesBeforeClear,
     /// A node numbers the changes of its subscribers from 1 in each life.
     SubscribersCountedPerLife,
     /// A read shares the round of an earlier turn, as long as that is not confirmed.

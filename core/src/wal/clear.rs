@@ -4,7 +4,6 @@ use super::Durable;
 use super::partition::PartitionLog;
 use super::record::Record;
 use super::writer::{Completion, Wal};
-use crate::config::Flaw;
 use crate::ids::PartitionId;
 use crate::outputs::{DiskBatch, FileId};
 
@@ -45,9 +44,6 @@ impl Wal {
 
     /// Whether a recovery still needs a snapshot, because the record that voids it is not durable.
     pub(super) fn is_being_cleared(&self, id: PartitionId, file: FileId) -> bool {
-        if Flaw::SnapshotGoesBeforeClear.active(self.flaw) {
-            return false;
-        }
         let copies = self.copies.iter().map(|(_, what)| what);
         let mut waiting = self.pending.iter().map(|pending| &pending.what).chain(copies);
         waiting.any(|what| match *what {

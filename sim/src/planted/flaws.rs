@@ -179,11 +179,6 @@ const WITNESSES: &[Witness] = &[
     witness!(DeletesMissFullFollower, "MajorityGoesOn", "a_majority_goes_on_beside_a_full_disk"),
     witness!(ReadPassesReceivedWrite, "ReadAfterWait", "a_read_after_wait_sees_the_write"),
     witness!(
-        SnapshotGoesBeforeClear,
-        "Recovery",
-        "a_snapshot_outlasts_the_deletion_of_its_replica"
-    ),
-    witness!(
         SubscribersCountedPerLife,
         "expect",
         "a_late_list_of_subscribers_is_of_an_earlier_life"

@@ -4,7 +4,7 @@ use super::{Bench, Disk};
 use crate::config::{Bug, Fsync};
 use crate::ids::{Index, PartitionId, Term};
 use crate::outputs::FileId;
-use crate::wal::Durable;
+use crate::wal::{Durable, KeptRoom, Needs};
 
 const PARTITION: PartitionId = PartitionId(1);
 
@@ -104,4 +104,25 @@ fn a_cleared_partition_begins_again_and_counts_as_damaged() {
     assert_eq!(snapshots(&bench), 0);
     bench.restart();
     assert_eq!((bench.indexes(1), bench.is_damaged(1)), (alloc::vec![1], true));
+}
+
+#[test]
+fn a_snapshot_that_was_logged_twice_outlasts_the_deletion_of_its_replica() {
+    let mut bench = Bench::start(Disk::default(), 4_096, Bug::None);
+    bench.wal.reads.are_on = true;
+    bench.entry(1, 1, 1, b"a");
+    for _ in 0..2 {
+        bench.snapshot(1, 1, 1, b"keys", false);
+        bench.settle();
+    }
+    assert!(bench.wal.keeps_files(), "the second record has retired the file of the first");
+
+    bench.wal.clear(PARTITION, &mut bench.batch);
+    let room = KeptRoom { files: u64::MAX, absent: 0 };
+    bench.wal.release(&Needs::default(), room, &mut bench.batch);
+    bench.flush();
+    assert!(!bench.wal.keeps_files());
+    assert_eq!(snapshots(&bench), 1, "after a power cut, the log would still name it");
+    bench.settle();
+    assert_eq!(snapshots(&bench), 0);
 }
