@@ -36,6 +36,20 @@ pub fn put_u128(buffer: &mut Vec<u8>, value: u128) {
 /// Appends the length (4 bytes), then the bytes.
 pub fn put_bytes(buffer: &mut Vec<u8>, bytes: &[u8]) {
     put_u32(buffer, u32::try_from(bytes.len()).expect("strings are shorter than 4 GiB"));
+    put_raw(buffer, bytes);
+}
+
+/// Appends bytes of any length. Very long ones get some room behind them: the next field would
+/// double the buffer otherwise.
+#[inline(always)]
+pub(crate) fn put_raw(buffer: &mut Vec<u8>, bytes: &[u8]) {
+    #[cold]
+    fn grow(buffer: &mut Vec<u8>, bytes: usize) {
+        buffer.reserve(if bytes < 1 << 20 { bytes } else { bytes + bytes / 32 });
+    }
+    if bytes.len() > buffer.capacity() - buffer.len() {
+        grow(buffer, bytes.len());
+    }
     buffer.extend_from_slice(bytes);
 }
 
@@ -178,6 +192,14 @@ impl BufferPool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_field_behind_a_very_long_one_does_not_double_the_buffer() {
+        let mut buffer = Vec::new();
+        put_bytes(&mut buffer, &alloc::vec![7; 4 << 20]);
+        put_bytes(&mut buffer, b"PX");
+        assert!(buffer.capacity() < 5 << 20, "{}", buffer.capacity());
+    }
 
     #[test]
     fn a_pool_keeps_the_latest_large_buffers_and_returns_them_empty() {

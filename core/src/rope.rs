@@ -14,6 +14,8 @@ use crate::bytes::{patch_u32, put_bytes, put_u32};
 
 /// Shorter parts are cheaper to copy than to share.
 const LEAST_SHARED: usize = 256;
+/// A shorter tail stays in one piece of memory with what follows, which spares its reader a copy.
+const LONG_TAIL: usize = 512 << 10;
 
 /// A byte string in parts.
 #[derive(Clone, Debug, Default)]
@@ -52,6 +54,13 @@ impl Rope {
         self.share_tail();
         self.shared_len += part.len();
         self.shared.push_back(part);
+    }
+
+    /// Lets later ranges and clones share its tail, if that is long.
+    pub(crate) fn share_long_tail(&mut self) {
+        if self.tail.len() >= LONG_TAIL {
+            self.share_tail();
+        }
     }
 
     pub(crate) fn append(&mut self, other: &Self) {

@@ -52,11 +52,6 @@ impl Heap {
         self.overdraft() > self.reserve() / 2
     }
 
-    /// The bytes until it is critical.
-    pub(crate) fn headroom(&self) -> usize {
-        (self.limit - self.reserve() / 2).saturating_sub(self.held)
-    }
-
     /// Whether defragmentation is worth trying: the heap is short, or far larger than the books.
     pub fn may_be_fragmented(&self) -> bool {
         self.room() == 0 || self.unbooked() > BASE_BYTES + self.booked.by(Holder::Keys) / 2

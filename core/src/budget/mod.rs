@@ -5,10 +5,13 @@
 //! share, and notes the sum in the [`Books`].
 //!
 //! **Invariant: the shares add up to less than the process may use, and no holder exceeds its share
-//! by more than one item of bounded size.**
+//! by more than one item of bounded size.** Large items take turns on one allowance of the node, so
+//! their number does not grow with that of engines and partitions.
 
+pub(crate) mod allowance;
 mod books;
 mod heap;
+pub(crate) mod permits;
 mod report;
 
 pub use books::{Books, Held};
@@ -23,6 +26,8 @@ const BASE_BYTES: usize = 64 << 20;
 const PARTS: usize = 32;
 /// The process has memory for at least half this many results, because each is copied on its way.
 const RESULTS: usize = 24;
+/// An item is large if it has more than this part of the allowance. The shares take smaller ones.
+const LARGE_PART: usize = 4;
 
 /// Something whose memory grows with clients, data, partitions or time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,6 +137,26 @@ impl Budget {
     /// The memory of the whole process, if it has a limit.
     pub fn process(&self) -> Option<usize> {
         self.process
+    }
+
+    /// The bytes of the large items that may move at once at a node with this budget for each of
+    /// its `engines`. They are as many as its links may hold.
+    #[inline]
+    pub(crate) fn allowance(&self, engines: u8) -> usize {
+        self.share(Holder::Links).saturating_mul(engines.into())
+    }
+
+    /// An item of more bytes needs a permit there.
+    #[inline]
+    pub(crate) fn large_item(&self, engines: u8) -> usize {
+        self.allowance(engines) / LARGE_PART
+    }
+
+    /// The memory that a process has left beside these keys. More than their share counts as that
+    /// share, because an operator who raises `maxmemory` still expects commands to work.
+    pub(crate) fn beside_keys(&self, keys: usize) -> usize {
+        let taken = BASE_BYTES + keys.min(self.share(Holder::Keys));
+        self.process.map_or(usize::MAX, |bytes| bytes.saturating_sub(taken).max(bytes / 4))
     }
 
     /// The largest request or result that the process has room for, if it has a limit.

@@ -106,6 +106,7 @@ impl Default for Collected {
         put_u32(&mut collected.bytes, 0);
         collected.push(b"exec");
         collected.push(&[0; 4]);
+        collected.write_counts();
         collected
     }
 }
@@ -146,6 +147,7 @@ impl Collected {
         self.watched += 1;
         self.push(state);
         self.push(name);
+        self.write_counts();
     }
 
     /// Adds a command.
@@ -163,12 +165,13 @@ impl Collected {
         let head = [keyspace.0 | edition | switched, a, b, c, d, mark.unwrap_or(0)];
         self.push(&head[..5 + usize::from(mark.is_some())]);
         args.iter().for_each(|argument| self.push(argument));
+        self.write_counts();
     }
 
     /// Visits the commands.
     pub fn each(&self, mut visit: impl FnMut(&'static Spec, Keyspace, &Args<'_>)) {
-        let (bytes, mut buffer) = (self.clone().finish(), ArgsBuffer::default());
-        let parsed = buffer.decode(&bytes).and_then(|args| Transaction::parse(&args));
+        let mut buffer = ArgsBuffer::default();
+        let parsed = buffer.decode(&self.bytes).and_then(|args| Transaction::parse(&args));
         for Queued { spec, keyspace, args } in parsed.expect("it was encoded here").commands {
             visit(spec, keyspace, &args);
         }
@@ -221,10 +224,14 @@ impl Collected {
         self.arguments += 1;
     }
 
-    /// The complete arguments.
-    pub fn finish(mut self) -> Vec<u8> {
+    /// Keeps its bytes readable as they are, so that a look at the commands needs no copy.
+    fn write_counts(&mut self) {
         patch_u32(&mut self.bytes, 0, self.arguments);
         patch_u32(&mut self.bytes, WATCHED_AT, self.watched);
+    }
+
+    /// The complete arguments.
+    pub fn finish(self) -> Vec<u8> {
         self.bytes
     }
 

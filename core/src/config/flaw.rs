@@ -300,6 +300,10 @@ pub enum Flaw {
     TransferAmidLargeWrite,
     /// An undo looks for the last flush by its time alone, even across a resharding.
     UndoOrdersByTime,
+    /// Large commands ask for no permit.
+    LargeCommandsGoTogether,
+    /// A follower that catches up takes the large writes of all its partitions at once.
+    LargeWritesCatchUpTogether,
 }
 
 impl Flaw {

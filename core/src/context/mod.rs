@@ -265,6 +265,12 @@ impl Context<'_> {
         self.books.budget().share(Holder::Links)
     }
 
+    /// A command or reply of more bytes needs a permit.
+    #[inline]
+    pub(crate) fn large_item(&self) -> usize {
+        self.books.budget().large_item(self.config.engines)
+    }
+
     /// The bytes that may wait for one node: its part of the share, or two windows of a snapshot.
     pub(crate) fn peer_bytes(&self) -> usize {
         let part = self.link_share() / self.peers.peers().len().max(1);

@@ -11,6 +11,8 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::cell::Cell;
 
+use crate::budget::allowance::Class;
+use crate::budget::permits::{Purpose, Step};
 use crate::command::{Identity, LongCommand, Scope, can_run_later};
 use crate::config::Flaw;
 use crate::context::work::{refuse_apart, start_apart, start_twin};
@@ -138,6 +140,11 @@ impl ReadQueue {
         !(self.paused.is_empty() && self.passed.is_empty())
             && (self.paused.iter().any(|(way, end)| matches!(way, Way::Engine(_)) && *end > now)
                 || self.passed.values().any(|bytes| *bytes > window))
+    }
+
+    /// Whether another thread is building the reply of a read.
+    pub(crate) fn is_running(&self, name: (PartitionId, u64)) -> bool {
+        self.running.contains_key(&name)
     }
 
     /// A command has run outside of turns.
@@ -357,9 +364,8 @@ pub(crate) fn refuse_where(
     }
 }
 
-/// Starts the reads that have room. `held` is the last count of all that clients hold. No reply
-/// that is known to exceed `largest` begins.
-pub(crate) fn start_reads(held: Holding, largest: usize, context: &mut Context<'_>) {
+/// Starts the reads that have room. `held` is the last count of all that clients hold.
+pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
     let flows = context.read_queue.flows.iter();
     let mut turns: BTreeSet<(usize, FlowId)> = flows.map(|(id, flow)| (flow.turn, *id)).collect();
     let mut lacks_room = false;
@@ -367,9 +373,12 @@ pub(crate) fn start_reads(held: Holding, largest: usize, context: &mut Context<'
         let read = &context.read_queue.flows[&id].reads[0];
         if context.has_left(read.origin) {
             refuse(id, 0, context);
-        } else if !is_wanted(read, context) || read.reply > Some(largest) {
+        } else if !is_wanted(read, context) {
             continue;
         } else if has_room(read, held, context) {
+            if !takes_permit(id, context) {
+                continue;
+            }
             let queue = &mut *context.read_queue;
             queue.turn = queue.turn.max(turn);
             let Read { command, origin, name, reply, is_twin, .. } = queue.remove(id, 0);
@@ -388,6 +397,30 @@ pub(crate) fn start_reads(held: Holding, largest: usize, context: &mut Context<'
         turns.extend(context.read_queue.flows.get(&id).map(|flow| (flow.turn, id)));
     }
     context.sessions.room.keep_for_waiting(lacks_room);
+}
+
+/// Whether the first read of a flow may begin, as far as its size goes. A large reply needs a turn
+/// here and at the node of its client.
+fn takes_permit(id: FlowId, context: &mut Context<'_>) -> bool {
+    let Read { name: (partition, number), cost, .. } = context.read_queue.flows[&id].reads[0];
+    if cost <= context.large_item() {
+        return true;
+    }
+    let config = context.config;
+    let receiver = if let Way::Node(node) = id.0 { node } else { config.node };
+    let steps = || {
+        let moves = [config.node, receiver].map(|node| Step { class: Class::Reply, node });
+        // The share of a lone engine is that of its node.
+        let rests = (config.engines > 1).then_some(Step { class: Class::Rest, node: receiver });
+        moves.into_iter().chain(rests).collect()
+    };
+    let permits = &mut context.peers.rooms.permits;
+    let next = Purpose::NextReply(receiver);
+    let is_granted = permits.want(next, cost, steps, context.now.mono);
+    if is_granted {
+        permits.begin(next, Purpose::Reply(partition, number), cost);
+    }
+    is_granted
 }
 
 /// Whether the reply to a read could leave soon.

@@ -102,6 +102,7 @@ impl Engine {
         clients.audience.send_changes(context);
         clients.delays.end_turn(context);
         clients.review_memory(partitions, context);
+        self.large_items.end_turn(clients.memory.resting, partitions, context);
         self.meter.end_turn(partitions, context);
     }
 

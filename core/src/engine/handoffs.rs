@@ -7,7 +7,7 @@ use crate::engine::clients::{Asked, crowding};
 use crate::engine::{Engine, Turn};
 use crate::ids::EngineId;
 use crate::message::{
-    self, Eventual, Finding, Handback, Handoff, LOCAL_PIECE, Message, Piece, QueryReply,
+    self, Eventual, Finding, Handback, Handoff, LOCAL_PIECE, Memo, Message, Piece, QueryReply,
 };
 use crate::resp::ArgsBuffer;
 use crate::ring::Change;
@@ -22,7 +22,7 @@ impl Turn<'_> {
             let frame = message::decode(&bytes[used..]).expect("engines of one node agree");
             let (message, length) = frame.expect("hand-offs arrive whole");
             used += length;
-            let Engine { shared, partitions, clients, ring, .. } = &mut *self.engine;
+            let Engine { shared, partitions, clients, ring, large_items, .. } = &mut *self.engine;
             match message {
                 Message::Ring(bytes) => {
                     ring.receive(bytes, &mut shared.context(self.out))
@@ -60,6 +60,9 @@ impl Turn<'_> {
                     clients.parked.waits.add_former_writer(id, last, &mut shared.context(self.out));
                 }
                 Message::Departed(generation) => clients.departed.add(Some(from), generation),
+                Message::Memo(Memo::Permit(node, permit)) => {
+                    large_items.on_memo(from, node, permit, &mut shared.context(self.out));
+                }
                 Message::Memo(memo) => clients.on_memo(from, memo, &mut shared.context(self.out)),
                 Message::Crowded(bar) => {
                     let context = &mut shared.context(self.out);

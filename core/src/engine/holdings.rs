@@ -76,18 +76,6 @@ impl Holdings {
     }
 }
 
-/// The largest reply or forwarded command that may begin to take memory now. A large write in the
-/// log cannot be refused any more, so the last half of the reserve is kept for it.
-pub(super) fn largest_new_item(partitions: &Partitions, context: &Context<'_>) -> usize {
-    let heap = context.books.heap();
-    let mut replicas = partitions.iter().filter_map(|partition| partition.replica.as_ref());
-    if heap.room() == 0 && replicas.any(Replica::has_large_batch) {
-        heap.headroom().max(context.sessions.room.portion())
-    } else {
-        usize::MAX
-    }
-}
-
 fn footprint_of(partition: &Partition) -> Option<Footprint> {
     let eventual = || Some(partition.eventual.as_ref()?.replica()?.footprint());
     partition.replica.as_ref().map(Replica::footprint).or_else(eventual)

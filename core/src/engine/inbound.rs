@@ -1,4 +1,5 @@
-//! Bounds the memory of the large commands that other nodes are forwarding here in pieces.
+//! Bounds the memory of the large commands that other nodes forward here without a permit. They do
+//! so if they run a release before 0.6, or have so much memory that the command is not large there.
 //!
 //! Each node may always send a command of its part of the links' share. For a larger one, the first
 //! piece decides. Without room, its partition refuses it at once, and its other pieces are skipped.
@@ -10,8 +11,6 @@
 use alloc::collections::BTreeMap;
 
 use crate::context::Context;
-use crate::engine::holdings::largest_new_item;
-use crate::engine::partitions::Partitions;
 use crate::ids::NodeId;
 use crate::message::{self, Message, Piece};
 use crate::time::Instant;
@@ -43,7 +42,6 @@ impl Inbound {
         &mut self,
         from: NodeId,
         piece: &Piece<'a>,
-        partitions: &Partitions,
         context: &Context<'_>,
     ) -> Verdict<'a> {
         let now = context.now.mono;
@@ -60,8 +58,7 @@ impl Inbound {
         let since = self.0.remove(&from).and_then(|it| it.refused_since).unwrap_or(now);
         let ahead = self.bytes_ahead_of(since, context);
         let most = context.link_share().saturating_add(context.config.limits.command_bytes);
-        let fits =
-            (ahead == 0 || ahead + bytes <= most) && bytes <= largest_new_item(partitions, context);
+        let fits = ahead == 0 || ahead + bytes <= most;
         let refused_since = (!fits).then_some(since);
         self.0.insert(from, Transfer { number: piece.number, bytes, heard_at: now, refused_since });
         if fits { Verdict::Keep } else { Verdict::Refuse(command) }

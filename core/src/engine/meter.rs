@@ -15,7 +15,7 @@ use crate::eventual::{EventualReplica, Evictors, Relief};
 use crate::ids::{EngineId, Life, NodeId, PartitionId};
 use crate::message::{self, Memo, Message};
 use crate::outputs::Outputs;
-use crate::peers::Allowance;
+use crate::peers::DiskAllowance;
 use crate::replica::sparing;
 use crate::ring::{Level, Migration};
 use crate::room::{
@@ -187,6 +187,7 @@ impl Engine {
             }
             false
         });
+        tell_under_way(context);
         let mut room = meter.report(partitions, context);
         // No live key goes while this engine has expired keys or tombstones to give.
         let mut relief = Relief::new(room.shortage());
@@ -235,6 +236,16 @@ impl Engine {
     }
 }
 
+/// Lets the copies of all engines stop at one limit.
+fn tell_under_way(context: &mut Context<'_>) {
+    let (config, bytes) = (context.config, context.wal.bytes_under_way());
+    if context.peers.rooms.under_way.is_news(bytes) {
+        for engine in (0..config.engines).map(EngineId).filter(|other| *other != config.engine) {
+            context.send_memo(engine, Memo::UnderWay(bytes));
+        }
+    }
+}
+
 fn has_budget(context: &Context<'_>) -> bool {
     context.books.budget().process().is_some()
 }
@@ -246,7 +257,7 @@ fn spare_full_disks(partitions: &mut Partitions, room: &Occupancy, context: &mut
         return;
     }
     let is_out = context.is_out_of_disk(config.node);
-    context.peers.rooms.allowance = Allowance::new(room, is_out, config.engines);
+    context.peers.rooms.disk_allowance = DiskAllowance::new(room, is_out, config.engines);
     let replicas = partitions.replicas().count() as u64 * u64::from(config.engines);
     partitions.each(context, |partition, context| {
         partition.replica.as_mut().is_some_and(|it| sparing::review(it, replicas, context))

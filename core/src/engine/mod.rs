@@ -16,6 +16,7 @@ mod health;
 mod heap;
 mod holdings;
 mod inbound;
+mod large_items;
 mod loading;
 mod meter;
 mod partitions;
@@ -87,6 +88,7 @@ pub struct Engine {
     meter: meter::Meter,
     defrag: defrag::Defrag,
     inbound: inbound::Inbound,
+    large_items: large_items::LargeItems,
     clients: clients::Clients,
     untaken: extra::Untaken,
     /// Reused memory for [`Turn::prefetch`].

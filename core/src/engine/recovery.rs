@@ -18,6 +18,7 @@ use crate::engine::clients::users_copy::UsersCopy;
 use crate::engine::defrag::Defrag;
 use crate::engine::disk::Disk;
 use crate::engine::inbound::Inbound;
+use crate::engine::large_items::LargeItems;
 use crate::engine::loading::{Loaded, Loading};
 use crate::engine::meter::Meter;
 use crate::engine::partitions::rebalance::Strays;
@@ -339,6 +340,7 @@ fn assemble(
         meter: Meter::default(),
         defrag: Defrag::default(),
         inbound: Inbound::default(),
+        large_items: LargeItems::default(),
         ahead: crate::resp::ArgsBuffer::default(),
         clients: Clients::new(&config, settings, users, now.mono),
         untaken: <_>::default(),

@@ -216,7 +216,7 @@ impl Turn<'_> {
         if piece.from == 0 && message::is_too_long(piece.bytes, &context.config.limits) {
             return Err(Malformed);
         }
-        match self.engine.inbound.screen(from, piece, &self.engine.partitions, context) {
+        match self.engine.inbound.screen(from, piece, context) {
             Verdict::Keep => {}
             Verdict::Skip => return Ok(()),
             Verdict::Refuse(command) => return self.on_message(from, &command),
@@ -240,7 +240,7 @@ impl Turn<'_> {
         if !(self.listens_to(from) || matches!(message, Message::Heartbeat(_))) {
             return Ok(());
         }
-        let Engine { shared, partitions, clients, heartbeats, ring, planner, .. } =
+        let Engine { shared, partitions, clients, heartbeats, ring, planner, large_items, .. } =
             &mut *self.engine;
         let context = &mut shared.context(self.out);
         match *message {
@@ -263,6 +263,7 @@ impl Turn<'_> {
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
             Message::Room(room, serial) => self.on_room(from, room, serial),
             Message::NeedsDisks(id) => context.hear_need_of_disks(id),
+            Message::Permit(permit) => large_items.on_message(from, permit, context),
             Message::PauseReplies(on) => context.hear_pause(Way::Node(from), on),
             Message::Crowded(bar) => clients.memory.evicted += crowding::hear(bar, context),
             Message::Withdrawn(id, reads) => departed::withdraw(from, id, reads, context),

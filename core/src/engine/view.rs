@@ -172,6 +172,11 @@ impl<'e> ReplicaView<'e> {
         self.replica.answers.bytes()
     }
 
+    /// The bytes of the write in parts that it cannot apply yet, because the last part is missing.
+    pub fn partial_write_bytes(&self) -> usize {
+        self.replica.logged_parts()
+    }
+
     /// The number of clients that wait here for an element.
     pub fn waiting_clients(&self) -> usize {
         self.replica.waiting_clients()

@@ -9,10 +9,10 @@ use super::{
     EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff,
     Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply,
     LEADING, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, NEEDS_DISKS, NUMBERED_ROOM,
-    PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, QUERY, QUERY_REPLY, RELAY, REQUEST_VOTE,
-    REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply,
-    STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check,
-    eventual, memo, query, room,
+    PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Permit, Piece, Published, QUERY, QUERY_REPLY, RELAY,
+    REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote,
+    RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket,
+    WITHDRAWN, check, eventual, memo, query, room,
 };
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
@@ -106,6 +106,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         ACCESSES => Message::Accesses(PartitionId(reader.u32()?), reader.take(reader.len())?),
         DISK_SHARE => Message::DiskShare(DiskShare::take(&mut reader)?),
         NEEDS_DISKS => Message::NeedsDisks(PartitionId(reader.u32()?)),
+        PERMIT => Message::Permit(Permit::take(&mut reader)?),
         DEPARTED => Message::Departed(reader.u32()?),
         ASK_USERS => Message::AskUsers,
         STORED_USERS => Message::StoredUsers(reader.bytes()?),

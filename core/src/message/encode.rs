@@ -10,7 +10,7 @@ use super::{
     AppendReply, BLANK, CROWDED, DEPARTED, DIGEST, FORWARD, Fate, Forward, HANDBACK, HANDOFF,
     HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY,
     InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED, MESSAGES_LOST, Message,
-    NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY,
+    NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Piece, Published, RELAY,
     REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote,
     RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket,
     WITHDRAWN, check, eventual, memo, query, room,
@@ -18,7 +18,7 @@ use super::{
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::outputs::Buffers;
-use crate::resp::Proto;
+use crate::resp::{Args, Proto};
 use crate::room::{Occupancy, Serial};
 use crate::rope::{Rope, announce};
 
@@ -145,6 +145,11 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::Room(report, serial) => put_room(buffer, report, *serial),
         Message::DiskShare(share) => share.put(buffer),
         Message::NeedsDisks(id) => put_fields(buffer, NEEDS_DISKS, &id.0.to_le_bytes(), &[]),
+        Message::Permit(permit) => {
+            let start = begin(buffer, PERMIT);
+            permit.put(buffer);
+            start
+        }
         Message::AskLeads => begin(buffer, ASK_LEADS),
         Message::PauseReplies(is_on) => put_fields(buffer, PAUSE_REPLIES, &[(*is_on).into()], &[]),
         Message::Crowded(bar) => put_fields(buffer, CROWDED, &bar.to_le_bytes(), &[]),
@@ -404,6 +409,17 @@ fn put_piece(buffer: &mut Vec<u8>, piece: &Piece<'_>) -> usize {
     put_u8(buffer, u8::from(piece.last));
     put_bytes(buffer, piece.bytes);
     start
+}
+
+/// Appends a hand-off whose empty last field stands for `args`. That saves a copy of them. Returns
+/// their encoded length.
+pub(crate) fn put_handoff_of(buffer: &mut Vec<u8>, head: &Handoff<'_>, args: &Args<'_>) -> usize {
+    let start = put_handoff(buffer, head);
+    let length = args.encoded_len();
+    announce(buffer, length);
+    args.put(buffer);
+    finish(buffer, start);
+    length
 }
 
 fn put_handoff(buffer: &mut Vec<u8>, handoff: &Handoff<'_>) -> usize {

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::decode::flag;
 use super::encode::begin;
-use super::{MEMO, room};
+use super::{MEMO, Permit, room};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u64};
 use crate::ids::{NodeId, PartitionId};
 use crate::room::Occupancy;
@@ -34,6 +34,10 @@ pub(crate) enum Memo<'a> {
     ClientsLeft,
     /// The leader of this partition needs a full disk to commit.
     NeedsDisks(PartitionId),
+    /// To or from the first engine, which keeps the allowance. It names the node that asks.
+    Permit(NodeId, Permit),
+    /// The bytes on disk of the sender's incomplete snapshots.
+    UnderWay(u64),
 }
 
 pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
@@ -49,6 +53,8 @@ pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
         Memo::Audience(update) => (8, 0, 0, update),
         Memo::ClientsLeft => (9, 0, 0, &[]),
         Memo::NeedsDisks(id) => (10, 0, id.0.into(), &[]),
+        Memo::Permit(node, _) => (11, 0, node.0.into(), &[]),
+        Memo::UnderWay(bytes) => (12, 0, bytes, &[]),
     };
     let start = begin(buffer, MEMO);
     put_u8(buffer, kind);
@@ -57,6 +63,8 @@ pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
     put_bytes(buffer, bytes);
     if let Memo::Room(_, report) = memo {
         room::put(buffer, report);
+    } else if let Memo::Permit(_, permit) = memo {
+        permit.put(buffer);
     }
     start
 }
@@ -76,6 +84,10 @@ pub(super) fn take<'a>(reader: &mut Reader<'a>) -> Result<Memo<'a>, Malformed> {
         (8, 0, 0, update) => Memo::Audience(update),
         (9, 0, 0, []) => Memo::ClientsLeft,
         (10, 0, id, []) => Memo::NeedsDisks(PartitionId(id.try_into().map_err(|_| Malformed)?)),
+        (11, 0, node, []) => {
+            Memo::Permit(NodeId(node.try_into().map_err(|_| Malformed)?), Permit::take(reader)?)
+        }
+        (12, 0, bytes, []) => Memo::UnderWay(bytes),
         _ => return Err(Malformed),
     })
 }

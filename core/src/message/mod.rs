@@ -11,6 +11,7 @@ mod decode;
 mod encode;
 mod eventual;
 mod memo;
+mod permit;
 mod pieces;
 mod query;
 mod room;
@@ -41,10 +42,12 @@ pub(crate) use decode::{
     take_proto, take_sequence,
 };
 pub(crate) use encode::{
-    begin_append, finish, frame_answer, push_entry, put, put_proto, put_sequence, send,
+    begin_append, finish, frame_answer, push_entry, put, put_handoff_of, put_proto, put_sequence,
+    send,
 };
 pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead, Synced};
 pub(crate) use memo::Memo;
+pub(crate) use permit::Permit;
 pub(crate) use pieces::{LOCAL_PIECE, Lines, decode_long};
 pub(crate) use query::{ChangedKeys, Finding, Query, QueryReply, Question, Rank, UserList};
 pub(crate) use room::DiskShare;
@@ -73,6 +76,8 @@ pub(crate) enum Message<'a> {
     DiskShare(DiskShare),
     /// From a leader: its partition cannot commit without a node that is out of disk.
     NeedsDisks(PartitionId),
+    /// About the turn of a large item. Nodes before 0.6 get none.
+    Permit(Permit),
     /// A frame for a node that the sender does not reach directly. The receiver forwards it.
     Relay(Relay<'a>),
     /// Asks for [`Message::Leads`]: the sender's view of the receiver's leaderships is outdated.
@@ -553,6 +558,7 @@ const ASK_AUDIENCE: u8 = 42;
 const LEADING: u8 = 43;
 const DISK_SHARE: u8 = 45;
 const NEEDS_DISKS: u8 = 46;
+const PERMIT: u8 = 47;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

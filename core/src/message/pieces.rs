@@ -293,6 +293,17 @@ impl Lines {
         self.by_node.iter().flat_map(|line| &line.arriving).map(Arriving::memory).sum()
     }
 
+    /// The memory of the frames of more than `large` bytes, in both directions. A frame without a
+    /// piece `since` may never end, so it does not count.
+    pub(crate) fn large_frames(&self, large: usize, since: Instant) -> usize {
+        let sending = self.by_node.iter().filter(|line| line.unsent + line.sent > large);
+        let leaving = sending.flat_map(|line| &line.frames);
+        let arriving = self.by_node.iter().flat_map(|line| &line.arriving);
+        let arriving = arriving.filter(|frame| frame.heard_at >= since).map(Arriving::memory);
+        let all = leaving.map(|frame| frame.head.len() + frame.payload.len()).chain(arriving);
+        all.filter(|bytes| *bytes > large).sum()
+    }
+
     /// Whether anything waits to be sent.
     pub(crate) fn is_busy(&self) -> bool {
         self.waiting > 0

@@ -6,12 +6,14 @@ use super::encode::put;
 use super::{
     Agreed, Answer, AppendEntries, AppendRefused, AppendReply, AudienceReport, ChangedKeys,
     DiskShare, EventPlace, Fate, Finding, Forward, Handback, Handoff, Heartbeat, InstallSnapshot,
-    InstallSnapshotReply, Lines, Memo, Message, Piece, Published, Query, QueryReply, Question,
-    Relay, RequestVote, RequestVoteReply, Sequence, SubscriberList, Ticket, UserList, decode,
+    InstallSnapshotReply, Lines, Memo, Message, Permit, Piece, Published, Query, QueryReply,
+    Question, Relay, RequestVote, RequestVoteReply, Sequence, SubscriberList, Ticket, UserList,
+    decode,
 };
 use super::{
     BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead, PageRange,
 };
+use crate::budget::allowance::{Class, PermitId, Request, Response};
 use crate::bytes::Malformed;
 use crate::dots::Dot;
 use crate::ids::{ClientId, EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
@@ -76,6 +78,15 @@ fn messages_between_engines_come_back() {
     check(&Message::Accesses(PartitionId(1), b"1234"));
     check(&Message::PauseReplies(true));
     check(&Message::Crowded(70_000));
+    for class in Class::ALL {
+        let id = PermitId { number: 9, class };
+        for request in [Request::Want, Request::Keep, Request::Report, Request::Return] {
+            check(&Message::Permit(Permit::Request { id, request, bytes: 70_000 }));
+        }
+        for response in [Response::Wait, Response::Grant, Response::Hurry] {
+            check(&Message::Memo(Memo::Permit(NodeId(2), Permit::Response { id, response })));
+        }
+    }
     check(&Message::Leads { life: Life(1), pairs: b"123456789012" });
     check(&Message::TimeoutNow { partition: PARTITION, term: TERM, last: Index(9) });
     check(&Message::Resigned { partition: PARTITION, term: TERM });

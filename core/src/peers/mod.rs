@@ -4,12 +4,13 @@
 //! If the link between two nodes is broken, a third node that both reach is their relay. For
 //! partitions, a node heard through a relay is heard.
 
-mod allowance;
 mod contact;
+mod disk_allowance;
 mod disks;
 mod drafts;
 mod order;
 mod rooms;
+mod under_way;
 
 use alloc::vec::Vec;
 
@@ -20,8 +21,8 @@ use crate::ring::Level;
 use crate::room::Serial;
 use crate::time::{Instant, Now, Span, WallTime};
 
-pub(crate) use allowance::Allowance;
 use contact::Contact;
+pub(crate) use disk_allowance::DiskAllowance;
 use disks::PeerDisk;
 pub(crate) use disks::{DiskReport, SnapshotStage};
 use order::NewestHeartbeat;

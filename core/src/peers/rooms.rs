@@ -2,10 +2,12 @@
 
 use alloc::collections::BTreeMap;
 
+use crate::budget::permits::Permits;
 use crate::config::Timing;
 use crate::ids::{NodeId, PartitionId};
-use crate::peers::Allowance;
+use crate::peers::DiskAllowance;
 use crate::peers::drafts::LongDrafts;
+use crate::peers::under_way::UnderWay;
 use crate::room::{Drafted, Lack, Occupancy, Resource};
 use crate::time::{Instant, Span};
 
@@ -23,9 +25,11 @@ pub(crate) struct Rooms {
     pub(crate) favoured: Option<(PartitionId, Instant)>,
     /// The partitions that need the full disks among their replicas, and until when that counts.
     needing_disks: BTreeMap<PartitionId, Instant>,
-    pub(crate) allowance: Allowance,
+    pub(crate) disk_allowance: DiskAllowance,
     pub(crate) drafted: Drafted,
     pub(crate) long_drafts: LongDrafts,
+    pub(crate) permits: Permits,
+    pub(crate) under_way: UnderWay,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -61,9 +65,11 @@ impl Default for Rooms {
             storable: None,
             favoured: None,
             needing_disks: BTreeMap::new(),
-            allowance: Allowance::UNLIMITED,
+            disk_allowance: DiskAllowance::UNLIMITED,
             drafted: Drafted::default(),
             long_drafts: LongDrafts::default(),
+            permits: Permits::default(),
+            under_way: UnderWay::default(),
         }
     }
 }

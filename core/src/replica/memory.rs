@@ -51,11 +51,6 @@ impl Replica {
         !self.is_proposing() && taken <= self.memory.portion.open_log
     }
 
-    /// Whether a batch in parts is under way. Applying it takes more memory, and then frees some.
-    pub(crate) fn has_large_batch(&self) -> bool {
-        self.is_proposing() || self.applying.open_batch().is_some()
-    }
-
     /// Whether a large command has to stay out because of the held ones. Those enter the log
     /// together, whatever room it has then.
     #[inline]

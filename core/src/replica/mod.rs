@@ -23,6 +23,7 @@ mod held;
 mod hold;
 mod lag;
 mod large_replies;
+mod large_writes;
 mod lease;
 mod look;
 mod memory;
@@ -336,7 +337,10 @@ impl Replica {
         append: &AppendEntries<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        if self.snapshot.installing() || !sparing::takes(append, &self.raft, context) {
+        if self.snapshot.installing()
+            || !self.has_turn_for(append, context)
+            || !sparing::takes(append, &self.raft, context)
+        {
             return Ok(());
         }
         let mut reader = Reader::new(append.entries);

@@ -268,6 +268,22 @@ impl Client {
         self.generation
     }
 
+    /// The number that its next command gets.
+    pub(crate) fn next_number(&self) -> u64 {
+        self.first + self.slots.len() as u64
+    }
+
+    /// Whether the command with this number has no reply yet.
+    pub(crate) fn is_running(&self, number: u64) -> bool {
+        let slot = number.checked_sub(self.first).and_then(|at| self.slots.get(at as usize));
+        slot.is_some_and(Slot::is_open)
+    }
+
+    /// Whether any command has no reply yet.
+    pub(crate) fn has_running(&self) -> bool {
+        self.slots.iter().any(Slot::is_open)
+    }
+
     /// Whether all its unanswered commands are reads.
     pub(crate) fn awaits_only_reads(&self) -> bool {
         self.reads + self.stashed == self.slots.len()

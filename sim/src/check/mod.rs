@@ -73,7 +73,9 @@ pub(crate) use answers::{
     full_refuses, guarded, hard_limit, read_after_wait, retry_is_safe, sizes, stays_connected,
     strictly_serializable, timers, ttl_kept, victims,
 };
-pub(crate) use cluster::{catches_up, majority_goes_on, older_node, short_turns, within_budget};
+pub(crate) use cluster::{
+    arrivals_fit, catches_up, majority_goes_on, older_node, short_turns, within_budget,
+};
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,
     one_owner, restraint, rings,

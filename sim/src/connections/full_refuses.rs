@@ -77,7 +77,7 @@ impl Clients<'_> {
     pub(super) fn check_hard_limit(&mut self, node: usize, maxmemory: u64) {
         let (machines, sizes) = (&*self.machines, &self.connections.harm.sizes);
         let (bytes, limits) = (sizes.least_bytes(node), &self.options.limits);
-        let has_quotas = limits.waiting_bytes == within_budget::WITH_PROCESS
+        let has_quotas = within_budget::has_process(limits)
             && machines.rings.newest().level() >= Level::RELEASE_0_4;
         if !has_quotas || bytes <= hard_limit::most_bytes(maxmemory, 0) {
             return;

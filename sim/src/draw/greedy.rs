@@ -12,10 +12,12 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let has_room = workload.large_bytes == 0 && !workload.mixed_commands && pressure.is_none();
     // Large replies would take hundreds of messages each.
     let is_cheap = limits.chunk_bytes > 64;
-    if chance.chance(1, 5) && has_room && is_cheap && !options.is_calm() {
+    let is_greedy = chance.chance(1, 5) && has_room && is_cheap && !options.is_calm();
+    // Real nodes that fill up have a budget. Without one, no value counts as large.
+    let has_budget = pressure.is_some() || (workload.large_bytes > 0 && chance.chance(2, 3));
+    if is_greedy {
         options.limits.waiting_bytes = SHARE;
-    } else if pressure.is_some() && limits.waiting_bytes > WITH_PROCESS {
-        // Real nodes that fill up have a budget.
+    } else if has_budget && limits.waiting_bytes > WITH_PROCESS {
         options.limits.waiting_bytes = WITH_PROCESS;
     }
 }

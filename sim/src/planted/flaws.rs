@@ -204,6 +204,12 @@ const WITNESSES: &[Witness] = &[
         "UndoIsExact",
         "an_undo_finds_the_last_flush_after_clocks_went_back"
     ),
+    witness!(LargeCommandsGoTogether, "ArrivalsFit", "large_items_of_all_engines_take_turns"),
+    witness!(
+        LargeWritesCatchUpTogether,
+        "ArrivalsFit",
+        "a_follower_catches_up_on_one_large_write_at_a_time"
+    ),
 ];
 
 thread_local! {

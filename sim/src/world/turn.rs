@@ -13,7 +13,9 @@ use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, Instant, NodeId
 use crate::check::message_loop::{self, Chain};
 use crate::check::older_node::OlderEngine;
 use crate::check::planted::MESSAGE_SIZE;
-use crate::check::{Moment, committed_immutable, short_turns, state_equal, within_budget};
+use crate::check::{
+    Moment, arrivals_fit, committed_immutable, short_turns, state_equal, within_budget,
+};
 use crate::coverage::Situation;
 use crate::hash::ByteHash;
 use crate::machines::chances::Actor;
@@ -226,6 +228,13 @@ impl World {
             && let Some(what) = within_budget::judge_books(node, engine.books())
         {
             self.report_violation(within_budget::NAME, what);
+        }
+        if within_budget::has_process(&self.options.limits) {
+            let threads = self.machines.nodes[node].threads.iter();
+            let engines = threads.filter_map(|thread| thread.engine.as_ref());
+            if let Some(what) = arrivals_fit::judge(node, engines, &self.options) {
+                self.report_violation(arrivals_fit::NAME, what);
+            }
         }
         clients!(self).follow_logs(node, thread, turns.is_multiple_of(COMPARE_EVERY));
         clients!(self).follow_logins((node, thread), &out.events);

@@ -103,3 +103,29 @@ fn a_copy_stops_at_the_disk_limit_of_its_receiver_and_the_majority_goes_on() {
     write(&cluster, leader, 0..1);
     await_follower(&cluster, (leader, follower), 0);
 }
+
+#[test]
+fn the_copies_of_all_engines_share_the_disk_limit() {
+    let flags = ["--engines=4", "--partitions=4", "--fsync=never"];
+    let mut cluster = Cluster::start_steady(3, &flags);
+    cluster.kill(2);
+    let mut client = connect(&cluster.url(0)).unwrap();
+    // The copy of each engine would fit by itself. The logs are too long to be sent instead.
+    for key in (0..3).flat_map(|_| 0..400) {
+        until("a key is written", || client.set::<_, _, ()>(key, vec![1_u8; VALUE_BYTES]).ok());
+    }
+    cluster.set_variable(2, "DRIFTLESS_MAX_DISK", "16mb");
+    cluster.restart(2);
+    let snapshot_bytes = || -> u64 {
+        let folders = (0..4).map(|engine| cluster.data_dir(2).join(format!("engine-{engine}")));
+        let files = folders.filter_map(|folder| fs::read_dir(folder).ok()).flatten().flatten();
+        let snapshots = files.filter(|it| it.file_name().to_string_lossy().starts_with("snapshot"));
+        snapshots.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
+    };
+    until("the status names the disk", || {
+        let bytes = snapshot_bytes();
+        assert!(bytes < 20 << 20, "{bytes}");
+        let problems = get(cluster.http_address(0), "/status").json()["problems"].to_string();
+        problems.contains("needs more disk for its copy").then_some(())
+    });
+}

@@ -139,7 +139,7 @@ impl Batch {
         self.transactions.iter().map(Execution::requests).sum()
     }
 
-    /// Lets the first round bring excerpts from the remote participants, if later rounds may use them.
+    /// Lets the first round bring excerpts from remote participants, if later rounds may use them.
     pub(crate) fn ask_for_excerpts(&mut self, is_remote: impl Fn(PartitionId) -> bool) {
         let Terms { partitioning, level, .. } = self.rounds.terms;
         let are_useful = self.transactions.iter().any(|it| it.wants_excerpts() && it.is_open())

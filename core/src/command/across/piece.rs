@@ -76,6 +76,15 @@ impl<'a> Piece<'a> {
         all
     }
 
+    /// The bytes of all these pieces.
+    pub(crate) fn kept_bytes(store: &Store) -> usize {
+        let mut bytes = 0;
+        store.scan(Keyspace::IMPORTS, 0, usize::MAX, &mut |name, value| {
+            bytes += if name.starts_with(PIECE) { value.content.bytes() } else { 0 };
+        });
+        bytes
+    }
+
     /// Lets partition 0 keep it for a participant. An empty one drops the kept one.
     pub(super) fn keep(self, batch: BatchId, id: PartitionId, version: Version, store: &mut Store) {
         if self.0.is_empty() {

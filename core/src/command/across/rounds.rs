@@ -159,6 +159,7 @@ impl Rounds {
         if self.peak <= self.terms.most {
             call.put(site.calls.tail());
             site.calls.fill(copies);
+            site.calls.share_long_tail();
         }
         if writes {
             site.writes.append_range(&site.calls, start..site.calls.len());

@@ -11,6 +11,7 @@ use core::cell::Cell;
 
 use driftless_lua::{Run, Value};
 
+use crate::bytes::put_raw;
 use crate::command::access::User;
 use crate::command::audience::Audience;
 use crate::command::budget::Budget;
@@ -572,7 +573,7 @@ fn compose(run: &Run, places: &mut ArgsBuffer, words: &mut Vec<u8>) -> Result<()
     for value in run.arguments() {
         let start = words.len();
         match (value.as_string(), value.as_number()) {
-            (Some(string), _) => words.extend_from_slice(run.bytes(string)),
+            (Some(string), _) => put_raw(words, run.bytes(string)),
             (_, Some(number))
                 if let Ok(whole) = u32::try_from(number as i64)
                     && f64::from(whole).to_bits() == number.to_bits() =>

@@ -59,7 +59,8 @@ impl ScriptRead {
             none => match Script::begin(
                 command,
                 (chance, Clock::new(earliest), bug),
-                reply.most(),
+                // The room for its reply may be smaller now, but that is no reason to fail.
+                limits.result_bytes,
                 store,
                 interpreter,
             ) {

@@ -5,6 +5,7 @@
 //! tight, only modest clients are served, large reads wait, and other nodes hold their large
 //! replies back. If that brings no relief, the clients that hold most are closed.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
@@ -16,7 +17,6 @@ use crate::context::{Context, writes};
 use crate::engine::clients::crowding::Crowding;
 use crate::engine::clients::suspects::Suspects;
 use crate::engine::clients::{Clients, kind_of};
-use crate::engine::holdings::largest_new_item;
 use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;
 use crate::message::{self, Message};
@@ -35,6 +35,8 @@ const PATIENCE: Span = Span::millis(1_000);
 const COUNT_EVERY: Span = Span::millis(500);
 /// The time between two turns while anything waits. A client that reads causes no turn.
 const POLL_EVERY: Span = Span::millis(10);
+/// A command may count this often: at its client, on its way, and at its partition.
+const COUNTED_COPIES: usize = 3;
 /// The fixed memory of a connection, and that of one which the node translates for.
 const CONNECTION_BYTES: usize = 2 << 10;
 const TRANSLATED_BYTES: usize = 24 << 10;
@@ -43,6 +45,8 @@ const TRANSLATED_BYTES: usize = 24 << 10;
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Memory {
     held: Holding,
+    /// The part of it beyond the share that waits for its clients: to read, or to send EXEC.
+    pub(in crate::engine) resting: usize,
     counted_at: Instant,
     /// The next count is due at this time, or at this use.
     due: (Instant, usize),
@@ -134,11 +138,7 @@ impl Clients {
             self.count_memory(partitions, context);
         }
         let memory = &mut self.memory;
-        start_reads(
-            without_item(memory.held, context),
-            largest_new_item(partitions, context),
-            context,
-        );
+        start_reads(without_item(memory.held, context), context);
         memory.announce(context);
         let waits = core::mem::take(&mut memory.has_refused) || context.read_queue.has_waiting();
         let may_go_on = has_closed || context.out.replies.filled().next().is_some();
@@ -149,7 +149,9 @@ impl Clients {
     /// Counts what clients hold, here and in all partitions.
     fn count_memory(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let (mut held, mut spared, mut fixed) = (context.read_queue.holding(), 0, 0);
+        let mut queued = 0;
         for (_, client) in context.sessions.iter_mut() {
+            queued += client.connection.transaction.as_ref().map_or(0, |it| it.memory());
             let mut own = client.holding(&context.out.replies);
             if !counts_commands(context.flaw) {
                 own.commands = 0;
@@ -206,7 +208,9 @@ impl Clients {
         }
         // Beyond half of the share, each turn counts.
         let mark = if room.used() < share / 2 { room.used() + share / 8 } else { 0 };
-        (self.memory.held, self.memory.counted_at) = (held, now);
+        self.memory.held = held;
+        self.memory.resting = held.total().saturating_sub(share).min(held.unread + queued);
+        self.memory.counted_at = now;
         self.memory.due = (now.plus(COUNT_EVERY), mark);
     }
 }
@@ -324,7 +328,10 @@ impl Memory {
     fn has_lost_patience(&mut self, context: &Context<'_>) -> bool {
         let (room, now, unread) = (&context.sessions.room, context.now.mono, self.held.unread);
         let reads = || context.sessions.iter().any(|(_, client)| client.awaits_partition());
-        let waits = self.has_refused || context.read_queue.is_awaited(now);
+        let permits = &context.peers.rooms.permits;
+        let waits = self.has_refused
+            || context.read_queue.is_awaited(now)
+            || permits.is_hurried(&context.config.timing, now);
         if !((room.is_tight() && waits) || (self.wants_pause(room) && reads())) {
             self.waiting = None;
             return false;
@@ -334,6 +341,10 @@ impl Memory {
             (*since, *most) = (now, unread);
         }
         *most = unread.max(*most);
+        if room.is_tight() && permits.has_recent_command(&context.config.timing, now) {
+            // That command will make room, and no further one begins meanwhile.
+            *since = now;
+        }
         self.waiting.take_if(|(since, _)| now.since(*since) >= PATIENCE).is_some()
     }
 
@@ -343,8 +354,13 @@ impl Memory {
         if !is_overdue && self.held.total() <= room.most() {
             return false;
         }
-        let (share, small, most) = (room.share(), room.small(), most_with_copy(context));
+        // The allowance covers a command with a permit, and closing its client would not end it.
+        let permitted: BTreeMap<_, _> = context.peers.rooms.permits.running_commands().collect();
+        let most = most_with_copy(context) + COUNTED_COPIES * permitted.values().sum::<usize>();
+        let share = room.share();
+        let small = room.small();
         let closable = context.sessions.iter().filter(|(_, it)| !it.connection.is_of_node);
+        let closable = closable.filter(|(id, _)| !permitted.contains_key(id));
         let mut theirs = context.sessions.channels.shared.bytes();
         let mut clients: Vec<(bool, Reverse<usize>, ClientId)> = closable
             .map(|(id, it)| {

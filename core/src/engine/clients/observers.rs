@@ -84,6 +84,8 @@ impl Clients {
             Memo::Audience(update) => audience::take_memo(from, update, context),
             Memo::ClientsLeft => self.router.notices.note_clients_left(from),
             Memo::Room(node, room) => context.peers.hear_of_room(node, room, context.now.mono),
+            Memo::UnderWay(bytes) => context.peers.rooms.under_way.hear(from, bytes),
+            Memo::Permit(..) => unreachable!("the engine takes it itself"),
             Memo::NeedsDisks(id) => {
                 context.peers.rooms.note_need_of_disks(
                     id,

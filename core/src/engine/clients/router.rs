@@ -19,7 +19,7 @@ use crate::engine::clients::parked::login;
 use crate::engine::clients::{Asked, channels};
 use crate::engine::partitions::Partitions;
 use crate::ids::{Key, Keyspace, NodeId, PartitionId};
-use crate::message::{self, Agreed, Handoff, Message, Ticket};
+use crate::message::{self, Agreed, Handoff, Ticket};
 use crate::placement::Partitioning;
 use crate::replica::{forwarding, partition_of_changes};
 use crate::resp::{Args, ArgsBuffer, Size};
@@ -347,13 +347,10 @@ impl Router {
             };
             return self.dispatch(id, &request, agreed, partitions, context);
         }
-        let mut bytes = core::mem::take(context.scratch);
-        bytes.clear();
-        args.put(&mut bytes);
-        context.sessions.note_handed(ticket, bytes.len());
-        let handoff = Handoff { partition: id, ticket, proto, keyspace, agreed, args: &bytes };
-        message::send(&mut context.out.handoffs, engine.0.into(), &Message::Handoff(handoff));
-        *context.scratch = bytes;
+        let head = Handoff { partition: id, ticket, proto, keyspace, agreed, args: &[] };
+        let buffer = context.out.handoffs.buffer(engine.0.into());
+        let bytes = message::put_handoff_of(buffer, &head, args);
+        context.sessions.note_handed(ticket, bytes);
     }
 
     /// Passes a command to a partition of this engine, unless its client has agreed to an answer

@@ -4,6 +4,7 @@
 //! So the *weight* of a client is what it has sent, plus what the books know of it. Recent commands
 //! count first, or the busy connections of a pool would always be the heaviest.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
@@ -65,7 +66,11 @@ impl Suspects {
         }
         clients.retain(|(_, Reverse([_, whole]), _)| *whole > floor);
         clients.sort_unstable();
-        let (mut wanted, mut closed) = (heap.overdraft() / engines, 0);
+        // A command with a permit ends by itself, and no sooner if its client is closed.
+        let permitted: BTreeMap<_, _> = context.peers.rooms.permits.running_commands().collect();
+        clients.retain(|(_, _, id)| !permitted.contains_key(id));
+        let mut wanted = (heap.overdraft() / engines).saturating_sub(permitted.values().sum());
+        let mut closed = 0;
         for (_, Reverse([recent, whole]), id) in clients {
             if wanted == 0 {
                 break;

@@ -28,6 +28,11 @@ impl EventualReplica {
         Footprint { log, kept: self.crdt.snapshot_memory(), ..Footprint::default() }
     }
 
+    /// The bytes of batches beyond its part of the log. Only a large one gets that far.
+    pub(crate) fn excess_bytes(&self) -> usize {
+        (self.log.unsynced() + self.backlog.bytes()).saturating_sub(self.open_log)
+    }
+
     /// Takes new limits. Returns whether they let waiting commands or batches go on.
     pub(crate) fn fit(&mut self, portion: Portion) -> bool {
         let before = core::mem::replace(&mut self.open_log, portion.open_log.max(1));

@@ -17,7 +17,7 @@ use crate::message::{Answer, Fate, Forward, Sequence};
 use crate::replica::Replica;
 use crate::replica::channels::repeat_latest_change;
 use crate::replica::forwarding::early::EarlyReplies;
-use crate::replica::forwarding::large_write::{self, AwaitedBatch};
+use crate::replica::forwarding::large_write;
 use crate::replica::forwarding::no_leader::{NO_LEADER, why_no_leader};
 use crate::replica::forwarding::queue::{Queue, Resend};
 use crate::replica::submissions::patience_with;
@@ -48,7 +48,6 @@ pub(crate) struct Outbox {
     quiet_since: Instant,
     quiet_rounds: u32,
     probes: Probes,
-    awaited_batch: AwaitedBatch,
     answer_budget: AnswerBudget,
     window: turns::Window,
     /// The leader that other nodes have named, if this node holds no replica.
@@ -80,7 +79,6 @@ impl Default for Outbox {
             quiet_since: Instant::default(),
             quiet_rounds: 0,
             probes: Probes::default(),
-            awaited_batch: AwaitedBatch::default(),
             answer_budget: AnswerBudget::new(FIRST_ANSWERS, 1),
             window: turns::Window::default(),
             hint: None,
@@ -170,7 +168,7 @@ impl Outbox {
         if !self.queue.is_empty() && self.patient_until <= context.now.mono {
             if replica.is_some_and(|it| large_write::advances(it, context)) {
                 self.stay_patient(context);
-            } else {
+            } else if !self.may_have_answer(context) {
                 self.give_up_overdue(id, replica, context);
             }
         }
@@ -183,6 +181,12 @@ impl Outbox {
         if !self.queue.is_empty() {
             self.send(id, replica, context);
         }
+    }
+
+    /// Whether a long answer has come in time, and waits for the thread that decodes it.
+    fn may_have_answer(&self, context: &Context<'_>) -> bool {
+        let asked = self.sent_to.zip(self.queue.deadline());
+        asked.is_some_and(|(node, deadline)| context.lines.is_opening(node, deadline))
     }
 
     fn send(&mut self, id: PartitionId, replica: Option<&Replica>, context: &mut Context<'_>) {
@@ -217,9 +221,7 @@ impl Outbox {
         while self.queue.unpaced() < most && self.has_room(context) {
             let Some((next, _)) = self.queue.peek() else { return };
             let is_first = self.queue.flying() == 0;
-            if !context.may_forward(target.0, next.args.len(), is_first)
-                || self.awaited_batch.holds(next.args.len(), replica, context)
-            {
+            if !context.may_forward(target.0, next.args.len(), is_first) {
                 return self.pause_until = Some(context.now.mono.plus(Span::millis(1)));
             }
             if is_first {

@@ -279,7 +279,8 @@ impl Taking {
         let (wal, config) = (&*context.wal, context.config);
         let harmless = wal.snapshot_bytes_of(self.partition).max(config.limits.segment_bytes);
         let is_full = |room: &Occupancy| {
-            let snapshots = room.used.snapshots + wal.bytes_under_way();
+            let under_way = wal.bytes_under_way() + context.peers.rooms.under_way.elsewhere();
+            let snapshots = room.used.snapshots + under_way;
             snapshots > room.usable_disk() || snapshots + room.used.log > room.disk
         };
         !self.complete

@@ -19,7 +19,7 @@ pub(in crate::replica) fn takes(
 ) -> bool {
     append.commit <= raft.log.last()
         || append.entries.is_empty()
-        || context.peers.rooms.allowance.take(append.entries.len())
+        || context.peers.rooms.disk_allowance.take(append.entries.len())
 }
 
 /// Notes whether it is behind, and tells its leader what it can take.

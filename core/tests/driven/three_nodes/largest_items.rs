@@ -5,6 +5,7 @@ use std::cell::Cell;
 use driftless_core::budget::{Budget, Heap, Held, Holder};
 use driftless_core::config::Limits;
 use driftless_core::placement::KeyspaceSet;
+use driftless_core::ring::Level;
 use driftless_core::room::{Capacity, Policy, Usage};
 use driftless_core::{ClientId, NodeId, PartitionId, Role};
 
@@ -40,6 +41,17 @@ fn with_budget(mut three: Three, budget: Budget) -> Three {
             .turn(at, |turn| turn.capacity(Capacity { memory, policy, disk: u64::MAX, elsewhere }));
     }
     three.run(20_000 * MS);
+    of_level(three, Level::SPOKEN)
+}
+
+/// Nodes of an older release ask each other for no permit.
+fn without_permits(three: Three) -> Three {
+    of_level(limited(three), Level::RELEASE_0_5)
+}
+
+fn of_level(mut three: Three, level: Level) -> Three {
+    let levels: Vec<_> = (1..=three.nodes.len() as u32).map(|id| (NodeId(id), level)).collect();
+    (0..levels.len()).for_each(|at| three.turn(at, |turn| turn.levels(&levels)));
     three
 }
 
@@ -67,9 +79,12 @@ fn most_arriving(three: &mut Three, span: u64) -> usize {
 
 #[test]
 fn large_commands_of_many_nodes_arrive_one_at_a_time_and_run_once() {
-    let consensus = Three::with_founders(7, 1, one_value(), 3);
-    let eventual = Three::with_eventual(1, one_value(), 1, KeyspaceSet(1));
-    for mut three in [consensus, eventual].map(limited) {
+    let clusters = [limited, without_permits].into_iter().flat_map(|prepare| {
+        let consensus = Three::with_founders(7, 1, one_value(), 3);
+        let eventual = Three::with_eventual(1, one_value(), 1, KeyspaceSet(1));
+        [consensus, eventual].map(prepare)
+    });
+    for mut three in clusters {
         let count = three.nodes.len();
         (0..count).for_each(|at| three.command(at, &["APPEND", "k", &"x".repeat(VALUE)]));
         let most = most_arriving(&mut three, 3_000 * MS);
@@ -83,13 +98,16 @@ fn large_commands_of_many_nodes_arrive_one_at_a_time_and_run_once() {
 
 #[test]
 fn a_sender_that_dies_within_a_large_command_keeps_no_other_out() {
-    let mut three = limited(Three::with(1, one_value()));
-    let first = leader(&three);
-    let [dying, other] = [1, 2].map(|step| (first + step) % 3);
-    three.command(dying, &["SET", "k", &"x".repeat(VALUE)]);
-    three.stop(dying);
-    assert!(most_arriving(&mut three, MS) >= VALUE);
-    assert_eq!(three.ask(other, &["SET", "k", &"y".repeat(VALUE)]), "+OK\r\n");
+    for prepare in [limited, without_permits] {
+        let mut three = prepare(Three::with(1, one_value()));
+        let first = leader(&three);
+        let [dying, other] = [1, 2].map(|step| (first + step) % 3);
+        three.command(dying, &["SET", "k", &"x".repeat(VALUE)]);
+        three.run_while(100 * MS, |three| three.nodes[first].engine.arriving_bytes() == 0);
+        three.stop(dying);
+        assert!(most_arriving(&mut three, MS) >= VALUE);
+        assert_eq!(three.ask(other, &["SET", "k", &"y".repeat(VALUE)]), "+OK\r\n");
+    }
 }
 
 #[test]
@@ -121,16 +139,18 @@ fn a_node_that_is_nearly_out_of_memory_finishes_a_large_write_before_it_receives
     three.sync_takes = 200 * MS;
     for at in [first, other] {
         three.command(at, &["SET", "k", &"x".repeat(8 * MB)]);
+        three.run(MS);
     }
     set_heap(&mut three, first, 230 * MB);
     assert_eq!(most_arriving(&mut three, 150 * MS), 0);
+    set_heap(&mut three, first, 100 * MB);
     three.run(3_000 * MS);
     assert_eq!(three.answers(other), "+OK\r\n");
 }
 
 #[test]
-fn commands_far_below_the_largest_size_arrive_side_by_side() {
-    let mut three = limited(Three::new(1));
+fn commands_without_permits_arrive_side_by_side_far_below_the_largest_size() {
+    let mut three = without_permits(Three::new(1));
     (0..3).for_each(|at| three.command(at, &["SET", "k", &"x".repeat(VALUE)]));
     assert!(most_arriving(&mut three, 1_000 * MS) > 2 * VALUE);
 }

@@ -1,5 +1,6 @@
 //! Checkers of the whole cluster: membership, rings and progress.
 
+pub(crate) mod arrivals_fit;
 pub(crate) mod catches_up;
 pub mod false_suspicion;
 pub mod life_grows;

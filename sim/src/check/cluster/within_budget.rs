@@ -23,12 +23,17 @@ pub(crate) const SHARE: usize = 256 << 10;
 const HOLDERS: [Holder; 4] = [Holder::Commands, Holder::Replies, Holder::Sessions, Holder::Output];
 
 /// The value of `waiting_bytes` with which a run has the budget of a whole process. Then writes get
-/// quotas, and logs and snapshots are booked.
+/// quotas, logs and snapshots are booked, and large items take turns.
 pub(crate) const WITH_PROCESS: usize = 15 << 20;
+
+/// Whether a run has the budget of a whole process.
+pub(crate) fn has_process(limits: &Limits) -> bool {
+    limits.waiting_bytes == WITH_PROCESS
+}
 
 /// The budget of a run, without the share of clients.
 pub(crate) fn of_process(limits: &Limits) -> Budget {
-    if limits.waiting_bytes != WITH_PROCESS {
+    if !has_process(limits) {
         return Budget::default();
     }
     // Where pieces are small, long commands exceed the share of links.

@@ -5,6 +5,7 @@ mod commands;
 mod crowds;
 mod doors;
 mod heap;
+mod largest;
 mod measured;
 mod messages;
 mod requests;

@@ -5,6 +5,7 @@
 
 mod founding;
 mod full;
+mod large;
 pub(super) mod migration;
 mod order;
 pub(super) mod raising;
@@ -198,7 +199,7 @@ impl Checks {
         self.room.check(command, partitions, context)?;
         if command.queues {
             // Its EXEC passes the others.
-            return Ok(());
+            return large::check(command, context);
         }
         resharding.check(command, context)?;
         self.removals.check(command, context)?;
@@ -206,7 +207,8 @@ impl Checks {
         guards::check(command, scripts, context)?;
         self.order.check(command, context)?;
         router::check_queues(command, partitions, context)?;
-        tracking.check(command, context)
+        tracking.check(command, context)?;
+        large::check(command, context)
     }
 
     /// The settings have changed.

@@ -33,6 +33,12 @@ use crate::time::{Instant, Span};
 /// A read goes to the coordinator after this many conflicts.
 const MOST_CONFLICTS: u32 = 2;
 
+/// The node of the coordinator may hold a transaction this often: with its client, in the outbox
+/// and the queue, as a command, a call and a message, and in a draft, the log and the store. The
+/// next command waits there too. A script adds its heap and the arguments of its call.
+const COPIES: usize = 10;
+const SCRIPT_COPIES: usize = 12;
+
 /// The time before the first retry of a refused transaction. It doubles up to the longest.
 const FIRST_PAUSE: Span = Span::millis(5);
 const LONGEST_PAUSE: Span = Span::millis(80);
@@ -53,6 +59,8 @@ struct Submission {
     words: Vec<u8>,
     /// Whether its client has sent one command without MULTI.
     is_single: bool,
+    /// Whether it is large, and has a script.
+    has_script: bool,
     /// The first partition when it watched its keys. Their versions mean nothing in later ones.
     watched_under: Option<PartitionId>,
     /// When it was first sent, and the time before its next retry.
@@ -181,6 +189,10 @@ impl Submitter {
             }
         }
         let watched_under = (commands.watched() > 0).then_some(first);
+        let mut has_script = false;
+        if commands.bytes_len() > context.large_item() {
+            commands.each(|spec, _, _| has_script |= spec.runs_script());
+        }
         let words = commands.submit_under(first);
         context.sessions.room.take(words.len());
         if let Some(open) = self.open.get_mut(&ticket.client) {
@@ -191,6 +203,7 @@ impl Submitter {
             ticket,
             proto,
             is_single: asked.spec.scope != Scope::Exec,
+            has_script,
             watched_under,
             words,
             since: None,
@@ -324,6 +337,9 @@ impl Submission {
             self.attempts = if self.read.is_some() { self.attempts - 1 } else { 0 };
         }
         let Some(read) = &self.read else {
+            if self.exceeds_coordinator(context) {
+                return context.reply(ticket, proto, |reply| reply.error(command::OOM));
+            }
             let words = self.pipelined.join(&self.words, most);
             return send((ticket, proto), &words, router, partitions, context);
         };
@@ -336,6 +352,17 @@ impl Submission {
             let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
             router.ask(id, &asked, part, &args, partitions, context);
         }
+    }
+
+    /// Whether a node that may coordinate it lacks the memory for all its copies.
+    fn exceeds_coordinator(&self, context: &Context<'_>) -> bool {
+        if self.words.len() <= context.large_item() {
+            return false;
+        }
+        let needed = self.words.len() * if self.has_script { SCRIPT_COPIES } else { COPIES };
+        let rooms = context.ring.row(PartitionId::RING).nodes();
+        let mut rooms = rooms.filter_map(|node| context.peers.rooms.of(node));
+        rooms.any(|room| context.books.budget().beside_keys(room.used.memory as usize) < needed)
     }
 
     /// Returns the reply to EXEC, unless it has to be sent again.

@@ -95,6 +95,7 @@ const MESSAGES: &[Variant] = &[
     ([44, 44], 14, &[Fixed(4), Rest]),    // Accesses
     ([45, 45], 15, &[Fixed(28)]),         // DiskShare
     ([46, 46], 15, &[Fixed(4)]),          // NeedsDisks
+    ([47, 47], 15, &[Fixed(18)]),         // Permit
 ];
 
 const POLICY: Field = OneOf("policy", &[([0, 7], 5, &[])]);

@@ -57,6 +57,9 @@ pub(crate) struct Greedy {
     /// Number of I/O threads [default: 2 in every third seed]
     #[arg(long)]
     io_threads: Option<u8>,
+    /// Number of engines [default: 1 in eight seeds, then 4 in the next eight]
+    #[arg(long)]
+    engines: Option<u8>,
 }
 
 /// The kind of limit decides which allocator a node uses.
@@ -112,6 +115,7 @@ impl Greedy {
         words.extend(self.clients.map(|clients| format!("--clients {clients}")));
         words.extend(self.allocator.map(|it| format!("--allocator {}", names(&[it]))));
         words.extend(self.io_threads.map(|count| format!("--io-threads {count}")));
+        words.extend(self.engines.map(|count| format!("--engines {count}")));
         words.join(" ")
     }
 
@@ -137,7 +141,9 @@ impl Greedy {
         // Only greedy keys have a TTL, so eviction excuses no loss.
         // By default, only keyspace 0 has keys in several partitions.
         let flags = format!(
-            "--partitions {} --whole-keyspaces 1,3-15 --eventual {} --maxmemory-policy {}",
+            "--engines {} --partitions {} --whole-keyspaces 1,3-15 --eventual {} \
+             --maxmemory-policy {}",
+            self.engines.unwrap_or([1, 4][seed as usize / 8 % 2]),
             ["1", "16"][seed as usize % 2],
             ["3", "0,3"][seed as usize / 2 % 2],
             pick(&["noeviction", "volatile-lru"], chance),

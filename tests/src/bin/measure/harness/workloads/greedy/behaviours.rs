@@ -1,7 +1,7 @@
 //! Greedy behaviours that no single command shows. Each holder of memory has at least one row.
 //!
 //! In a request, `#` is a unique name, `%` one that recurs, `<n>` is n KB of filler, `@n` are n
-//! keys of the ballast, and `;` separates commands.
+//! keys of the ballast, `n*word` is a word n times, and `;` separates commands.
 
 use driftless_sim::generate::Command;
 use redis::{Cmd, cmd};
@@ -74,11 +74,15 @@ impl Behaviour {
     }
 }
 
-/// The words of a command, with keys in place of `@n`.
+/// The words of a command, with keys in place of `@n`, and with repeats in place of `n*word`.
 fn with_ballast(text: &str) -> Command {
-    let expand = |word: &str| match word.strip_prefix('@').and_then(|count| count.parse().ok()) {
-        Some(count) => (0..count).map(|at| ballast_key(at).into()).collect(),
-        None => vec![word.into()],
+    let expand = |word: &str| {
+        if let Some(count) = word.strip_prefix('@').and_then(|count| count.parse().ok()) {
+            return (0..count).map(|at| ballast_key(at).into()).collect();
+        }
+        let repeated = word.split_once('*').and_then(|(n, word)| Some((n.parse().ok()?, word)));
+        let (count, word) = repeated.unwrap_or((1, word));
+        vec![word.into(); count]
     };
     text.split(' ').flat_map(expand).collect()
 }
@@ -102,6 +106,13 @@ const HUNGRY_SCRIPT: &str =
     "EVAL local\tt={}for\ti=1,50\tdo\tt[i]=redis.sha1hex(i):rep(25000)end 1 #";
 const CHANGING_VALUES: &str = "SET % <1> EX 900;APPEND % <9>;SET % <100> EX 900;SET % x EX 900";
 const WIDE_SCRIPT: &str = "EVAL return\tredis.call('MGET',unpack(KEYS)) 192 @64 @64 @64";
+const LARGEST_SCRIPT: &str = "EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 1 # <15360>";
+const LARGEST_ACROSS: &str = "EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 2 # # <10240>";
+const LARGEST_TRANSACTION: &str = "MULTI;SET # x PX 1;SET # <12288> PX 1;EXEC;\
+                                   MULTI;SET # <15360> PX 1;EXEC";
+/// Each command has one partition, and together they have all engines.
+const LARGEST_READS: &str = "MGET 15*ballast:0;MGET 15*ballast:1;MGET 15*ballast:2;\
+                             MGET 15*ballast:3;MGET 15*ballast:4;MGET 15*ballast:5";
 const HTTP_GET: &str = "GET /get/page HTTP/1.1\r\nhost: localhost\r\n\r\n";
 const HTTP_LIVE: &str = "GET /live HTTP/1.1\r\nhost: localhost\r\n\r\n";
 const HTTP_PUT: &str = "POST /put HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n\
@@ -163,9 +174,18 @@ pub(crate) const ALL: &[Behaviour] = &[
     redis("backups", "BACKUP BEGIN;BACKUP NEXT", 1).fed_by("SET # <128> EX 900").filling(),
 ];
 
-/// Two waves for nodes that are nearly full: the largest requests, and results around their limit.
-pub(crate) const AT_LIMITS: [&[Behaviour]; 2] = [
+/// Three waves for nodes that are nearly full: the largest values of one key, those of all
+/// partitions, and results around their limit.
+pub(crate) const AT_LIMITS: [&[Behaviour]; 3] = [
     &[redis("largest-values", "SET model <15360>;GET model", 100).after(CONSENSUS)],
+    &[
+        redis("largest-scripts", LARGEST_SCRIPT, 100).after(CONSENSUS),
+        redis("largest-transactions", LARGEST_TRANSACTION, 100).after(CONSENSUS),
+        redis("largest-across", LARGEST_ACROSS, 100).after(CONSENSUS),
+        redis("largest-fields", "HSET fields-3 f <15360>;DEL fields-3", 100).after("SELECT 3"),
+        redis("largest-reads", LARGEST_READS, 100).after(CONSENSUS),
+        redis("largest-unread", LARGEST_READS, 100).after(CONSENSUS).unread(),
+    ],
     &[
         redis("wide-reads", "MULTI;MGET @64 @64 @64;EXEC;MGET @64", 100).after(CONSENSUS),
         redis("wide-writes", "MULTI;INCR n;MGET @64 @64 @64;EXEC;BITOP OR all @64", 100)

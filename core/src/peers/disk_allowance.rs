@@ -6,13 +6,13 @@ use crate::room::Occupancy;
 
 /// The committed entries that the followers of one engine may still take.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Allowance {
+pub(crate) struct DiskAllowance {
     bytes: u64,
     /// Whether the next message passes whatever its size. A tiny disk would take none otherwise.
     takes_any: bool,
 }
 
-impl Allowance {
+impl DiskAllowance {
     pub(crate) const UNLIMITED: Self = Self { bytes: u64::MAX, takes_any: true };
 
     /// The allowance of one of `engines`. It leaves the room for a snapshot, until the node is out
@@ -46,7 +46,7 @@ mod tests {
             let used = Usage { data: 200, largest: 200, log, ..Usage::default() };
             let room =
                 Occupancy { memory: u64::MAX, policy: Policy::NoEviction, disk: 1_200, used };
-            let mut allowance = Allowance::new(&room, room.is_out_of_disk(), 2);
+            let mut allowance = DiskAllowance::new(&room, room.is_out_of_disk(), 2);
             messages.map(|bytes| allowance.take(bytes))
         };
         assert_eq!(taken(400, [200, 101, 100]), [true, false, true]);

@@ -1,0 +1,299 @@
+//! The one account of a node for items that are larger than the shares allow for.
+//!
+//! Engines of any node ask it for [permits](super::permits). It grants them in the order of their
+//! arrival. All its state is soft: a permit lasts only while its engine repeats it.
+//!
+//! **Invariant: the granted permits of rival classes have at most the allowance, or are a single
+//! one.** Only a wait that could be a deadlock makes an exception: see [`Allowance::serve`].
+
+use alloc::vec::Vec;
+
+use crate::config::Timing;
+use crate::ids::{EngineId, NodeId};
+use crate::time::{Instant, Span};
+
+/// What a large item does at a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Class {
+    /// It stays with a client: an unread reply, or a command behind `MULTI`.
+    Rest,
+    /// A command is on its way, until its reply.
+    Command,
+    /// A reply is built, or any long message travels.
+    Reply,
+    /// A follower receives a write that its leader has committed already.
+    CatchUp,
+}
+
+impl Class {
+    pub(crate) const ALL: [Self; 4] = [Self::Rest, Self::Command, Self::Reply, Self::CatchUp];
+
+    /// The classes with which it shares the allowance. Commands may wait for the other two.
+    fn rivals(self) -> &'static [Self] {
+        match self {
+            Self::Rest => &[Self::Rest],
+            Self::Command | Self::Reply => &[Self::Command, Self::Reply],
+            Self::CatchUp => &[Self::CatchUp],
+        }
+    }
+}
+
+/// What an engine says to an account about a permit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Request {
+    /// It waits for the permit.
+    Want,
+    /// It has the permit, or has gone on without an answer.
+    Keep,
+    /// It holds these bytes, and could not ask before.
+    Report,
+    Return,
+}
+
+/// What the account answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Response {
+    Wait,
+    Grant,
+    /// Others wait for the reported bytes.
+    Hurry,
+}
+
+/// A permit at one account, as its engine names it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PermitId {
+    pub(crate) number: u64,
+    pub(crate) class: Class,
+}
+
+/// An engine of any node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Asker {
+    pub(crate) node: NodeId,
+    pub(crate) engine: EngineId,
+}
+
+/// A response on its way out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Answer {
+    pub(crate) to: Asker,
+    pub(crate) id: PermitId,
+    pub(crate) response: Response,
+}
+
+/// The permits that engines want or have at this node, oldest first.
+#[derive(Debug, Default)]
+pub(crate) struct Allowance {
+    entries: Vec<Entry>,
+    /// By class: since when permits wait, and none was granted.
+    stuck_since: [Option<Instant>; Class::ALL.len()],
+}
+
+#[derive(Debug)]
+struct Entry {
+    asker: Asker,
+    id: PermitId,
+    bytes: usize,
+    granted_at: Option<Instant>,
+    is_reported: bool,
+    heard_at: Instant,
+    awaits_answer: bool,
+}
+
+/// The surroundings of an account.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Terms<'a> {
+    /// The size of the allowance.
+    pub(crate) bytes: usize,
+    pub(crate) is_heap_short: bool,
+    pub(crate) timing: &'a Timing,
+    pub(crate) now: Instant,
+}
+
+impl Allowance {
+    pub(crate) fn take(
+        &mut self,
+        asker: Asker,
+        id: PermitId,
+        request: Request,
+        bytes: usize,
+        now: Instant,
+    ) {
+        let is_named = |entry: &Entry| entry.asker == asker && entry.id == id;
+        if request == Request::Return {
+            return self.entries.retain(|entry| !is_named(entry));
+        }
+        let at = self.entries.iter().position(is_named).unwrap_or(self.entries.len());
+        let granted_at = self.entries.get(at).and_then(|entry| entry.granted_at);
+        let entry = Entry {
+            asker,
+            id,
+            bytes,
+            granted_at: granted_at.or((request != Request::Want).then_some(now)),
+            is_reported: request == Request::Report,
+            heard_at: now,
+            awaits_answer: request != Request::Keep,
+        };
+        match self.entries.get_mut(at) {
+            Some(known) => *known = entry,
+            None => self.entries.push(entry),
+        }
+    }
+
+    /// Forgets the permits of nodes that are gone, and those that nobody has repeated.
+    pub(crate) fn expire(&mut self, terms: Terms<'_>, runs: impl Fn(NodeId) -> bool) {
+        let lasts = silence_limit(terms.timing);
+        self.entries.retain(|it| terms.now.since(it.heard_at) < lasts && runs(it.asker.node));
+    }
+
+    /// Grants the permits that are next and fit. Returns all answers that are due.
+    ///
+    /// A command may need a large reply before it ends, so replies pass a slow command. And reports
+    /// come in no order, so they keep a class waiting for one patience at most.
+    pub(crate) fn serve(&mut self, terms: Terms<'_>) -> Vec<Answer> {
+        let replies_pass = self.has_slow_command(terms);
+        let mut waits = [false; Class::ALL.len()];
+        for at in 0..self.entries.len() {
+            let Entry { id, bytes, granted_at: None, .. } = self.entries[at] else { continue };
+            let class = id.class;
+            let passes = class == Class::Reply && replies_pass;
+            let rivals = if passes { &[Class::Reply] } else { class.rivals() };
+            let is_next = !rivals.iter().any(|rival| waits[*rival as usize]);
+            if is_next && self.has_room(class, bytes, rivals, terms) {
+                self.entries[at].granted_at = Some(terms.now);
+                self.entries[at].awaits_answer = true;
+                self.stuck_since[class as usize] = None;
+            } else {
+                waits[class as usize] = true;
+            }
+        }
+        for (since, waits) in self.stuck_since.iter_mut().zip(waits) {
+            *since = waits.then(|| since.unwrap_or(terms.now));
+        }
+        let answer = |entry: &mut Entry| entry.answer(waits[entry.id.class as usize]);
+        self.entries.iter_mut().filter_map(answer).collect()
+    }
+
+    fn has_room(&self, class: Class, bytes: usize, rivals: &[Class], terms: Terms<'_>) -> bool {
+        let waited = self.stuck_since[class as usize].map_or(Span(0), |at| terms.now.since(at));
+        let patience = terms.timing.patience;
+        // Other threads may still be freeing the copies of the last item.
+        if class == Class::Command && terms.is_heap_short && waited < Span(patience.0 / 5) {
+            return false;
+        }
+        let is_stuck = waited >= patience;
+        let counts = |entry: &&Entry| {
+            let is_ignored = entry.is_reported && is_stuck;
+            entry.granted_at.is_some() && rivals.contains(&entry.id.class) && !is_ignored
+        };
+        let used = self.entries.iter().filter(counts).map(|entry| entry.bytes);
+        let used = used.fold(0, usize::saturating_add);
+        used == 0 || used.saturating_add(bytes) <= terms.bytes
+    }
+
+    /// A reply waits longer while the heap is short, but less than the command of a twin would.
+    fn has_slow_command(&self, terms: Terms<'_>) -> bool {
+        let slow = Span(terms.timing.patience.0 / if terms.is_heap_short { 2 } else { 5 });
+        let commands = self.entries.iter().filter(|entry| entry.id.class == Class::Command);
+        commands.filter_map(|entry| entry.granted_at).any(|at| terms.now.since(at) >= slow)
+    }
+}
+
+impl Entry {
+    fn answer(&mut self, is_awaited: bool) -> Option<Answer> {
+        if !core::mem::take(&mut self.awaits_answer) {
+            return None;
+        }
+        let response = match self.granted_at {
+            None => Response::Wait,
+            Some(_) if self.is_reported => is_awaited.then_some(Response::Hurry)?,
+            Some(_) => Response::Grant,
+        };
+        Some(Answer { to: self.asker, id: self.id, response })
+    }
+}
+
+/// After this silence, an account forgets a permit, and an engine goes on without the account.
+pub(super) fn silence_limit(timing: &Timing) -> Span {
+    Span(2 * timing.usual_silence().max(timing.election_timeout).0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Class::{CatchUp, Command, Reply, Rest};
+    use Request::{Keep, Report, Return, Want};
+
+    /// An allowance of 10 bytes.
+    #[derive(Default)]
+    struct Bench {
+        allowance: Allowance,
+        timing: Timing,
+        now: Instant,
+    }
+
+    impl Bench {
+        /// Returns the numbers of the permits that are granted now.
+        fn say(&mut self, request: Request, number: u64, class: Class, bytes: usize) -> Vec<u64> {
+            let asker = Asker { node: NodeId(1), engine: EngineId(0) };
+            self.allowance.take(asker, PermitId { number, class }, request, bytes, self.now);
+            let terms =
+                Terms { bytes: 10, is_heap_short: false, timing: &self.timing, now: self.now };
+            self.allowance.expire(terms, |_| true);
+            let answers = self.allowance.serve(terms).into_iter();
+            answers.filter(|it| it.response == Response::Grant).map(|it| it.id.number).collect()
+        }
+
+        fn wait(&mut self, millis: u64) {
+            self.now = self.now.plus(Span::millis(millis));
+        }
+    }
+
+    #[test]
+    fn items_take_turns_in_the_order_of_their_arrival() {
+        let mut bench = Bench::default();
+        assert_eq!(bench.say(Want, 1, Command, 6), [1]);
+        assert_eq!(bench.say(Want, 2, Reply, 30), []);
+        assert_eq!(bench.say(Want, 3, Command, 4), [], "it would fit, but is not next");
+        assert_eq!(bench.say(Want, 4, Command, 6), []);
+        assert_eq!(bench.say(Want, 5, Rest, 30), [5]);
+        assert_eq!(bench.say(Want, 6, CatchUp, 30), [6]);
+        assert_eq!(bench.say(Return, 1, Command, 0), [2]);
+        assert_eq!(bench.say(Return, 2, Reply, 0), [3, 4]);
+    }
+
+    #[test]
+    fn replies_pass_a_slow_command_but_not_each_other() {
+        let mut bench = Bench::default();
+        assert_eq!(bench.say(Want, 1, Command, 30), [1]);
+        for (number, class) in [(2, Command), (3, Reply), (4, Reply)] {
+            assert_eq!(bench.say(Want, number, class, 30), []);
+        }
+        bench.wait(1_000);
+        assert_eq!(bench.say(Keep, 1, Command, 30), [3]);
+        assert_eq!(bench.say(Return, 1, Command, 0), []);
+        assert_eq!(bench.say(Return, 3, Reply, 0), [2], "no later reply starves it");
+    }
+
+    #[test]
+    fn a_permit_that_nobody_repeats_ends() {
+        let mut bench = Bench::default();
+        assert_eq!(bench.say(Keep, 1, Command, 30), []);
+        bench.wait(1_999);
+        assert_eq!(bench.say(Want, 2, Command, 30), []);
+        bench.wait(1);
+        assert_eq!(bench.say(Want, 2, Command, 30), [2]);
+    }
+
+    #[test]
+    fn a_report_keeps_others_waiting_for_one_patience() {
+        let mut bench = Bench::default();
+        let granted = [(); 6].map(|()| {
+            bench.say(Report, 1, Rest, 30);
+            let granted = bench.say(Want, 2, Rest, 30);
+            bench.wait(1_000);
+            granted.len()
+        });
+        assert_eq!(granted, [0, 0, 0, 0, 0, 1]);
+    }
+}

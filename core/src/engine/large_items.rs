@@ -1,0 +1,182 @@
+//! Lets large items take turns: connects the permits of an engine with the allowances of all nodes.
+//!
+//! The first engine keeps the allowance of its node. Links join equal engines, so the others pass
+//! requests on to it, and its responses back.
+//!
+//! **Invariant: a permit lasts as long as its item, and no longer.** What an item leaves behind in
+//! logs, links and clients is reported, so the next one waits for that too.
+
+use crate::budget::allowance::{Allowance, Answer, Asker, Class, Terms};
+use crate::budget::permits::{Letter, Purpose, Step};
+use crate::context::Context;
+use crate::engine::partitions::{Partition, Partitions};
+use crate::ids::{EngineId, NodeId};
+use crate::message::{self, Memo, Message, Permit};
+use crate::ring::Level;
+use crate::time::{Instant, Span};
+
+/// The engine that keeps the allowance.
+const KEEPER: EngineId = EngineId(0);
+/// The time between two searches for large items while there are none. A link of 10 Gbit/s carries
+/// a few megabytes in it.
+const LOOK_EVERY: Span = Span::millis(5);
+
+/// The part of an engine in the turns of large items.
+#[derive(Debug, Default)]
+pub(super) struct LargeItems {
+    /// Empty in all engines but the [`KEEPER`].
+    allowance: Allowance,
+    look_at: Instant,
+    repeat_at: Instant,
+}
+
+impl LargeItems {
+    /// Takes a message from the same engine of a node, which may be this one.
+    pub(super) fn on_message(&mut self, from: NodeId, permit: Permit, context: &mut Context<'_>) {
+        match permit {
+            Permit::Request { .. } if context.config.engine != KEEPER => {
+                context.send_memo(KEEPER, Memo::Permit(from, permit));
+            }
+            Permit::Request { .. } => self.on_memo(KEEPER, from, permit, context),
+            Permit::Response { id, response } => {
+                context.peers.rooms.permits.hear(from, id, response, context.now.mono);
+            }
+        }
+    }
+
+    /// Takes a request that an engine has passed on for a node, or the response to pass back.
+    pub(super) fn on_memo(
+        &mut self,
+        engine: EngineId,
+        node: NodeId,
+        permit: Permit,
+        context: &mut Context<'_>,
+    ) {
+        let Permit::Request { id, request, bytes } = permit else {
+            return self.send(node, permit, context);
+        };
+        assert_eq!(context.config.engine, KEEPER, "a node has one allowance");
+        self.allowance.take(Asker { node, engine }, id, request, bytes, context.now.mono);
+        self.look_at = context.now.mono;
+    }
+
+    /// Ends a turn. `resting`: the bytes that stay with the clients here, beyond their share.
+    #[inline]
+    pub(super) fn end_turn(
+        &mut self,
+        resting: usize,
+        partitions: &Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if context.now.mono >= self.look_at || context.peers.rooms.permits.is_active() {
+            self.review(resting, partitions, context);
+        }
+    }
+
+    #[cold]
+    fn review(&mut self, resting: usize, partitions: &Partitions, context: &mut Context<'_>) {
+        let now = context.now.mono;
+        // Reports leave before the permits that they take over from.
+        report(resting, partitions, context);
+        let mut permits = core::mem::take(&mut context.peers.rooms.permits);
+        let timing = &context.config.timing;
+        permits.end(timing, now, |purpose| is_over(purpose, partitions, context));
+        if now >= self.repeat_at {
+            self.repeat_at = now.plus(Span(timing.heartbeat_every.0 / 2));
+            permits.repeat();
+        }
+        context.peers.rooms.permits = permits;
+        while self.exchange(context) {}
+        context.sessions.urgent |= context.peers.rooms.permits.take_news();
+        self.look_at = now.plus(LOOK_EVERY);
+    }
+
+    /// Sends the requests of this engine, and the responses of its allowance. Returns whether these
+    /// have led to further requests.
+    fn exchange(&mut self, context: &mut Context<'_>) -> bool {
+        let config = context.config;
+        let mut permits = core::mem::take(&mut context.peers.rooms.permits);
+        let now = context.now.mono;
+        permits.skip_silent(config.node, &config.timing, now, |node| answers(node, context));
+        let letters = permits.take_letters();
+        context.peers.rooms.permits = permits;
+        for Letter { to, id, request, bytes } in letters {
+            context.need(to);
+            self.send(to, Permit::Request { id, request, bytes }, context);
+        }
+        let terms = Terms {
+            bytes: context.books.budget().allowance(config.engines),
+            is_heap_short: context.books.heap().room() == 0,
+            timing: &config.timing,
+            now,
+        };
+        self.allowance.expire(terms, |node| node == config.node || context.seems_alive(node));
+        let mut has_own = false;
+        for Answer { to, id, response } in self.allowance.serve(terms) {
+            let permit = Permit::Response { id, response };
+            if to.engine == KEEPER {
+                has_own |= to.node == config.node;
+                self.send(to.node, permit, context);
+            } else {
+                context.send_memo(to.engine, Memo::Permit(to.node, permit));
+            }
+        }
+        has_own
+    }
+
+    fn send(&mut self, to: NodeId, permit: Permit, context: &mut Context<'_>) {
+        if to == context.config.node {
+            self.on_message(to, permit, context);
+        } else if answers(to, context) {
+            message::send(&mut context.out.sends, to.0, &Message::Permit(permit));
+        }
+    }
+}
+
+/// Whether another node runs, and has an allowance.
+fn answers(node: NodeId, context: &Context<'_>) -> bool {
+    let has_allowance = context.peers.level(node) >= Some(Level::RELEASE_0_6);
+    context.begun && has_allowance && context.seems_alive(node)
+}
+
+/// Reports the large items that this engine holds, whether or not any permit covers them.
+fn report(resting: usize, partitions: &Partitions, context: &mut Context<'_>) {
+    let large = context.large_item();
+    let (now, config) = (context.now.mono, context.config);
+    let since = Instant(now.0.saturating_sub(config.timing.usual_silence().0));
+    let in_logs = partitions.iter().map(|partition| unapplied(partition, context));
+    let held = [
+        (Class::Rest, if config.engines > 1 && resting > large { resting } else { 0 }),
+        (Class::Command, in_logs.filter(|bytes| *bytes > large).sum()),
+        (Class::Reply, context.lines.large_frames(large, since)),
+    ];
+    for (class, bytes) in held {
+        context.peers.rooms.permits.report(Step { class, node: config.node }, bytes, now);
+    }
+}
+
+/// The bytes of the large write that a partition is working on.
+fn unapplied(partition: &Partition, context: &Context<'_>) -> usize {
+    match (&partition.replica, &partition.eventual) {
+        (Some(replica), _) => replica.large_write_bytes(context),
+        (None, Some(eventual)) => eventual.replica().map_or(0, |replica| replica.excess_bytes()),
+        (None, None) => 0,
+    }
+}
+
+/// Whether the item of a permit has ended.
+fn is_over(purpose: Purpose, partitions: &Partitions, context: &Context<'_>) -> bool {
+    match purpose {
+        Purpose::NextCommand(client) => context.sessions.client(client).is_none(),
+        Purpose::Command(client, number) => {
+            // A blocked client may wait for ever. The share of clients counts its command.
+            let client = context.sessions.client(client);
+            client.is_none_or(|it| !it.is_running(number) || it.connection.blocked)
+        }
+        Purpose::Reply(partition, number) => !context.read_queue.is_running((partition, number)),
+        Purpose::CatchUp(partition, before) => {
+            partitions.replica(partition).is_none_or(|it| it.open_batch() != Some(before))
+        }
+        Purpose::NextReply(_) | Purpose::Report(_) => false,
+    }
+}

@@ -1,0 +1,72 @@
+//! Items of the largest size take turns, however many engines and partitions a node has.
+
+use driftless::answer::Answer;
+use driftless_tests::cluster::Cluster;
+
+use super::{CAP, Client, capped, serves};
+
+/// Just below the largest request of a node with [`CAP`].
+const LARGEST: usize = 15 << 20;
+const SHAPE: [&str; 4] = ["--engines=4", "--partitions=16", "--eventual=3", "--fsync=never"];
+const SCRIPT: &[u8] = b"redis.call('SET', KEYS[1], ARGV[1], 'PX', 1) return 1";
+
+/// Lets clients at all nodes work at once, beside 32 MB of keys. No node may pass its limit.
+fn crowd(nodes: usize, clients: usize, work: impl Fn(usize, &mut Client) + Sync) {
+    let cluster = Cluster::start_program(capped(), nodes, &SHAPE);
+    (0..nodes).for_each(|at| serves(&cluster, at));
+    let mut first = Client::to(cluster.address(0));
+    for number in 0..32 {
+        first.run(&[b"SET", number.to_string().as_bytes(), &vec![1; 1 << 20]]);
+    }
+    std::thread::scope(|scope| {
+        for number in 0..clients {
+            let mut client = Client::to(cluster.address(number % nodes));
+            let work = &work;
+            scope.spawn(move || work(number, &mut client));
+        }
+        first.run(&["SET", "small", "1"]);
+    });
+    for at in 0..nodes {
+        serves(&cluster, at);
+        assert!(cluster.most_memory(at) <= CAP as u64, "node {}", at + 1);
+    }
+}
+
+#[test]
+fn all_scripts_with_the_largest_value_succeed() {
+    let value = vec![7; LARGEST];
+    crowd(1, 12, |number, client| {
+        let key = format!("large:{number}");
+        let answer = client.call(&[b"EVAL", SCRIPT, b"1", key.as_bytes(), &value]);
+        assert_eq!(answer, Answer::Integer(1));
+    });
+}
+
+#[test]
+fn a_transaction_across_partitions_runs_only_if_its_copies_fit() {
+    let value = vec![7; LARGEST];
+    crowd(3, 6, |number, client| {
+        let key = format!("large:{number}");
+        let fits = number < 3;
+        let value = &value[..if fits { LARGEST / 2 } else { LARGEST }];
+        match client.call(&[b"EVAL", SCRIPT, b"3", key.as_bytes(), b"second", b"third", value]) {
+            Answer::Error(text) => assert!(!fits && text.starts_with("OOM"), "{text}"),
+            answer => assert!(fits && answer == Answer::Integer(1), "{answer:?}"),
+        }
+    });
+}
+
+#[test]
+fn large_values_of_three_nodes_take_turns() {
+    let value = vec![7; 10 << 20];
+    crowd(3, 9, |number, client| {
+        let key = format!("large:{number}");
+        if number < 3 {
+            client.run(&["SELECT", "3"]);
+            // An eventual hash has its value twice.
+            client.run(&[b"HSET", &b"hash"[..], b"field", &value[..value.len() / 2]]);
+        } else {
+            client.run(&[b"EVAL", SCRIPT, b"1", key.as_bytes(), &value]);
+        }
+    });
+}
