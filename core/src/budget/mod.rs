@@ -152,11 +152,14 @@ impl Budget {
         self.allowance(engines) / LARGE_PART
     }
 
-    /// The memory that a process has left beside these keys. More than their share counts as that
-    /// share, because an operator who raises `maxmemory` still expects commands to work.
+    /// The memory that a process can use beside these keys, before its heap is critical. More keys
+    /// than their share count as that share, because an operator who raises `maxmemory` still
+    /// expects commands to work.
     pub(crate) fn beside_keys(&self, keys: usize) -> usize {
-        let taken = BASE_BYTES + keys.min(self.share(Holder::Keys));
-        self.process.map_or(usize::MAX, |bytes| bytes.saturating_sub(taken).max(bytes / 4))
+        let Some(process) = self.process else { return usize::MAX };
+        let critical = Heap::new(process, 0, Held::default()).reserve() / 2;
+        let taken = BASE_BYTES + critical + keys.min(self.share(Holder::Keys));
+        process.saturating_sub(taken).max(process / 4)
     }
 
     /// The largest request or result that the process has room for, if it has a limit.

@@ -35,7 +35,7 @@ use crate::message::Lines;
 use crate::outputs::{FileId, Outputs};
 use crate::peers::Peers;
 use crate::placement::Placement;
-use crate::replica::Replica;
+use crate::replica::{Replica, Restore};
 use crate::ring::{Member, Ring};
 use crate::rng::{Chance, Seed};
 use crate::session::Sessions;
@@ -151,6 +151,12 @@ impl Recovery {
     /// Bytes of the keys that are built so far, and of long runs of entries that wait for a leader.
     pub fn key_bytes(&self) -> usize {
         self.loaded.gauge.keys
+    }
+
+    /// The part of [`Recovery::key_bytes`] that is in entries, such as the parts of a large write.
+    /// Applying them takes several times as much.
+    pub fn waiting_bytes(&self) -> usize {
+        self.loaded.consensus.values().map(Restore::waiting_bytes).sum()
     }
 
     /// Moves all values that are built so far. A replay leaves the same gaps in the heap that the

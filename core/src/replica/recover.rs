@@ -157,8 +157,12 @@ impl Restore {
 
     /// Bytes of the keys so far, and of the entries that wait beyond the usual length of a log.
     pub(crate) fn memory(&self) -> usize {
-        let waiting = self.reading.log.bytes().saturating_sub(self.log_bytes);
-        self.state.store.live_memory() + waiting as usize
+        self.state.store.live_memory() + self.waiting_bytes()
+    }
+
+    /// Bytes of those entries.
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        self.reading.log.bytes().saturating_sub(self.log_bytes) as usize
     }
 
     pub(crate) fn defragment(&mut self, pass: &mut Pass) {

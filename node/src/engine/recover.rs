@@ -16,7 +16,7 @@ use driftless_recording::{EngineStart, Entry, Recorder};
 
 use crate::clock::Clock;
 use crate::disk::{Disk, file_name, is_damage, with_advice};
-use crate::memory::KeyRoom;
+use crate::memory::{KeyRoom, LargeReplay};
 use crate::status::Loading;
 
 /// Segments of the log that fit on a volume, unless that makes them smaller than this.
@@ -99,9 +99,14 @@ pub(crate) fn recover_recorded(
             told_at = now;
         }
     };
+    let mut large_replay = LargeReplay::default();
+    let usual = budget.share(Holder::Log);
     while let Some(file) = recovery.wants() {
-        let is_listed = listing.iter().any(|(listed, _)| *listed == file);
-        feed(file, is_listed, disk, &mut recovery, recorder, &mut note_progress)?;
+        let length = listing.iter().find(|(listed, _)| *listed == file).map(|(_, bytes)| *bytes);
+        // A large write is a long segment, or has parts in many.
+        let segment = length.filter(|_| matches!(file, FileId::Segment(_))).unwrap_or(0);
+        large_replay.review(recovery.waiting_bytes().saturating_add(segment as usize) > usual);
+        feed(file, length.is_some(), disk, &mut recovery, recorder, &mut note_progress)?;
     }
     if let Some(own) = recovery.needed_for_keys() {
         let others = room.others();

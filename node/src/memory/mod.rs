@@ -14,7 +14,7 @@ use driftless_core::budget::{Budget, Held, Holder, Report};
 pub(crate) use messages::Messages;
 pub(crate) use meter::{Kept, Meter, Metered};
 pub(crate) use pool::{Claim, MODEST_BYTES, Need, Owner, Pool};
-pub(crate) use recovery::KeyRoom;
+pub(crate) use recovery::{KeyRoom, LargeReplay};
 pub(crate) use watch::HeapWatch;
 
 /// The process has this much memory for each connection at a port for HTTP, gRPC or lines. The

@@ -5,6 +5,7 @@
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use driftless_core::Recovery;
 use driftless_core::budget::{Heap, Held, Holder};
@@ -73,5 +74,21 @@ impl<'a> KeyRoom<'a> {
     fn measure(&mut self) -> Option<Heap> {
         let booked = Held::default().with(Holder::Keys, self.all.load(Relaxed));
         self.watch.measure_now(self.bound?, booked)
+    }
+}
+
+/// Lets the engines of a process replay their large writes one after the other, as they took them.
+#[derive(Debug, Default)]
+pub(crate) struct LargeReplay(Option<MutexGuard<'static, ()>>);
+
+impl LargeReplay {
+    /// Waits for the turn of this engine if it `has_large_write`, and gives the turn up otherwise.
+    pub(crate) fn review(&mut self, has_large_write: bool) {
+        static TURN: Mutex<()> = Mutex::new(());
+        if has_large_write {
+            self.0.get_or_insert_with(|| TURN.lock().unwrap_or_else(PoisonError::into_inner));
+        } else {
+            self.0 = None;
+        }
     }
 }

@@ -10,12 +10,13 @@ const LARGEST: usize = 15 << 20;
 const SHAPE: [&str; 4] = ["--engines=4", "--partitions=16", "--eventual=3", "--fsync=never"];
 const SCRIPT: &[u8] = b"redis.call('SET', KEYS[1], ARGV[1], 'PX', 1) return 1";
 
-/// Lets clients at all nodes work at once, beside 32 MB of keys. No node may pass its limit.
+/// Lets clients at all nodes work at once, beside 24 MB of keys. No node may pass its limit,
+/// nor when it replays their writes.
 fn crowd(nodes: usize, clients: usize, work: impl Fn(usize, &mut Client) + Sync) {
-    let cluster = Cluster::start_program(capped(), nodes, &SHAPE);
+    let mut cluster = Cluster::start_program(capped(), nodes, &SHAPE);
     (0..nodes).for_each(|at| serves(&cluster, at));
     let mut first = Client::to(cluster.address(0));
-    for number in 0..32 {
+    for number in 0..24 {
         first.run(&[b"SET", number.to_string().as_bytes(), &vec![1; 1 << 20]]);
     }
     std::thread::scope(|scope| {
@@ -26,15 +27,19 @@ fn crowd(nodes: usize, clients: usize, work: impl Fn(usize, &mut Client) + Sync)
         }
         first.run(&["SET", "small", "1"]);
     });
-    for at in 0..nodes {
-        serves(&cluster, at);
+    let check = |cluster: &Cluster, at: usize| {
+        serves(cluster, at);
         assert!(cluster.most_memory(at) <= CAP as u64, "node {}", at + 1);
-    }
+    };
+    (0..nodes).for_each(|at| check(&cluster, at));
+    cluster.kill(0);
+    cluster.restart(0);
+    check(&cluster, 0);
 }
 
 #[test]
-fn all_scripts_with_the_largest_value_succeed() {
-    let value = vec![7; LARGEST];
+fn all_scripts_with_large_values_succeed() {
+    let value = vec![7; 12 << 20];
     crowd(1, 12, |number, client| {
         let key = format!("large:{number}");
         let answer = client.call(&[b"EVAL", SCRIPT, b"1", key.as_bytes(), &value]);
@@ -50,7 +55,7 @@ fn a_transaction_across_partitions_runs_only_if_its_copies_fit() {
         let fits = number < 3;
         let value = &value[..if fits { LARGEST / 2 } else { LARGEST }];
         match client.call(&[b"EVAL", SCRIPT, b"3", key.as_bytes(), b"second", b"third", value]) {
-            Answer::Error(text) => assert!(!fits && text.starts_with("OOM"), "{text}"),
+            Answer::Error(text) => assert!(!fits && text.starts_with("OOM node "), "{text}"),
             answer => assert!(fits && answer == Answer::Integer(1), "{answer:?}"),
         }
     });
@@ -68,5 +73,26 @@ fn large_values_of_three_nodes_take_turns() {
         } else {
             client.run(&[b"EVAL", SCRIPT, b"1", key.as_bytes(), &value]);
         }
+    });
+}
+
+#[test]
+fn a_node_with_many_keys_refuses_the_commands_with_most_copies() {
+    let value = vec![7; LARGEST];
+    crowd(1, 1, |_, client| {
+        for number in 24..64 {
+            client.run(&[b"SET", number.to_string().as_bytes(), &value[..1 << 20]]);
+        }
+        let mut refusal = |command: &[&[u8]]| match client.call(command) {
+            Answer::Error(text) => text,
+            _ => String::new(),
+        };
+        let expected = "OOM node 1 has memory for such a command only up to ";
+        assert!(refusal(&[b"EVAL", SCRIPT, b"1", b"k", &value]).starts_with(expected));
+        assert_eq!(refusal(&[b"MULTI"]) + &refusal(&[b"SET", b"k", &value]), "");
+        assert!(refusal(&[b"EXEC"]).contains(expected));
+        assert_eq!(refusal(&[b"SELECT", b"3"]), "");
+        assert!(refusal(&[b"SET", b"k", &value]).starts_with(expected));
+        assert_eq!(refusal(&[b"SELECT", b"0"]) + &refusal(&[b"SET", b"k", &value]), "");
     });
 }

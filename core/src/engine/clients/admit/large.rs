@@ -8,10 +8,12 @@ use alloc::collections::BTreeSet;
 use crate::budget::allowance::Class;
 use crate::budget::permits::{Purpose, Step};
 use crate::command::connection::Connection;
+use crate::command::spec::flag::DENYOOM;
 use crate::command::{self, Scope, Spec};
 use crate::config::Flaw;
 use crate::context::Context;
-use crate::engine::clients::admit::{Offered, Stop, Verdict, wait_if};
+use crate::engine::clients::admit::copies::{Copies, TooLarge, Way};
+use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
 use crate::ids::{Keyspace, NodeId, PartitionId};
 use crate::resp::Args;
 
@@ -40,6 +42,9 @@ fn take_permit(command: &Offered<'_>, context: &mut Context<'_>) -> Verdict {
     }
     // With its permit, it could keep out the large replies that it has to follow.
     wait_if(client.has_running())?;
+    if let Some(node) = too_large(command, bytes, &client.connection, context) {
+        return Err(Stop::Refuse(Bar::TooLarge(node)));
+    }
     let next = Purpose::NextCommand(command.client);
     let running = Purpose::Command(command.client, client.next_number());
     let mut permits = core::mem::take(&mut context.peers.rooms.permits);
@@ -50,6 +55,31 @@ fn take_permit(command: &Offered<'_>, context: &mut Context<'_>) -> Verdict {
     }
     context.peers.rooms.permits = permits;
     if is_granted { Ok(()) } else { Err(Stop::Wait) }
+}
+
+/// A node that would hold the command, and lacks the memory for its copies. The coordinator of a
+/// transaction across partitions is judged later, once it is sure that the command goes there.
+fn too_large(
+    command: &Offered<'_>,
+    bytes: usize,
+    connection: &Connection,
+    context: &Context<'_>,
+) -> Option<TooLarge> {
+    let spec = command.spec;
+    let transaction = connection.transaction.as_ref().filter(|_| spec.scope == Scope::Exec);
+    let grows_eventual_key = command.eventual.is_some() && spec.has(DENYOOM);
+    let way = if transaction.is_some() || grows_eventual_key { Way::Collected } else { Way::Plain };
+    if command.queues || (way == Way::Plain && !spec.runs_script()) {
+        return None;
+    }
+    // A waiting command is offered often, so its arguments are read only if any node is short.
+    Copies { way, has_script: true, bytes }.exceed(context.ring.nodes(), context)?;
+    let mut has_script = spec.runs_script();
+    if let Some(transaction) = transaction {
+        transaction.collected.each(|spec, _, _| has_script |= spec.runs_script());
+    }
+    let nodes = steps_of(command, connection, context).into_iter().map(|step| step.node);
+    Copies { way, has_script, bytes }.exceed(nodes, context)
 }
 
 fn steps_of(

@@ -3,6 +3,7 @@
 //! A command that has to wait is not admitted: the driver keeps its bytes, and offers it again
 //! later. So it holds nothing here, and passes all checks anew.
 
+pub(super) mod copies;
 mod founding;
 mod full;
 mod large;

@@ -9,6 +9,7 @@ use crate::command::{Counting, Scope, Spec, Unmergeable, Unresolved};
 use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::engine::clients::admit::Offered;
+use crate::engine::clients::admit::copies::TooLarge;
 use crate::engine::clients::admit::founding::{Missing, awaits_founding};
 use crate::engine::clients::admit::full::FullNode;
 use crate::engine::clients::admit::raising::Obstacle;
@@ -35,6 +36,8 @@ pub(in crate::engine::clients) enum Bar {
     Unmergeable(Unmergeable),
     /// It would grow the keys of a node that is full.
     Full(FullNode),
+    /// A node lacks the memory for its copies.
+    TooLarge(TooLarge),
     /// Its reply may be large, and this node stays nearly out of memory.
     NoMemory,
     /// It needs a level that the cluster does not reach.
@@ -95,6 +98,7 @@ impl Bar {
             Self::Denied(denied) => put_denied(spec, denied, user, reply),
             Self::Unmergeable(refusal) => refusal.put(reply),
             Self::Full(node) => node.put(reply),
+            Self::TooLarge(node) => node.put(reply),
             Self::NoMemory => reply.error(NO_ROOM),
             Self::Level(obstacle) => obstacle.put(reply),
             Self::Subscribed => reply.error_format(format_args!(

@@ -15,6 +15,7 @@ use crate::command::Merge;
 use crate::command::{self, Collected, EXEC, Pass, ReadAcross, Scope, Spec, each_reply, is_flush};
 use crate::config::Flaw;
 use crate::context::Context;
+use crate::engine::clients::admit::copies::{Copies, TooLarge, Way};
 use crate::engine::clients::eventual::FLUSHALL;
 use crate::engine::clients::parked::blocking::{is_temporary, put_nothing};
 use crate::engine::clients::parked::exec::take_applied;
@@ -32,12 +33,6 @@ use crate::time::{Instant, Span};
 
 /// A read goes to the coordinator after this many conflicts.
 const MOST_CONFLICTS: u32 = 2;
-
-/// The node of the coordinator may hold a transaction this often: with its client, in the outbox
-/// and the queue, as a command, a call and a message, and in a draft, the log and the store. The
-/// next command waits there too. A script adds its heap and the arguments of its call.
-const COPIES: usize = 10;
-const SCRIPT_COPIES: usize = 12;
 
 /// The time before the first retry of a refused transaction. It doubles up to the longest.
 const FIRST_PAUSE: Span = Span::millis(5);
@@ -337,8 +332,8 @@ impl Submission {
             self.attempts = if self.read.is_some() { self.attempts - 1 } else { 0 };
         }
         let Some(read) = &self.read else {
-            if self.exceeds_coordinator(context) {
-                return context.reply(ticket, proto, |reply| reply.error(command::OOM));
+            if let Some(node) = self.too_large(context) {
+                return context.reply(ticket, proto, |reply| node.put(reply));
             }
             let words = self.pipelined.join(&self.words, most);
             return send((ticket, proto), &words, router, partitions, context);
@@ -354,15 +349,14 @@ impl Submission {
         }
     }
 
-    /// Whether a node that may coordinate it lacks the memory for all its copies.
-    fn exceeds_coordinator(&self, context: &Context<'_>) -> bool {
-        if self.words.len() <= context.large_item() {
-            return false;
+    /// A node that may coordinate it, and lacks the memory for all its copies.
+    fn too_large(&self, context: &Context<'_>) -> Option<TooLarge> {
+        let bytes = self.words.len();
+        if bytes <= context.large_item() {
+            return None;
         }
-        let needed = self.words.len() * if self.has_script { SCRIPT_COPIES } else { COPIES };
-        let rooms = context.ring.row(PartitionId::RING).nodes();
-        let mut rooms = rooms.filter_map(|node| context.peers.rooms.of(node));
-        rooms.any(|room| context.books.budget().beside_keys(room.used.memory as usize) < needed)
+        let copies = Copies { way: Way::Across, has_script: self.has_script, bytes };
+        copies.exceed(context.ring.row(PartitionId::RING).nodes(), context)
     }
 
     /// Returns the reply to EXEC, unless it has to be sent again.

@@ -140,11 +140,11 @@ impl Greedy {
         let chance = &mut Chance::new(Seed::from_number(seed.into()), 0);
         // Only greedy keys have a TTL, so eviction excuses no loss.
         // By default, only keyspace 0 has keys in several partitions.
+        let engines = self.engines.unwrap_or([1, 4][seed as usize / 8 % 2]);
         let flags = format!(
-            "--engines {} --partitions {} --whole-keyspaces 1,3-15 --eventual {} \
+            "--engines {engines} --partitions {} --whole-keyspaces 1,3-15 --eventual {} \
              --maxmemory-policy {}",
-            self.engines.unwrap_or([1, 4][seed as usize / 8 % 2]),
-            ["1", "16"][seed as usize % 2],
+            [1, 16][seed as usize % 2].max(engines),
             ["3", "0,3"][seed as usize / 2 % 2],
             pick(&["noeviction", "volatile-lru"], chance),
         );

@@ -106,10 +106,14 @@ const HUNGRY_SCRIPT: &str =
     "EVAL local\tt={}for\ti=1,50\tdo\tt[i]=redis.sha1hex(i):rep(25000)end 1 #";
 const CHANGING_VALUES: &str = "SET % <1> EX 900;APPEND % <9>;SET % <100> EX 900;SET % x EX 900";
 const WIDE_SCRIPT: &str = "EVAL return\tredis.call('MGET',unpack(KEYS)) 192 @64 @64 @64";
-const LARGEST_SCRIPT: &str = "EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 1 # <15360>";
-const LARGEST_ACROSS: &str = "EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 2 # # <10240>";
-const LARGEST_TRANSACTION: &str = "MULTI;SET # x PX 1;SET # <12288> PX 1;EXEC;\
-                                   MULTI;SET # <15360> PX 1;EXEC";
+/// These four send the largest size that fits beside the ballast, and the largest of a request.
+const LARGEST_SCRIPT: &str = "EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 1 # <11264>;\
+                              EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 1 # <15360>";
+const LARGEST_ACROSS: &str = "EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 2 # # <7168>;\
+                              EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 2 # # <15360>";
+const LARGEST_TRANSACTION: &str = "MULTI;SET # x PX 1;SET # <9216> PX 1;EXEC;\
+                                   MULTI;SET # <12288> PX 1;EXEC;MULTI;SET # <15360> PX 1;EXEC";
+const LARGEST_FIELD: &str = "HSET fields-3 f <12288>;DEL fields-3;HSET fields-3 f <15360>";
 /// Each command has one partition, and together they have all engines.
 const LARGEST_READS: &str = "MGET 15*ballast:0;MGET 15*ballast:1;MGET 15*ballast:2;\
                              MGET 15*ballast:3;MGET 15*ballast:4;MGET 15*ballast:5";
@@ -182,7 +186,7 @@ pub(crate) const AT_LIMITS: [&[Behaviour]; 3] = [
         redis("largest-scripts", LARGEST_SCRIPT, 100).after(CONSENSUS),
         redis("largest-transactions", LARGEST_TRANSACTION, 100).after(CONSENSUS),
         redis("largest-across", LARGEST_ACROSS, 100).after(CONSENSUS),
-        redis("largest-fields", "HSET fields-3 f <15360>;DEL fields-3", 100).after("SELECT 3"),
+        redis("largest-fields", LARGEST_FIELD, 100).after("SELECT 3"),
         redis("largest-reads", LARGEST_READS, 100).after(CONSENSUS),
         redis("largest-unread", LARGEST_READS, 100).after(CONSENSUS).unread(),
     ],

@@ -1,0 +1,80 @@
+//! Refuses a large command whose copies would not fit into a node, even if it runs alone.
+//!
+//! The largest request is chosen so that a plain write always fits. Scripts, transactions and
+//! eventual writes have more copies, so their largest size depends on the keys of the node.
+
+use crate::budget::Budget;
+use crate::context::Context;
+use crate::ids::NodeId;
+use crate::resp::Reply;
+
+/// The way of a command. It decides how often one node may hold the command at a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::engine::clients) enum Way {
+    /// In the outbox, on a link, in the log, joined from its parts, and in the store. The next
+    /// command waits in the input meanwhile.
+    Plain = 6,
+    /// A transaction in one partition also stays with its client. An eventual write is also a
+    /// draft and a record of its batch.
+    Collected = 7,
+    /// The coordinator also has it in its queue, as a call, and in a draft.
+    Across = 10,
+}
+
+/// A script adds its heap, and the arguments of its call.
+const SCRIPT_COPIES: usize = 2;
+
+/// The memory that a command needs at a node.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::engine::clients) struct Copies {
+    pub(in crate::engine::clients) way: Way,
+    pub(in crate::engine::clients) has_script: bool,
+    pub(in crate::engine::clients) bytes: usize,
+}
+
+/// A node that lacks this memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::engine::clients) struct TooLarge {
+    node: NodeId,
+    /// The size of the largest such command that would fit.
+    most: usize,
+}
+
+impl Copies {
+    /// The first of these nodes that lacks the memory.
+    pub(in crate::engine::clients) fn exceed(
+        self,
+        mut nodes: impl Iterator<Item = NodeId>,
+        context: &Context<'_>,
+    ) -> Option<TooLarge> {
+        let count = self.way as usize + if self.has_script { SCRIPT_COPIES } else { 0 };
+        nodes.find_map(|node| {
+            let most = free_memory(node, context)? / count;
+            (self.bytes > most).then_some(TooLarge { node, most })
+        })
+    }
+}
+
+impl TooLarge {
+    /// Replies with the error.
+    pub(in crate::engine::clients) fn put(self, reply: &mut Reply<'_>) {
+        reply.error_format(format_args!(
+            "OOM node {} has memory for such a command only up to {} KB: send less at once, delete \
+             keys, or add memory",
+            self.node.0,
+            self.most >> 10
+        ));
+    }
+}
+
+/// What a node has for the copies of a command, by its last report.
+fn free_memory(node: NodeId, context: &Context<'_>) -> Option<usize> {
+    let room = context.peers.rooms.of(node)?;
+    let mut process = context.books.budget().process()?;
+    if node != context.config.node {
+        // No report names the memory of a process. A higher `maxmemory` suggests a larger one.
+        let keys = usize::try_from(room.memory).unwrap_or(usize::MAX);
+        process = process.max(Budget::process_for_keys(keys));
+    }
+    Some(Budget::of_process(process as u64).beside_keys(room.used.memory as usize))
+}
