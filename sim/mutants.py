@@ -34,8 +34,8 @@ PARTS = ["raft", "replica", "engine", "command", "eventual", "crdt"]
 PROTOCOLS = {
     "elections": r"raft/(election|slow_disks|transfer|handover)\.rs",
     "replication": r"raft/(lead|follow|append|progress|resend|membership)\.rs",
-    "reads": r"raft/lease\.rs|replica/(lease|reads|freshness|unapplied)\.rs",
-    "expiry": r"time\.rs|replica/(clock|expiry)\.rs",
+    "reads": r"raft/lease\.rs|replica/read/(lease|reads|freshness|unapplied)\.rs",
+    "expiry": r"time\.rs|replica/(clock|memory/expiry)\.rs",
     "gossip": r"swim/(probe|suspicion|refute|indirect|gossip|view|member|anti_entropy)\.rs",
     "anti-entropy": r"eventual/(rounds|comparison)\.rs|crdt/compare\.rs",
 }

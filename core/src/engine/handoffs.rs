@@ -2,8 +2,9 @@
 
 use crate::command;
 use crate::context::{Origin, Request, read_queue::Way};
-use crate::engine::clients::node_wide::NO_PARTITION;
-use crate::engine::clients::{Asked, crowding};
+use crate::engine::clients::Asked;
+use crate::engine::clients::memory::crowding;
+use crate::engine::clients::server::node_wide::NO_PARTITION;
 use crate::engine::{Engine, Turn};
 use crate::ids::EngineId;
 use crate::message::{

@@ -14,7 +14,7 @@ use crate::command::connection::Settings;
 use crate::config::EngineConfig;
 use crate::context::Counts;
 use crate::engine::clients::Clients;
-use crate::engine::clients::users_copy::UsersCopy;
+use crate::engine::clients::users::users_copy::UsersCopy;
 use crate::engine::defrag::Defrag;
 use crate::engine::disk::Disk;
 use crate::engine::inbound::Inbound;

@@ -4,7 +4,7 @@ use crate::config::{Bug, EngineConfig};
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::outputs::DiskBatch;
 use crate::quorum::Config;
-use crate::replica::offline::begin_snapshot;
+use crate::replica::recover::offline::begin_snapshot;
 use crate::store::Store;
 use crate::time::Stamp;
 use crate::wal::{Beginning, Identity, Wal, WalRecovery};

@@ -17,7 +17,7 @@ use crate::extra::SyncedEnd;
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::quorum::Config;
-use crate::replica::offline::Replay;
+use crate::replica::recover::offline::Replay;
 use crate::ring::Ring;
 use crate::store::Store;
 use crate::time::Stamp;

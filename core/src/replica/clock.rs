@@ -20,7 +20,7 @@ use crate::context::{Context, Request};
 use crate::entry;
 use crate::ids::{Index, PartitionId};
 use crate::replica::Replica;
-use crate::replica::propose::encode_write;
+use crate::replica::write::propose::encode_write;
 use crate::resp::ArgsBuffer;
 use crate::ring::Level;
 use crate::store::{Median, Offset};

@@ -1,60 +1,22 @@
 //! One replica of one partition. It combines consensus and the store, and keeps the commands that
 //! wait for them.
 
-mod apart;
 mod apply;
-mod audience;
-mod backlog;
 mod blocking;
-mod changes;
-mod channels;
-mod claims;
 mod clock;
-mod closing;
-mod demand;
-mod drafting;
-mod events;
-mod eviction;
-mod expiry;
 pub(crate) mod feed;
 pub(crate) mod forwarding;
-mod freshness;
-mod held;
-mod hold;
-mod lag;
-mod large_replies;
-mod large_writes;
-mod lease;
-mod look;
 mod memory;
-mod moves;
-pub(crate) mod offline;
-mod participant;
-mod propose;
-mod queries;
+mod pubsub;
 mod reactions;
-mod read_order;
-mod read_pace;
-mod reads;
-mod recall;
-mod recover;
-mod replay;
-mod reshard;
-mod retention;
-mod rewrite;
-mod scripts;
-mod scrub;
+mod read;
+pub(crate) mod recover;
+mod repair;
+mod ring;
 mod snapshot;
 pub(crate) mod sparing;
-mod state;
-pub(crate) mod submissions;
-mod touched;
-mod tracking;
-mod transfers;
-mod unapplied;
-mod unclean;
-mod usage;
-mod users;
+pub(crate) mod transactions;
+mod write;
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -67,28 +29,47 @@ use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::{AppendEntries, Message, take_entry};
 use crate::quorum::Config;
 use crate::raft::Raft;
+use crate::replica::apply::scripts;
+use crate::replica::feed::lag;
+use crate::replica::memory::eviction;
+use crate::replica::memory::expiry;
+use crate::replica::memory::usage;
+use crate::replica::pubsub::channels;
+use crate::replica::read::lease;
+use crate::replica::read::read_pace;
+use crate::replica::read::reads;
+use crate::replica::read::tracking;
+use crate::replica::repair::scrub;
+use crate::replica::ring::demand;
+use crate::replica::snapshot::format;
+use crate::replica::transactions::participant;
+use crate::replica::transactions::submissions;
+use crate::replica::write::backlog;
+use crate::replica::write::held;
+use crate::replica::write::propose;
+use crate::replica::write::step_down;
 use crate::resp::Proto;
 use crate::store::Store;
 use crate::time::{Instant, LogClock, Span, Stamp, WallTime};
 
-pub(crate) use changes::{anyone_tells, partition_of_changes};
 pub(crate) use forwarding::Outbox;
-pub(crate) use queries::put_users;
+pub(crate) use read::changes::{anyone_tells, partition_of_changes};
+pub(crate) use read::queries::put_users;
+pub(crate) use read::tracking::CHANGES_HOLD;
 pub(crate) use recover::Restore;
-pub(crate) use scrub::VERIFIED_A_TURN;
+pub(crate) use repair::scrub::VERIFIED_A_TURN;
 pub(crate) use snapshot::has_room_on_disk;
-pub(crate) use tracking::CHANGES_HOLD;
 
-use apart::LongCommands;
 use apply::Applying;
+use apply::long_commands::LongCommands;
 use feed::brake;
 use forwarding::Answers;
-use freshness::Freshness;
-use queries::WaitingQuery;
-use reads::Reads;
-pub use reads::Rounds;
-use touched::Touched;
-use unapplied::Unapplied;
+use read::freshness::Freshness;
+use read::queries::WaitingQuery;
+use read::reads::Reads;
+pub use read::reads::Rounds;
+use read::touched::Touched;
+use read::unapplied::Unapplied;
 
 /// One replica.
 #[derive(Debug)]
@@ -128,7 +109,7 @@ pub(crate) struct Replica {
     /// Whether some of them wait only for the disk here.
     has_local_writes: bool,
     reads: Reads,
-    recalled: recall::Recalled,
+    recalled: step_down::Recalled,
     queries: Vec<WaitingQuery>,
     authors: tracking::Authors,
     pub(crate) freshness: Freshness,
@@ -172,7 +153,7 @@ struct Waiter {
 }
 
 impl Replica {
-    fn with(id: PartitionId, raft: Raft, snapshot: state::Snapshot, now: Instant) -> Self {
+    fn with(id: PartitionId, raft: Raft, snapshot: format::Snapshot, now: Instant) -> Self {
         Self {
             id,
             applied: raft.commit(),
@@ -200,7 +181,7 @@ impl Replica {
             waiters: VecDeque::new(),
             has_local_writes: false,
             reads: Reads::default(),
-            recalled: recall::Recalled::default(),
+            recalled: step_down::Recalled::default(),
             queries: Vec::new(),
             authors: tracking::Authors::default(),
             freshness: Freshness::default(),
@@ -349,7 +330,7 @@ impl Replica {
         }
         let last = self.raft.log.last();
         if !self.waiters.is_empty() && self.raft.term() <= append.term {
-            recall::copy_writes(self, context);
+            step_down::copy_writes(self, context);
         }
         self.raft.on_append(from, append, &mut context.raft())?;
         if append.term == self.raft.term() {
@@ -443,7 +424,7 @@ impl Replica {
         self.release_log(context);
         self.store.free(context.config.limits.freed_pages);
         self.reads.end_turn(context.flaw);
-        recall::all(self, outbox, context);
+        step_down::all(self, outbox, context);
         if self.retires_in.is_some() {
             self.resume_retiring(outbox, context);
         }
@@ -452,7 +433,7 @@ impl Replica {
     /// Gives the outbox those commands of a former leadership that can go to the next leader.
     #[inline]
     fn pass_on_recalled(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        recall::all(self, outbox, context);
+        step_down::all(self, outbox, context);
         if self.recalled.is_due() {
             self.recalled.pass_on(self.id, outbox, context);
         }

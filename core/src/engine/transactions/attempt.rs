@@ -11,7 +11,7 @@ use crate::engine::transactions::local::LocalDrafts;
 use crate::engine::transactions::send;
 use crate::ids::{BatchId, EngineId, PartitionId};
 use crate::message::{Order, Report};
-use crate::replica::submissions::patience_with;
+use crate::replica::transactions::submissions::patience_with;
 use crate::ring::Level;
 use crate::rope::Payload;
 use crate::time::{Instant, Span, WallTime};

@@ -22,7 +22,7 @@ use crate::config::{EngineConfig, Flaw};
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::placement::KeyspaceSet;
-use crate::replica::offline::Replay;
+use crate::replica::recover::offline::Replay;
 use crate::ring::Ring;
 use crate::time::WallTime;
 use batches::Batches;

@@ -12,7 +12,7 @@ use super::Fetch;
 use crate::config::EngineConfig;
 use crate::ids::{Index, PartitionId, Term};
 use crate::outputs::FileId;
-use crate::replica::offline::Replay;
+use crate::replica::recover::offline::Replay;
 use crate::wal::{Logged, LoggedEntry, NamedSnapshot, each_logged};
 
 /// Consecutive entries of one partition.

@@ -21,7 +21,7 @@ use crate::ids::{Index, PartitionId, Term};
 use crate::offline::{Content, Keys};
 use crate::outputs::FileId;
 use crate::placement::{KeyspaceSet, Partitioning};
-use crate::replica::offline::Replay;
+use crate::replica::recover::offline::Replay;
 use crate::ring::Ring;
 use crate::time::WallTime;
 

@@ -3,6 +3,7 @@
 pub(super) mod brake;
 mod copy;
 mod flow;
+pub(super) mod lag;
 mod log;
 mod source;
 

@@ -38,7 +38,8 @@ use crate::context::{Arrival, Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{self, Answer, Fate, Forward, Message};
-use crate::replica::{Replica, anyone_tells, recall};
+use crate::replica::write::step_down;
+use crate::replica::{Replica, anyone_tells};
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
 use crate::session::Sender;
@@ -65,7 +66,7 @@ pub(crate) fn dispatch(
     if anyone_tells(request) && !replica.sparing.is_behind() {
         return replica.tell_changes(request, context);
     }
-    recall::all(replica, outbox, context);
+    step_down::all(replica, outbox, context);
     if !replica.recalled.is_empty() && replica.recalled.holds(request, context) {
         return;
     }

@@ -12,7 +12,7 @@ use crate::command::{Scope, Spec};
 use crate::context::{Caller, Context, Origin, Request, writes};
 use crate::ids::{Keyspace, PartitionId};
 use crate::replica::forwarding::moves_element;
-use crate::replica::read_order::{self, PASSED};
+use crate::replica::read::read_order::{self, PASSED};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::Level;
 use crate::time::Instant;

@@ -6,8 +6,8 @@ use crate::bytes::{put_u64, put_u128};
 use crate::config::{EngineConfig, planted};
 use crate::ids::{Index, PartitionId};
 use crate::raft::Raft;
-use crate::replica::changes::version_of;
 use crate::replica::forwarding::Answers;
+use crate::replica::read::changes::version_of;
 use crate::store::{Owner, Store};
 use crate::time::Stamp;
 

@@ -1,9 +1,17 @@
 //! The snapshots on a replica's own disk. It [saves](save) one from memory while it goes on, or
 //! [takes one in](take) from a leader. Its [feeds](super::feed) send them to followers.
+//!
+//! * `chunks`: makes the chunks of a snapshot from memory.
+//! * `format`: the content of a snapshot.
+//! * `transfers`: lends the parts of a replica to snapshots and feeds.
+//! * `backup`: holds writes back for a backup, and keeps its view of the keys.
 
+mod backup;
 mod chunks;
+pub(super) mod format;
 mod save;
 mod take;
+mod transfers;
 
 use alloc::boxed::Box;
 

@@ -9,7 +9,7 @@ use crate::command::{Scope, Spec};
 use crate::config::Flaw;
 use crate::context::{Context, writes};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
-use crate::engine::clients::router::Router;
+use crate::engine::clients::route::router::Router;
 use crate::engine::clients::{Asked, scripts};
 use crate::engine::partitions::Partitions;
 use crate::ids::{Epoch, PartitionId};

@@ -4,15 +4,18 @@
 //! later. So it holds nothing here, and passes all checks anew.
 
 pub(super) mod copies;
+pub(super) mod eventual;
 mod founding;
 mod full;
 mod large;
 pub(super) mod migration;
 mod order;
 pub(super) mod raising;
+pub(super) mod read_window;
 mod refusal;
 pub(super) mod removal;
 mod returning;
+pub(in crate::engine) mod rise;
 
 use core::hint::cold_path;
 
@@ -20,11 +23,14 @@ use crate::command::connection::Settings;
 use crate::command::spec::flag;
 use crate::command::{Counting, Scope, Spec};
 use crate::context::Context;
+use crate::engine::clients::multi;
 use crate::engine::clients::reshard::Resharding;
+use crate::engine::clients::route::guards;
+use crate::engine::clients::route::router;
 use crate::engine::clients::scripts::Scripts;
 use crate::engine::clients::tracking::Tracking;
 use crate::engine::clients::users::Users;
-use crate::engine::clients::{eventual, guards, kind_of, router, scripts, transaction};
+use crate::engine::clients::{kind_of, scripts};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::resp::Args;
@@ -106,7 +112,7 @@ impl<'a> Offered<'a> {
     ) -> Self {
         let keyspace = connection.keyspace;
         if spec.scope == Scope::Exec {
-            spec = transaction::row_of(spec, connection, context.ring);
+            spec = multi::row_of(spec, connection, context.ring);
         }
         let eventual = eventual::level_of(spec, connection, context.ring);
         let partitioning = router::partitioning_for(eventual, context);

@@ -8,8 +8,8 @@
 use crate::command::{self, Scope, Spec};
 use crate::context::Context;
 use crate::engine::clients::admit::founding::Missing;
+use crate::engine::clients::admit::rise::{Rise, UPGRADE};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
-use crate::engine::clients::rise::{Rise, UPGRADE};
 use crate::eventual::is_founded;
 use crate::extra::ExtraEvent;
 use crate::ids::{ClientId, NodeId};

@@ -16,12 +16,12 @@ use crate::command::{self, Collected, EXEC, Pass, ReadAcross, Scope, Spec, each_
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::engine::clients::admit::copies::{Copies, TooLarge, Way};
-use crate::engine::clients::eventual::FLUSHALL;
+use crate::engine::clients::admit::eventual::FLUSHALL;
 use crate::engine::clients::parked::blocking::{is_temporary, put_nothing};
 use crate::engine::clients::parked::exec::take_applied;
 use crate::engine::clients::parked::pipelined::{Pipelined, Script};
 use crate::engine::clients::reshard::Resharding;
-use crate::engine::clients::router::{Router, homes_of, partition_of};
+use crate::engine::clients::route::router::{Router, homes_of, partition_of};
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};

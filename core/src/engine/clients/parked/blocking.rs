@@ -27,7 +27,7 @@ use crate::context::{Context, writes};
 use crate::engine::clients::parked::Parts;
 use crate::engine::clients::parked::across;
 use crate::engine::clients::parked::questions::{Place, Questions};
-use crate::engine::clients::router::{Router, homes_of};
+use crate::engine::clients::route::router::{Router, homes_of};
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::command::connection::{Facts, shows_keyspace};
 use crate::command::{CommandId, KEY_COUNTS, KeyCounts};
 use crate::context::Context;
-use crate::engine::clients::router::{Router, partitioning_for};
+use crate::engine::clients::route::router::{Router, partitioning_for};
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, KEYSPACES, Keyspace, PartitionId};

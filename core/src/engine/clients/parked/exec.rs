@@ -9,7 +9,7 @@ use crate::command::connection::{Connection, Other, Transaction, WRONG_LOGIN};
 use crate::command::{self, ReturnedMessages, Scope, answers_most};
 use crate::context::Context;
 use crate::engine::clients::kind_of;
-use crate::engine::clients::transaction::{client, connection};
+use crate::engine::clients::multi::{client, connection};
 use crate::ids::Key;
 use crate::message::Ticket;
 use crate::resp::{ArgsBuffer, Proto, Reply, Value, decode};

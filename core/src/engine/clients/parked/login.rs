@@ -10,10 +10,10 @@ use alloc::vec::Vec;
 use crate::command::access::MOST_BYTES;
 use crate::command::connection::Login;
 use crate::context::Context;
+use crate::engine::clients::multi::connection;
 use crate::engine::clients::parked::password_rules::{
     PasswordRules, count_passwords, may_need_pin,
 };
-use crate::engine::clients::transaction::connection;
 use crate::engine::clients::users::Users;
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::ids::ClientId;

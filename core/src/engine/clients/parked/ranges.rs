@@ -16,7 +16,7 @@ use crate::config::Flaw;
 use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::clients::reshard::Resharding;
-use crate::engine::clients::router::{Router, partitioning_for, refuses_copies};
+use crate::engine::clients::route::router::{Router, partitioning_for, refuses_copies};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};

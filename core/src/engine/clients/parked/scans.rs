@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::command::ScanOptions;
 use crate::context::{Context, is_within_partition, longest_step};
 use crate::engine::clients::parked::Parts;
-use crate::engine::clients::router::partitioning_for;
+use crate::engine::clients::route::router::partitioning_for;
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::command::{self, Merge, Queued, Spanning, Spec, Stage, each_reply};
 use crate::context::{Context, Done, writes};
 use crate::engine::clients::Asked;
-use crate::engine::clients::router::{Router, partition_of, partitioning_for};
+use crate::engine::clients::route::router::{Router, partition_of, partitioning_for};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace};
 use crate::message::{Agreed, Ticket};

@@ -14,7 +14,7 @@ use crate::engine::clients::Asked;
 use crate::engine::clients::admit::raising::Raising;
 use crate::engine::clients::reshard::exporter::{Exporter, OwnedKey};
 use crate::engine::clients::reshard::stream::{Allowance, Batch, PAUSE, Refused, Sending, Stream};
-use crate::engine::clients::router::Router;
+use crate::engine::clients::route::router::Router;
 use crate::engine::partitions::Partitions;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
 use crate::message::Ticket;

@@ -10,9 +10,10 @@
 use crate::command::{Scope, Spec};
 use crate::config::{Flaw, planted};
 use crate::context::Context;
+use crate::engine::clients::Clients;
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
-use crate::engine::clients::shared_settings::names_shared_setting;
-use crate::engine::clients::{Clients, transaction};
+use crate::engine::clients::multi;
+use crate::engine::clients::server::shared_settings::names_shared_setting;
 use crate::engine::partitions::Partitions;
 use crate::eventual::is_founded;
 use crate::ids::ClientId;
@@ -158,7 +159,7 @@ impl Clients {
     fn switch(&mut self, context: &mut Context<'_>) {
         for (_, client) in context.sessions.iter_mut() {
             client.written.switch(context.ring);
-            transaction::switch(client, context.ring);
+            multi::switch(client, context.ring);
         }
         self.parked.waits.switch(context);
         self.parked.blocked.switch(context);

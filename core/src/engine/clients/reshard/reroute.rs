@@ -11,8 +11,9 @@ use alloc::vec::Vec;
 
 use crate::command::{self, Collected, Scope};
 use crate::context::{Context, Origin, Request};
-use crate::engine::clients::router::{Router, partition_of};
-use crate::engine::clients::{Asked, WATCH, guards};
+use crate::engine::clients::route::guards;
+use crate::engine::clients::route::router::{Router, partition_of};
+use crate::engine::clients::{Asked, WATCH};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Key, PartitionId};
 use crate::message::{self, Agreed, Handoff, Message};

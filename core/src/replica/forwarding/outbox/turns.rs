@@ -1,4 +1,4 @@
-//! The outbox while its leader has no room for [costly writes](crate::replica::backlog).
+//! The outbox while its leader has no room for [costly writes](crate::replica::write::backlog).
 
 use super::Outbox;
 use crate::context::Context;

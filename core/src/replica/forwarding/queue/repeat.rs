@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use crate::context::Written;
 use crate::replica::forwarding::queue::{OVERTAKEN, Queue};
-use crate::replica::read_order::{self, LatestReads, PASSED};
+use crate::replica::read::read_order::{self, LatestReads, PASSED};
 use crate::resp::{ArgsBuffer, Proto};
 
 /// The answer to a message that cannot be repeated, because subscribers may have it.

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::command::{Collected, awaited_keys, awaited_kind};
 use crate::context::Context;
 use crate::engine::clients::parked::across;
-use crate::engine::clients::router::{Router, partition_of};
+use crate::engine::clients::route::router::{Router, partition_of};
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::ids::{Key, PartitionId};

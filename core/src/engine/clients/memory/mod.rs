@@ -1,0 +1,425 @@
+//! Keeps all that clients make an engine hold within one share: `maxmemory-clients`.
+//!
+//! **Invariant: after each turn, clients hold at most their share and one item.** A share that is
+//! smaller than that item also allows for the copy that a script's client keeps. Once the share is
+//! tight, only modest clients are served, large reads wait, and other nodes hold their large
+//! replies back. If that brings no relief, the clients that hold most are closed.
+//!
+//! * `suspects`: the clients behind memory that the books miss.
+//! * `crowding`: what the clients of other nodes make a leader keep.
+//! * `report`: the memory of the whole node, for INFO.
+//! * `idle`: closes clients that were silent for too long.
+
+pub(in crate::engine) mod crowding;
+pub(super) mod idle;
+pub(super) mod report;
+mod suspects;
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use crate::budget::Holder;
+use crate::command::{self, Ceiling, Scope, Spec, can_run_later};
+use crate::config::Flaw;
+use crate::context::read_queue::{PAUSE_LASTS, shed_outdated, start_reads};
+use crate::context::{Context, writes};
+use crate::engine::clients::memory::crowding::Crowding;
+use crate::engine::clients::memory::suspects::Suspects;
+use crate::engine::clients::{Clients, kind_of};
+use crate::engine::partitions::Partitions;
+use crate::ids::ClientId;
+use crate::message::{self, Message};
+use crate::replica::Replica;
+use crate::resp::Args;
+use crate::ring::Level;
+use crate::room::Lack;
+use crate::session::{COMMAND_BYTES, Client, ClientShare, Holding, Kind, NAME_BYTES};
+use crate::time::{Instant, Span};
+
+/// The holders that draw on the share.
+const HOLDERS: [Holder; 4] = [Holder::Commands, Holder::Replies, Holder::Sessions, Holder::Output];
+/// How long commands wait for clients that make no room.
+const PATIENCE: Span = Span::millis(1_000);
+/// The time between two counts while there is much room.
+const COUNT_EVERY: Span = Span::millis(500);
+/// The time between two turns while anything waits. A client that reads causes no turn.
+const POLL_EVERY: Span = Span::millis(10);
+/// A command may count this often: at its client, on its way, and at its partition.
+const COUNTED_COPIES: usize = 3;
+/// The fixed memory of a connection, and that of one which the node translates for.
+const CONNECTION_BYTES: usize = 2 << 10;
+const TRANSLATED_BYTES: usize = 24 << 10;
+
+/// The last count of what clients hold, and its consequences.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Memory {
+    held: Holding,
+    /// The part of it beyond the share that waits for its clients: to read, or to send EXEC.
+    pub(in crate::engine) resting: usize,
+    counted_at: Instant,
+    /// The next count is due at this time, or at this use.
+    due: (Instant, usize),
+    /// The commands that the room has counted.
+    commands: u64,
+    /// Whether a command was refused in this turn.
+    has_refused: bool,
+    /// Since when commands wait without relief, and the most unread bytes since.
+    waiting: Option<(Instant, usize)>,
+    /// Whether the other engines and the other nodes were asked to pause, and when to repeat it.
+    paused: (bool, bool),
+    repeat_at: Instant,
+    /// Whether another engine has passed a long reply in this turn.
+    pub(in crate::engine) owes_receipt: bool,
+    shed_at: Instant,
+    crowding: Crowding,
+    suspects: Suspects,
+    pub(in crate::engine) wake: Option<Instant>,
+    /// The clients that were closed for their memory.
+    pub(in crate::engine) evicted: u64,
+}
+
+impl Clients {
+    /// Whether a command has to wait for memory.
+    #[inline(always)]
+    pub(super) fn lacks_memory(
+        &mut self,
+        client: ClientId,
+        args: &Args<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> bool {
+        context.sessions.room.is_tight() && self.waits_for_room(client, args, partitions, context)
+    }
+
+    /// The same, now that the room seems tight.
+    #[cold]
+    fn waits_for_room(
+        &mut self,
+        client: ClientId,
+        args: &Args<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> bool {
+        if self.memory.counted_at < context.now.mono {
+            self.count_memory(partitions, context);
+        }
+        let waits = context.sessions.room.is_tight() && !self.memory.spares(client, args, context);
+        self.memory.has_refused |= waits;
+        waits
+    }
+
+    /// Ends a turn: closes clients, starts reads, and tells others whether to pause.
+    #[inline]
+    pub(in crate::engine) fn review_memory(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let (memory, room, now) = (&mut self.memory, &mut context.sessions.room, context.now.mono);
+        let before = core::mem::replace(&mut memory.commands, context.counts.commands);
+        room.take(memory.commands.saturating_sub(before) as usize * COMMAND_BYTES);
+        let is_due = now >= memory.due.0 || room.used() >= memory.due.1;
+        if is_due
+            || room.is_tight()
+            || memory.wake.is_some()
+            || memory.owes_receipt
+            || context.read_queue.has_waiting()
+            || context.read_queue.is_sibling_behind(room.portion(), now)
+        {
+            self.relieve(is_due, partitions, context);
+        }
+    }
+
+    #[cold]
+    fn relieve(&mut self, is_due: bool, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let now = context.now.mono;
+        if context.read_queue.has_waiting() && self.memory.shed_at <= now {
+            self.memory.shed_at = now.plus(POLL_EVERY);
+            shed_outdated(|id| partitions.get(id)?.store(), context);
+        }
+        if is_due {
+            self.count_memory(partitions, context);
+        }
+        let suspects = self.memory.suspects.close(context);
+        self.memory.evicted += suspects;
+        let has_closed = suspects > 0 || self.memory.close_greedy(context);
+        if has_closed {
+            self.count_memory(partitions, context);
+        }
+        let memory = &mut self.memory;
+        start_reads(without_item(memory.held, context), context);
+        memory.announce(context);
+        let waits = core::mem::take(&mut memory.has_refused) || context.read_queue.has_waiting();
+        let may_go_on = has_closed || context.out.replies.filled().next().is_some();
+        let pause = if may_go_on { Span(0) } else { POLL_EVERY };
+        memory.wake = (waits || memory.paused.1).then(|| now.plus(pause));
+    }
+
+    /// Counts what clients hold, here and in all partitions.
+    fn count_memory(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let (mut held, mut spared, mut fixed) = (context.read_queue.holding(), 0, 0);
+        let mut queued = 0;
+        for (_, client) in context.sessions.iter_mut() {
+            queued += client.connection.transaction.as_ref().map_or(0, |it| it.memory());
+            let mut own = client.holding(&context.out.replies);
+            if !counts_commands(context.flaw) {
+                own.commands = 0;
+            }
+            own.commands += client.tidy();
+            spared +=
+                if client.connection.no_evict { own.total() + client.shared_bytes() } else { 0 };
+            held.add(own);
+            fixed += if client.connection.within { TRANSLATED_BYTES } else { CONNECTION_BYTES };
+        }
+        if !Flaw::SharedMessagesNotCounted.active(context.flaw) {
+            held.output += context.sessions.channels.shared.bytes();
+        }
+        let audience = context.sessions.channels.audience.memory();
+        let (mut kept, mut for_others) = (context.sessions.room.portion(), audience.remote);
+        partitions.each(context, |partition, _| {
+            held.add(partition.count_for_clients(&mut kept));
+            for_others += partition.replica.as_ref().map_or(0, Replica::held_for_others);
+            false
+        });
+        held.commands += self.parked.memory();
+        held.sessions += self.tracking.count_memory(context);
+        let copies = for_others + audience.local;
+        let counts = [held.commands, held.replies, held.sessions + copies, held.output];
+        let mut share = 0_usize;
+        for (holder, bytes) in HOLDERS.into_iter().zip(counts) {
+            context.books.set(holder, bytes);
+            share = share.saturating_add(context.books.budget().share(holder));
+        }
+        if context.books.budget().process().is_some() {
+            // Neither waiting nor closing greedy clients frees it, so it leaves half of the share.
+            share -= fixed.min(share / 2);
+        }
+        let engines = u64::from(context.config.engines);
+        let setting = (self.settings.clients().memory_bytes / engines) as usize;
+        if setting > 0 {
+            // Clients with NO-EVICT may exceed the setting, but not the memory of the node.
+            share = setting.saturating_add(2 * spared).min(share.max(setting));
+        }
+        self.memory.crowding.review(for_others, share, context);
+        let heap = context.books.heap();
+        let (room, now, share) = (&mut context.sessions.room, context.now.mono, heap.shrink(share));
+        // No client here can free these copies, so they must not fill the share.
+        held.sessions += copies.min(share / 2);
+        // Only the budget of a whole process has room for an item that is larger than the share.
+        let is_derived = setting == 0 && context.books.budget().process().is_some();
+        let item = context.config.limits.result_bytes;
+        *room =
+            ClientShare::new(share, if is_derived { item } else { item.min(share) }, held.total());
+        room.note_lasting(held.commands + held.sessions);
+        room.keep_for_waiting(self.memory.waiting.is_some() && context.read_queue.has_waiting());
+        if heap.is_critical() {
+            room.keep_for_modest();
+        }
+        // Beyond half of the share, each turn counts.
+        let mark = if room.used() < share / 2 { room.used() + share / 8 } else { 0 };
+        self.memory.held = held;
+        self.memory.resting = held.total().saturating_sub(share).min(held.unread + queued);
+        self.memory.counted_at = now;
+        self.memory.due = (now.plus(COUNT_EVERY), mark);
+    }
+}
+
+/// What a client holds by the books.
+pub(super) fn holding(client: &Client, context: &Context<'_>) -> Holding {
+    let own = client.holding(&context.out.replies);
+    Holding { commands: own.commands * usize::from(counts_commands(context.flaw)), ..own }
+}
+
+/// Leaves the largest incomplete reply out of a full share: it is the item that may exceed that.
+/// Its client cannot read it, so its other parts would wait for room in vain.
+fn without_item(held: Holding, context: &Context<'_>) -> Holding {
+    if !context.sessions.room.is_full() || !context.read_queue.has_waiting() {
+        return held;
+    }
+    let item = context.sessions.iter().map(|(_, client)| client.incomplete_bytes()).max();
+    Holding { replies: held.replies.saturating_sub(item.unwrap_or(0)), ..held }
+}
+
+/// The use beyond which clients are closed. A script exists twice, since its client keeps a copy in
+/// case it is handed back. A share that is smaller than the largest command has no room for that.
+fn most_with_copy(context: &Context<'_>) -> usize {
+    let room = &context.sessions.room;
+    let item = room.most() - room.share();
+    let copy = context.sessions.iter().map(|(_, client)| client.keeping.bytes).max().unwrap_or(0);
+    room.most() + if item > room.share() { copy.min(item) } else { 0 }
+}
+
+/// Whether a write of this size would wait only because keys have filled the heap. No client can
+/// make room then. So a deletion has to run, and a growing write has to get its error.
+fn would_wait_in_vain(spec: &Spec, bytes: usize, context: &Context<'_>) -> bool {
+    let room = &context.sessions.room;
+    let is_write = writes(spec) && spec.scope != Scope::Exec && !spec.runs_script();
+    let is_refused = || spec.ceiling() == Some(Ceiling::Full) && is_node_full(context);
+    is_write
+        && context.books.heap().is_critical()
+        && !room.is_full()
+        && (bytes <= room.share() / 2 || is_refused())
+}
+
+fn is_node_full(context: &Context<'_>) -> bool {
+    let (config, now) = (context.config, context.now.mono);
+    matches!(
+        context.peers.rooms.lack(config.node, now, config.timing.patience),
+        Some(Lack::Full(_))
+    )
+}
+
+/// Whether a command is a read whose reply cannot wait for room.
+fn is_unbounded(spec: &Spec, args: &Args<'_>) -> bool {
+    kind_of(spec) == Kind::Read && spec.name != "dbsize" && !can_run_later(spec, args)
+}
+
+/// Whether a critical heap stops a read. SCAN then takes small steps, to find the keys to delete.
+fn lacks_heap(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
+    context.books.heap().is_critical()
+        && is_unbounded(spec, args)
+        && !matches!(spec.name, "scan" | "randomkey" | "watch")
+}
+
+/// Whether such a read gets an error instead of waiting, which it does once growing writes do.
+pub(super) fn refuses_read(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
+    // A watcher waits anyway, and the commands of a transaction have passed this check.
+    !matches!(spec.scope, Scope::Changes | Scope::Exec)
+        && lacks_heap(spec, args, context)
+        && is_node_full(context)
+}
+
+fn counts_commands(flaw: Flaw) -> bool {
+    !Flaw::TransactionsNotCounted.active(flaw)
+}
+
+impl Memory {
+    /// The heap has changed, so the end of this turn counts again.
+    pub(in crate::engine) fn count_soon(&mut self) {
+        self.due.0 = Instant(0);
+    }
+
+    /// Whether a command runs although the room is tight.
+    fn spares(&self, client: ClientId, args: &Args<'_>, context: &Context<'_>) -> bool {
+        let room = &context.sessions.room;
+        let Some(client) = context.sessions.client(client).filter(|it| !it.closing) else {
+            return true;
+        };
+        let spec = (!args.is_empty()).then(|| command::resolve(args).ok()).flatten();
+        let frees = spec.is_some_and(|spec| {
+            matches!(spec.scope, Scope::Exec | Scope::Unsubscribe(_))
+                || matches!(spec.name, "discard" | "unwatch" | "reset" | "quit")
+        });
+        let lacks_room = spec.is_some_and(|spec| {
+            room.is_full() && is_unbounded(spec, args)
+                || lacks_heap(spec, args, context) && !refuses_read(spec, args, context)
+        });
+        let own = holding(client, context);
+        let holds = if frees { own.unread } else { own.total() };
+        let bytes = args.bytes_len() + args.len() * NAME_BYTES;
+        let is_stuck = || spec.is_some_and(|spec| would_wait_in_vain(spec, bytes, context));
+        let is_modest = client.pending() == 0
+            && (holds + bytes <= room.small() || holds <= room.small() && is_stuck())
+            && !lacks_room
+            && (frees || !self.suspects.include(client, context));
+        // Small commands can have large replies, so each turn takes only so much beyond the share.
+        let has_room = !room.is_full() || room.used() < self.held.total() + room.portion();
+        client.connection.is_of_node || (is_modest && has_room)
+    }
+
+    /// Whether other engines and nodes should hold their large replies back.
+    fn wants_pause(&self, room: &ClientShare) -> bool {
+        self.held.unread >= room.portion()
+            && self.held.replies + self.held.output >= room.share() / 2
+    }
+
+    /// Whether commands have waited too long, while clients have read too little to make room.
+    fn has_lost_patience(&mut self, context: &Context<'_>) -> bool {
+        let (room, now, unread) = (&context.sessions.room, context.now.mono, self.held.unread);
+        let reads = || context.sessions.iter().any(|(_, client)| client.awaits_partition());
+        let permits = &context.peers.rooms.permits;
+        let waits = self.has_refused
+            || context.read_queue.is_awaited(now)
+            || permits.is_hurried(&context.config.timing, now);
+        if !((room.is_tight() && waits) || (self.wants_pause(room) && reads())) {
+            self.waiting = None;
+            return false;
+        }
+        let (since, most) = self.waiting.get_or_insert((now, unread));
+        if unread + room.portion() / 2 < *most && !room.is_tight_without_replies() {
+            (*since, *most) = (now, unread);
+        }
+        *most = unread.max(*most);
+        if room.is_tight() && permits.has_recent_command(&context.config.timing, now) {
+            // That command will make room, and no further one begins meanwhile.
+            *since = now;
+        }
+        self.waiting.take_if(|(since, _)| now.since(*since) >= PATIENCE).is_some()
+    }
+
+    /// Closes the clients that hold most, if that is due. Returns whether there were any.
+    fn close_greedy(&mut self, context: &mut Context<'_>) -> bool {
+        let (is_overdue, room) = (self.has_lost_patience(context), &context.sessions.room);
+        if !is_overdue && self.held.total() <= room.most() {
+            return false;
+        }
+        // The allowance covers a command with a permit, and closing its client would not end it.
+        let permitted: BTreeMap<_, _> = context.peers.rooms.permits.running_commands().collect();
+        let most = most_with_copy(context) + COUNTED_COPIES * permitted.values().sum::<usize>();
+        let share = room.share();
+        let small = room.small();
+        let closable = context.sessions.iter().filter(|(_, it)| !it.connection.is_of_node);
+        let closable = closable.filter(|(id, _)| !permitted.contains_key(id));
+        let mut theirs = context.sessions.channels.shared.bytes();
+        let mut clients: Vec<(bool, Reverse<usize>, ClientId)> = closable
+            .map(|(id, it)| {
+                let own = holding(it, context).total();
+                let bytes = own + it.shared_bytes();
+                theirs += own;
+                (it.connection.no_evict || bytes <= small, Reverse(bytes), id)
+            })
+            .collect();
+        let (mut used, before) = (self.held.total(), self.evicted);
+        clients.sort_unstable();
+        for (is_spared, _, id) in clients {
+            // Waiting commands get much room at once, or each would have to wait as long again.
+            let is_enough = match (is_overdue, is_spared) {
+                (true, false) => theirs <= share / 4,
+                (true, true) => theirs <= share / 2 || !ClientShare::new(share, 0, used).is_tight(),
+                (false, false) => used <= most,
+                (false, true) => used <= most || theirs <= share / 2,
+            };
+            if is_enough {
+                break;
+            }
+            let bytes = context.evict(id);
+            (used, theirs) = (used.saturating_sub(bytes), theirs.saturating_sub(bytes));
+            self.evicted += 1;
+        }
+        self.evicted > before
+    }
+
+    /// Tells the other engines and nodes whether to hold their large replies back.
+    fn announce(&mut self, context: &mut Context<'_>) {
+        let (room, now, config) = (&context.sessions.room, context.now.mono, context.config);
+        let own = self.wants_pause(room);
+        let any = own || context.read_queue.is_sibling_behind(room.portion(), now);
+        let before = core::mem::replace(&mut self.paused, (own, any));
+        let repeats = self.repeat_at <= now;
+        if repeats {
+            self.repeat_at = now.plus(Span(PAUSE_LASTS.0 / 3));
+        }
+        if core::mem::take(&mut self.owes_receipt) || own != before.0 || (own && repeats) {
+            for to in (0..config.engines).filter(|to| *to != config.engine.0) {
+                message::send(&mut context.out.handoffs, to.into(), &Message::PauseReplies(own));
+            }
+        }
+        let is_understood = context.begun && context.ring.level() >= Level::RELEASE_0_3;
+        if is_understood && (any != before.1 || (any && repeats)) {
+            for peer in context.peers.peers().iter().filter(|peer| peer.alive) {
+                message::send(&mut context.out.sends, peer.node.0, &Message::PauseReplies(any));
+            }
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! A command that has its place among the replies: as it runs, and as it is kept for later.
+
+use alloc::vec::Vec;
+
+use crate::command::{self, Spec};
+use crate::ids::{Keyspace, PartitionId};
+use crate::message::{Agreed, Ticket};
+use crate::resp::{Args, ArgsBuffer, Proto};
+
+/// A command that may run.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::engine) struct Asked<'a> {
+    pub(in crate::engine) spec: &'static Spec,
+    pub(in crate::engine) args: Args<'a>,
+    pub(in crate::engine) ticket: Ticket,
+    pub(in crate::engine) keyspace: Keyspace,
+    pub(in crate::engine) proto: Proto,
+    pub(in crate::engine) agreed: Agreed,
+    /// The partition of its only key, if that is known already.
+    pub(in crate::engine) home: Option<PartitionId>,
+}
+
+impl<'a> Asked<'a> {
+    /// A command that the engine has made up, in the first keyspace.
+    pub(in crate::engine::clients) fn internal(ticket: Ticket, args: Args<'a>) -> Self {
+        let spec = command::resolve_sent(&args).expect("engines know it");
+        let (keyspace, proto, agreed) = (Keyspace(0), Proto::Resp2, Agreed::default());
+        Self { spec, args, ticket, keyspace, proto, agreed, home: None }
+    }
+}
+
+/// An [`Asked`] that owns its arguments.
+#[derive(Debug)]
+pub(in crate::engine::clients) struct StoredCommand {
+    pub(in crate::engine::clients) spec: &'static Spec,
+    /// [`Args::put`].
+    args: Vec<u8>,
+    pub(in crate::engine::clients) ticket: Ticket,
+    pub(in crate::engine::clients) keyspace: Keyspace,
+    pub(in crate::engine::clients) proto: Proto,
+    agreed: Agreed,
+}
+
+impl StoredCommand {
+    pub(in crate::engine::clients) fn new(asked: &Asked<'_>) -> Self {
+        let args = asked.args.encoded();
+        Self::with_encoded(asked, args)
+    }
+
+    /// The same with other arguments, from [`Args::put`].
+    pub(in crate::engine::clients) fn with_encoded(asked: &Asked<'_>, args: Vec<u8>) -> Self {
+        let Asked { spec, ticket, keyspace, proto, agreed, .. } = *asked;
+        Self { spec, args, ticket, keyspace, proto, agreed }
+    }
+
+    /// Makes it another command of the same client.
+    pub(in crate::engine::clients) fn replace(&mut self, encoded: Vec<u8>) {
+        self.args = encoded;
+        self.spec =
+            command::resolve(&self.args(&mut ArgsBuffer::default())).expect("it is in the table");
+    }
+
+    pub(in crate::engine::clients) fn asked<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Asked<'a> {
+        let Self { spec, ticket, keyspace, proto, agreed, .. } = *self;
+        Asked { spec, args: self.args(buffer), ticket, keyspace, proto, agreed, home: None }
+    }
+
+    pub(in crate::engine::clients) fn args<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Args<'a> {
+        buffer.decode(&self.args).expect("it was encoded here")
+    }
+
+    /// Its arguments, as [`Args::put`] writes them.
+    pub(in crate::engine::clients) fn encoded(&self) -> &[u8] {
+        &self.args
+    }
+
+    /// The bytes that its arguments take.
+    pub(in crate::engine::clients) fn memory(&self) -> usize {
+        self.args.capacity()
+    }
+}

@@ -1,0 +1,17 @@
+//! Commands and facts that concern a connection or the node, but no key.
+//!
+//! * `node_wide`: the commands that engines answer by themselves.
+//! * `facts`: the facts that these commands show.
+//! * `shared_settings`: CONFIG for the settings that the partitions keep.
+//! * `slowlog`: SLOWLOG and LATENCY.
+//! * `monitors`: MONITOR.
+//! * `observers`: shows each command to monitors and to tracking.
+//! * `flushes`: notes who has sent a flush.
+
+mod facts;
+pub(in crate::engine) mod flushes;
+pub(super) mod monitors;
+pub(in crate::engine) mod node_wide;
+mod observers;
+pub(super) mod shared_settings;
+pub(super) mod slowlog;

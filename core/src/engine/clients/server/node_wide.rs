@@ -1,0 +1,335 @@
+//! Connection commands, which the engine answers by itself. Some concern the whole node, and each
+//! of its engines adds its part.
+
+use alloc::vec::Vec;
+
+use crate::command::connection::{self, Connection, Effect, ExtraFacts, KillFilter, put_list};
+use crate::command::{Merge, MergeRule, Spec};
+use crate::context::Context;
+use crate::engine::clients::memory::idle::Idle;
+use crate::engine::clients::parked::login::Looked;
+use crate::engine::clients::server::slowlog::{KEEPER, needs_keeper};
+use crate::engine::clients::topology::Topology;
+use crate::engine::clients::{Asked, Clients};
+use crate::engine::partitions::Partitions;
+use crate::event::Event;
+use crate::ids::{ClientId, EngineId, PartitionId};
+use crate::message::{self, Agreed, Handback, Handoff, Message, Ticket};
+use crate::resp::{Proto, Reply};
+use crate::session::Client;
+
+/// Stands for an engine itself instead of a partition.
+pub(in crate::engine) const NO_PARTITION: PartitionId = PartitionId(u32::MAX);
+
+impl Clients {
+    /// Runs a connection command. `looked` is the result of checking the password in it.
+    pub(in crate::engine::clients) fn on_connection(
+        &mut self,
+        asked: &Asked<'_>,
+        looked: &Looked,
+        partitions: &Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { spec, ticket, proto, .. } = *asked;
+        if context.sessions.client(ticket.client).is_some_and(|it| it.connection.queues(spec)) {
+            return self.try_queued_login(asked, looked, partitions, context);
+        }
+        let mut bytes = core::mem::take(context.scratch);
+        bytes.clear();
+        if context.config.engine != KEEPER && needs_keeper(spec) {
+            ask_engines([(0, KEEPER.0)].into_iter(), asked, &mut bytes, context);
+            *context.scratch = bytes;
+            return;
+        }
+        let now = context.now;
+        let state = context.sessions.client_mut(ticket.client).expect("it was just looked at");
+        // The command may read all connections while it changes its own.
+        let mut connection = core::mem::replace(&mut state.connection, Connection::new(0, now));
+        let effect = self.execute(asked, &mut connection, looked, &mut bytes, partitions, context);
+        let state = context.sessions.client_mut(ticket.client).expect("it was just there");
+        state.connection = connection;
+        if let Effect::CheckLogin(login) = effect {
+            *context.scratch = bytes;
+            let result = self.parked.logins.check(asked, login, looked, &mut self.users, context);
+            if let Some(result) = result {
+                self.on_connection(asked, &result, partitions, context);
+            }
+            return;
+        }
+        if matches!(effect, Effect::Track(_) | Effect::Backup(_) | Effect::Save { waits: true }) {
+            *context.scratch = bytes;
+            return self.answer_later(effect, asked, context);
+        }
+        if effect == Effect::Monitor {
+            self.monitors.add(ticket);
+        }
+        if self.is_observed || effect == Effect::Monitor {
+            self.review_observer(ticket.client, context);
+        }
+        let merge = merge_of(spec, &effect).filter(|_| context.config.engines > 1);
+        if let Some(merge) = merge {
+            let engines = usize::from(context.config.engines);
+            context.sessions.split(ticket, merge, proto, engines, Vec::new());
+        }
+        self.carry_out(effect, Some(ticket.client), merge, proto, &mut bytes, context);
+        context.reply_bytes(ticket, &bytes);
+        if merge.is_some() {
+            let state = context.sessions.client(ticket.client);
+            let moves = state.is_some_and(|state| state.connection.in_cluster_mode);
+            let agreed = Agreed { moves, ..Agreed::default() };
+            let own = context.config.engine.0;
+            let others = (0..context.config.engines).filter(|&engine| engine != own);
+            ask_engines((1..).zip(others), &Asked { agreed, ..*asked }, &mut bytes, context);
+        }
+        *context.scratch = bytes;
+    }
+
+    /// Passes a command to the part of the engine that will answer it.
+    fn answer_later(&mut self, effect: Effect, asked: &Asked<'_>, context: &mut Context<'_>) {
+        match effect {
+            Effect::Track(options) => {
+                self.tracking.join(asked.ticket, options, context);
+                self.count_observers();
+            }
+            Effect::Backup(command) => {
+                self.backups.request(command, asked, &self.users.accounts, context);
+            }
+            Effect::Save { .. } => self.parked.savers.wait(asked, context),
+            other => unreachable!("{other:?} has its answer"),
+        }
+    }
+
+    /// Adds the part of this engine to a command of another engine's client.
+    pub(in crate::engine) fn on_part(
+        &mut self,
+        from: EngineId,
+        asked: &Asked<'_>,
+        partitions: &Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let mut bytes = core::mem::take(context.scratch);
+        bytes.clear();
+        let mut nobody = Connection::new(0, context.now);
+        nobody.in_cluster_mode = asked.agreed.moves;
+        let looked = Looked::NotYet;
+        let effect = self.execute(asked, &mut nobody, &looked, &mut bytes, partitions, context);
+        if effect == Effect::Monitor {
+            self.monitors.note_engine(from, true);
+            self.count_observers();
+        }
+        let merge = merge_of(asked.spec, &effect);
+        self.carry_out(effect, None, merge, asked.proto, &mut bytes, context);
+        let handback = Handback { ticket: asked.ticket, bytes: &bytes };
+        message::send(&mut context.out.handoffs, from.0.into(), &Message::Handback(handback));
+        *context.scratch = bytes;
+    }
+
+    pub(in crate::engine::clients) fn execute(
+        &self,
+        asked: &Asked<'_>,
+        connection: &mut Connection,
+        looked: &Looked,
+        bytes: &mut Vec<u8>,
+        partitions: &Partitions,
+        context: &Context<'_>,
+    ) -> Effect {
+        let Asked { spec, ref args, proto, .. } = *asked;
+        let mut facts = self.facts(context);
+        facts.login = match looked {
+            Looked::NotYet | Looked::Refreshed(_) => None,
+            Looked::Right(hash) => Some(Some(hash)),
+            Looked::Wrong => Some(None),
+        };
+        facts.in_cluster_mode = connection.in_cluster_mode;
+        let topology = Topology::new(&self.router, context);
+        let mut extra = ExtraFacts { memory: self.reported.shown.as_ref(), ..<_>::default() };
+        extra.is_defragmenting = context.books.is_defragmenting();
+        if connection.in_cluster_mode && spec.name.starts_with("cluster|") {
+            facts.cluster = Some(topology.cluster(connection));
+            extra.failed_slots = topology.failed_slots();
+        }
+        if spec.name.starts_with("sentinel|") {
+            facts.sentinel = Some(topology.sentinel(connection));
+            extra.sentinel_ports = &self.router.sentinel_ports;
+        }
+        if matches!(spec.name, "hello" | "info" | "role") {
+            extra.role = topology.role(connection.in_cluster_mode);
+        }
+        if spec.name.starts_with("ring|") {
+            facts.ring = Some((context.ring, crate::engine::ring::silent(context.ring, context)));
+            facts.space = crate::engine::ring::space(context.ring, context);
+        }
+        // This visits every partition, which is too slow for each PING.
+        if matches!(spec.name, "info" | "memory|doctor" | "memory|stats" | "role") {
+            self.add_partitions(&mut facts, asked.keyspace, partitions, context);
+            // Only the engine of the client has asked for them.
+            if spec.name == "info" && connection.id != 0 {
+                self.parked.census.add_to(&mut facts, &self.router, context);
+            }
+        }
+        let mut reply = Reply::new(bytes, proto).within(context.config.limits.result_bytes);
+        let facts = (&facts, extra);
+        connection::execute_with(spec, args, connection, facts, context.now, &mut reply)
+    }
+
+    /// Carries out the effect of a command on this engine. `own` is its client, if that is here.
+    fn carry_out(
+        &mut self,
+        effect: Effect,
+        own: Option<ClientId>,
+        merge: Option<MergeRule>,
+        proto: Proto,
+        bytes: &mut Vec<u8>,
+        context: &mut Context<'_>,
+    ) {
+        let now = context.now;
+        match effect {
+            // The answer is complete already.
+            Effect::None | Effect::ShowRefusals | Effect::Monitor => {}
+            Effect::Pause { span, reads } => {
+                context.sessions.pause.extend(now.mono.plus(span), reads, now.mono);
+            }
+            Effect::Unpause => context.sessions.unpause(),
+            Effect::Close => {
+                if let Some(state) = own.and_then(|own| context.sessions.client_mut(own)) {
+                    state.closing = true;
+                }
+            }
+            Effect::CheckLogin(_) | Effect::Track(_) | Effect::Backup(_) => {
+                unreachable!("it has no answer yet")
+            }
+            Effect::Save { .. } => _ = self.parked.savers.ask(context),
+            Effect::ResetSlowLog => self.delays.slow_log.truncate(0),
+            Effect::ForgetSpikes(events) => self.delays.spikes.forget(&events),
+            Effect::LoginFailed(user) => self.note_failed_login(own, &user, context),
+            Effect::GeneratePassword { digits } => {
+                let hexadecimal = |_| b"0123456789abcdef"[context.chance.up_to(15) as usize];
+                let text: Vec<u8> = (0..digits).map(hexadecimal).collect();
+                Reply::new(bytes, proto).bulk(&text);
+            }
+            Effect::ForgetRefusals => self.refusals.clear(),
+            Effect::Shutdown { now } => context.out.shutdown = Some(now),
+            Effect::List(filter) => {
+                let mut all: Vec<&Connection> =
+                    context.sessions.iter().map(|(_, client)| &client.connection).collect();
+                all.sort_by_key(|connection| connection.id);
+                put_list(&filter, all.into_iter(), now, &mut Reply::new(bytes, proto));
+            }
+            Effect::Kill(filter) => {
+                kill(&filter, own, merge, &mut Reply::new(bytes, proto), context);
+            }
+            Effect::Unblock { id, error } => {
+                let named = |(_, client): &(ClientId, &Client)| client.connection.id == id;
+                let client = context.sessions.iter().find(named).map(|(client, _)| client);
+                let ended = client.is_some_and(|it| self.parked.unblock(it, error, context));
+                Reply::new(bytes, proto).count(ended.into());
+            }
+            Effect::SetConfig(changes) => {
+                self.settings.apply(&changes);
+                context.out.settings.extend(changes.named());
+                self.idle = Idle::new(&self.settings, now.mono);
+                self.checks.configure(&self.settings);
+                self.delays.configure(&self.settings, context);
+            }
+            Effect::ResetCounters => self.reset_counters(context),
+        }
+    }
+
+    fn reset_counters(&mut self, context: &mut Context<'_>) {
+        *context.counts = <_>::default();
+        self.calls.fill(0);
+        self.refusals.reset_counters();
+        context.sessions.tally.reset();
+        self.measured_before = self.measured;
+        self.reported.reset_counters();
+    }
+
+    /// Counts and logs a login with a wrong name or password.
+    pub(in crate::engine::clients) fn note_failed_login(
+        &mut self,
+        own: Option<ClientId>,
+        user: &[u8],
+        context: &mut Context<'_>,
+    ) {
+        context.counts.logins_failed += 1;
+        let Some(client) = own else { return };
+        if let Some(state) = context.sessions.client(client) {
+            self.refusals.note_login(user, &state.connection, context.now);
+            context.out.events.push(Event::LoginFailed { client });
+        }
+    }
+}
+
+/// How to merge the answers of all engines; `None` if this one answers alone.
+fn merge_of(spec: &Spec, effect: &Effect) -> Option<MergeRule> {
+    match effect {
+        Effect::None if spec.name == "role" => Some(MergeRule::Roles),
+        Effect::None if spec.name == "info" => Some(Merge::Info.into()),
+        Effect::None if spec.name == "latency|histogram" => Some(Merge::Histograms.into()),
+        Effect::None
+        | Effect::ResetSlowLog
+        | Effect::ForgetSpikes(_)
+        | Effect::Track(_)
+        | Effect::Backup(_)
+        | Effect::Save { .. }
+        | Effect::Close
+        | Effect::CheckLogin(_)
+        | Effect::LoginFailed(_)
+        | Effect::GeneratePassword { .. }
+        | Effect::Shutdown { .. } => None,
+        Effect::ShowRefusals => Some(Merge::Concat.into()),
+        Effect::List(_) => Some(Merge::Lines.into()),
+        Effect::Kill(filter) if filter.by_address() => Some(Merge::Killed.into()),
+        Effect::Kill(_) | Effect::Unblock { .. } => Some(Merge::Sum.into()),
+        Effect::Pause { .. }
+        | Effect::Unpause
+        | Effect::Monitor
+        | Effect::SetConfig(_)
+        | Effect::ForgetRefusals
+        | Effect::ResetCounters => Some(Merge::AllOk.into()),
+    }
+}
+
+/// Sends a command to other engines, each with the number of its part.
+fn ask_engines(
+    engines: impl Iterator<Item = (u16, u8)>,
+    asked: &Asked<'_>,
+    bytes: &mut Vec<u8>,
+    context: &mut Context<'_>,
+) {
+    bytes.clear();
+    asked.args.put(bytes);
+    let Asked { ticket, proto, keyspace, agreed, .. } = *asked;
+    for (part, engine) in engines {
+        let ticket = Ticket { part, ..ticket };
+        let partition = NO_PARTITION;
+        let handoff = Handoff { partition, ticket, proto, keyspace, agreed, args: bytes };
+        message::send(&mut context.out.handoffs, engine.into(), &Message::Handoff(handoff));
+    }
+}
+
+/// Closes the connections that match a filter; `own` only after its answer.
+fn kill(
+    filter: &KillFilter,
+    own: Option<ClientId>,
+    merge: Option<MergeRule>,
+    reply: &mut Reply<'_>,
+    context: &mut Context<'_>,
+) {
+    let now = context.now;
+    let matches = |client: &Client| filter.matches(&client.connection, now);
+    let clients = context.sessions.iter().filter(|(_, client)| matches(client));
+    let found: Vec<ClientId> = clients.map(|(id, _)| id).collect();
+    match merge {
+        Some(_) => reply.count(found.len() as u64),
+        None => filter.put(found.len(), reply),
+    }
+    for client in found {
+        let state = context.sessions.client_mut(client).expect("it was just found");
+        if Some(client) == own {
+            state.closing = true;
+        } else {
+            state.kill(&mut context.out.closes);
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Large replies to writes, when their receivers have no room for them.
+//!
+//! A write has to run at its place in the log, but its reply need not be kept. Just before a write
+//! that may return much, the replica makes its *twin*: a [`LongCommand`] that shares the keys as
+//! they are. If the reply is too large then, the twin waits among the large reads, and builds the
+//! same reply once more when there is room.
+//!
+//! **Invariant: a twin changes only its own copy of the keys.** So no replica depends on it.
+
+use alloc::boxed::Box;
+
+use crate::command::{self, Applying, LongCommand, Originals, Queued};
+use crate::config::Flaw;
+use crate::context::read_queue::{push_twin, room_for};
+use crate::context::{Context, Origin};
+use crate::entry::Forwarded;
+use crate::replica::forwarding::LARGE_ANSWER;
+use crate::replica::{Outbox, Replica, Waiter};
+use crate::resp::{Proto, Reply};
+use crate::session::LOST;
+use crate::store::{Store, Version};
+use crate::time::Stamp;
+
+/// A twin takes this many bytes at least, and as many times the bytes of its operation. A smaller
+/// reply is cheaper to keep.
+const LEAST_BYTES: usize = 4 << 10;
+const OPERATION_COPIES: usize = 4;
+
+/// The twin of the last write that has needed one.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Twin(Option<(Version, Box<LongCommand>)>);
+
+/// Those who may wait here for the reply to a write.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Receivers<'a> {
+    pub(in crate::replica) waiter: &'a Waiter,
+    pub(in crate::replica) forwarded: &'a Option<Forwarded>,
+}
+
+impl Receivers<'_> {
+    pub(in crate::replica) fn proto(self) -> Proto {
+        self.forwarded.map_or(self.waiter.proto, |forwarded| forwarded.proto)
+    }
+
+    /// The receiver itself. A write with a number of this node has it in the outbox.
+    pub(in crate::replica) fn origin(self, outbox: &mut Outbox, context: &Context<'_>) -> Origin {
+        let own = self.forwarded.filter(|it| it.is_of(context.config.node, context.life));
+        own.and_then(|it| outbox.origin_of_write(it.sequence.number)).unwrap_or(self.waiter.origin)
+    }
+}
+
+impl Twin {
+    /// Makes the twin of a write that is applied next, if its reply may lack room.
+    #[inline(never)]
+    pub(super) fn prepare(
+        &mut self,
+        (op, write): (&[u8], &Queued<'_>),
+        (store, applying): (&Store, Applying<'_>),
+        receivers: Receivers<'_>,
+        outbox: &mut Outbox,
+        context: &Context<'_>,
+    ) {
+        if !context.sessions.room.is_limited() || Flaw::WriteReplyNeverWaits.active(context.flaw) {
+            return;
+        }
+        let (origin, most) =
+            (receivers.origin(outbox, context), context.config.limits.result_bytes);
+        let room = room_for(origin, context).max(LEAST_BYTES + OPERATION_COPIES * op.len());
+        if origin != Origin::None
+            && room < most
+            && room < command::largest_reply(write.spec, write.keyspace, &write.args, store)
+        {
+            let twin = LongCommand::twin((op, write), (receivers.proto(), most), applying, store);
+            self.0 = twin.map(|twin| (applying.version, Box::new(twin)));
+        }
+    }
+
+    /// Makes the twin of an operation with scripts that has just ended, if its reply is large.
+    #[cold]
+    pub(super) fn prepare_script(
+        &mut self,
+        op: &[u8],
+        (applying, stamp): (Applying<'_>, Stamp),
+        originals: Originals,
+        reply: &Reply<'_>,
+        store: &Store,
+    ) {
+        if reply.bytes_len() > LEAST_BYTES + OPERATION_COPIES * op.len() {
+            let twin =
+                originals.into_twin(op, (applying, stamp), (reply.bytes(), reply.proto()), store);
+            self.0 = twin.map(|twin| (applying.version, Box::new(twin.within(reply.most()))));
+        }
+    }
+
+    /// The twin of the write with this version.
+    pub(in crate::replica) fn take(&mut self, version: Version) -> Option<Box<LongCommand>> {
+        self.0.take().filter(|(of, _)| *of == version).map(|(_, twin)| twin)
+    }
+}
+
+/// Nothing shows how much a script will return. So it prepares for a twin only once its receiver
+/// has no room for any large reply.
+pub(super) fn originals_for(
+    origin: Origin,
+    op: &[u8],
+    store: &Store,
+    context: &Context<'_>,
+) -> Option<Box<Originals>> {
+    let room = &context.sessions.room;
+    let may_wait = room.is_limited() && !Flaw::WriteReplyNeverWaits.active(context.flaw);
+    (may_wait && origin != Origin::None && room_for(origin, context) <= room.small())
+        .then(|| Originals::new(op, store).into())
+}
+
+impl Replica {
+    /// Like [`Replica::answer_write`], for a reply of any size.
+    #[cold]
+    pub(super) fn answer_large_write(
+        &mut self,
+        receivers: Receivers<'_>,
+        (answer, twin): (&[u8], Option<Box<LongCommand>>),
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        // So a turn builds few of them, and clients can read in between.
+        context.visited.update(|visited| visited + command::items_for(answer.len()));
+        let origin = receivers.origin(outbox, context);
+        let twin = twin.filter(|twin| {
+            origin != Origin::None
+                && answer.len() > room_for(origin, context).max(twin.own_memory())
+        });
+        if let Some(Forwarded { node, sequence, .. }) = *receivers.forwarded {
+            let is_kept = answer.len() <= context.sessions.room.portion().max(LARGE_ANSWER);
+            let kept = if is_kept { answer } else { LOST };
+            self.answers.record(node, sequence, kept);
+            context.sessions.room.take(kept.len());
+        }
+        let Some(twin) = twin else {
+            let Receivers { waiter, forwarded } = receivers;
+            return self.tell_answer(*waiter, *forwarded, answer, outbox, context);
+        };
+        match (origin, *receivers.forwarded) {
+            // That node applies the write too, and then has a twin of its own.
+            (Origin::Peer { node, .. }, _) if self.raft.lacks(node).is_some() => return,
+            (Origin::Peer { .. }, _) | (_, None) => {}
+            (_, Some(_)) if self.is_corrupt() => return,
+            (_, Some(own)) => _ = outbox.finish_write(own.sequence.number, 0, context),
+        }
+        let name = (self.id, self.long_commands.begin(context));
+        push_twin(twin, answer.len(), origin, name, context);
+    }
+}

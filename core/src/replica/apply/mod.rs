@@ -1,0 +1,585 @@
+//! Applies committed entries. Nothing else changes keys, and the result depends on the entries
+//! alone.
+//!
+//! * `long_commands`: commands that run on another thread.
+//! * `large_replies`: replies to writes that have no room yet.
+//! * `scripts`: scripts that take several turns.
+//! * `script_caches`: the size of the script caches.
+
+mod large_replies;
+pub(super) mod long_commands;
+pub(super) mod script_caches;
+pub(super) mod scripts;
+
+use alloc::vec::Vec;
+use core::cell::Cell;
+use core::ops::Range;
+
+use crate::bytes::{BufferPool, Reader};
+use crate::command::{self, Applied, BeforeReturn, LongCommand, LongPiece, Step};
+use crate::config::{Bug, EngineConfig, planted};
+use crate::context::{Context, Origin};
+use crate::entry::{self, Entry, Forwarded, Kind, Operation};
+use crate::extra::AppliedFlush;
+use crate::ids::{Index, Term};
+use crate::message::Fate;
+use crate::raft::Log;
+use crate::replica::apply::large_replies::{Receivers, Twin};
+use crate::replica::forwarding::{LARGE_ANSWER, Outbox, Verdict};
+use crate::replica::read::changes::version_of;
+use crate::replica::read::reads::Position;
+use crate::replica::write::step_down;
+use crate::replica::{Replica, Waiter, verify_batch};
+use crate::resp::{ArgsBuffer, Bounded, Proto};
+use crate::store::{Prefetch, Store, TOGETHER, Version};
+use crate::time::{Stamp, WallTime};
+
+/// A place in an entry: the number of an operation, and where it begins.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Place {
+    number: u32,
+    start: usize,
+}
+
+/// The progress within an entry, or within a batch of several entries.
+#[derive(Debug, Default)]
+pub(super) struct Applying {
+    /// Where to continue in the next entry, if a part of it is applied.
+    place: Option<Place>,
+    /// The operations of the entry that is applied now, or of all entries of its batch.
+    parts: Vec<u8>,
+    /// Within a batch of several entries: the first of them that `parts` lacks. They stay in the
+    /// log until the last one is committed, so that their copy is short-lived.
+    uncopied: Option<Index>,
+    /// The entry before the one that is applied now, or before its first part, and its stamp.
+    before: (Index, Stamp),
+    /// The usual bytes of the latest operations.
+    operation_bytes: usize,
+    /// Reused memory for the places of a command's arguments.
+    pub(super) arguments: ArgsBuffer,
+    pub(super) twin: Twin,
+}
+
+impl Applying {
+    /// A write has run outside of turns. Its batch goes on at `next`.
+    pub(super) fn resume(&mut self, batch: Vec<u8>, next: Place) {
+        (self.parts, self.place) = (batch, Some(next));
+    }
+
+    /// The operations of a batch are applied up to a place.
+    fn note_sizes(&mut self, Place { number, start }: Place) {
+        let mean = start.checked_div(number as usize).unwrap_or(self.operation_bytes);
+        self.operation_bytes = (15 * self.operation_bytes + mean) / 16;
+    }
+
+    /// The memory of the operations that it has copied out of the log.
+    pub(super) fn copied_bytes(&self) -> usize {
+        if self.parts.is_empty() { 0 } else { self.parts.capacity() }
+    }
+
+    /// The entry before the batch in parts that is not applied yet, if there is one.
+    #[inline]
+    pub(super) fn open_batch(&self) -> Option<Index> {
+        self.uncopied.map(|_| self.before.0)
+    }
+
+    /// Forgets the parts of a batch.
+    pub(super) fn drop_parts(&mut self) {
+        self.parts.clear();
+        self.uncopied = None;
+    }
+
+    /// Copies the next part of the batch that ends at `last`. Returns its length, if one was left.
+    #[cold]
+    fn copy_part(&mut self, last: Index, log: &Log, pool: &mut BufferPool) -> Option<usize> {
+        let next = self.uncopied.filter(|next| *next < last)?;
+        if self.parts.is_empty() {
+            self.parts = pool.take((log.position(last) - log.position(next.previous())) as usize);
+        }
+        let (_, part) = log.entry(next).expect("a log holds the parts of an unsettled batch");
+        self.parts.extend_from_slice(&part[entry::HEADER..]);
+        self.uncopied = Some(next.next());
+        Some(part.len())
+    }
+
+    /// An entry begins, behind the one `before`.
+    #[inline]
+    fn begin(&mut self, kind: Kind, before: (Index, Stamp)) {
+        // Without its last part, an earlier batch has no effect: its leader was replaced.
+        if self.uncopied.is_none() || !matches!(kind, Kind::Part | Kind::Rest) {
+            self.before = before;
+            self.uncopied = (kind == Kind::Part).then(|| before.0.next());
+        }
+    }
+}
+
+impl Replica {
+    /// Applies committed entries, and answers the commands that waited for them. It stops where a
+    /// write runs outside of turns, or where the turn has no time left, and goes on there later.
+    pub(super) fn apply(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
+        let most = context.config.limits.write_steps;
+        while self.is_behind() && context.visited.get() <= most {
+            let index = self.applied.next();
+            let (term, bytes) = self.raft.log.entry(index).expect("what is not applied is held");
+            let Entry { kind, stamp, body, .. } = entry::decode(bytes).expect(READABLE);
+            if kind == Kind::Rest
+                && let Some(copied) = self.applying.copy_part(index, &self.raft.log, context.pool)
+            {
+                context.visited.update(|visited| visited + command::items_for(copied));
+                continue;
+            }
+            let place = self.applying.place.take();
+            if place.is_none() {
+                self.applying.begin(kind, (self.applied, self.applied_stamp));
+                if kind == Kind::Rest {
+                    context.visited.update(|visited| visited + command::items_for(body.len()));
+                }
+                if kind == Kind::Rest
+                    || kind == Kind::Batch && self.raft.log.shared(index).is_none()
+                {
+                    self.applying.parts.extend_from_slice(body);
+                }
+                assert!(
+                    stamp >= self.applied_stamp || planted!(StampGoesBack, context.config.bug),
+                    "stamps never go back along a log"
+                );
+                self.applied_stamp = stamp;
+                self.drop_waiters(index, term, context);
+            }
+            // A batch of several entries is read once all of it is here. If that fails, it fails on
+            // every replica.
+            let whole = kind == Kind::Rest
+                && (place.is_some() || verify_batch(&self.applying.parts).is_ok());
+            if kind == Kind::Batch || whole {
+                let shared = self.raft.log.shared(index).filter(|_| !whole).cloned();
+                let at = (index, term, stamp);
+                self.apply_batch(
+                    at,
+                    shared.as_deref().map(|it| &it[entry::HEADER..]),
+                    place.unwrap_or_default(),
+                    outbox,
+                    context,
+                );
+                if self.is_within_entry() {
+                    return;
+                }
+                self.scrub.note_change(index);
+            }
+            if kind != Kind::Part {
+                self.applying.drop_parts();
+                if self.applying.parts.capacity() > PARTS_KEPT {
+                    context.pool.offer(&mut core::mem::take(&mut self.applying.parts));
+                }
+            }
+            self.applied = index;
+            self.look_up(Position::after(index), context);
+            if kind == Kind::Check {
+                self.note_digest(index, context);
+            }
+            if place.is_some() {
+                // The next entry may take long as well, and snapshots begin only between entries.
+                self.continue_snapshot(context);
+            }
+        }
+    }
+
+    /// Tells the driver of a flush that this turn or the recovery has applied.
+    #[inline]
+    pub(super) fn report_flush(&mut self, context: &mut Context<'_>) {
+        let Some(logged) = self.store.take_flush() else { return };
+        let at = context.now.wall.shifted(logged.ahead_of(self.clock(context)).min(0));
+        let flush = AppliedFlush { at, segment: context.wal.newest_segment() };
+        context.extra.flush = Some(flush.covering(context.extra.flush));
+    }
+
+    /// The last entry with a complete effect, and its stamp. Parts of a large batch have no effect
+    /// before the last part.
+    pub(super) fn settled(&self) -> (Index, Stamp) {
+        let whole = self.applying.uncopied.is_none() && !self.is_within_entry();
+        if whole { (self.applied, self.applied_stamp) } else { self.applying.before }
+    }
+
+    /// The usual bytes of the latest operations.
+    pub(crate) fn operation_bytes(&self) -> usize {
+        self.applying.operation_bytes
+    }
+
+    /// Whether committed entries wait for the next turn.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.applied < self.raft.commit()
+            && !self.long_commands.holds_store()
+            && !self.scripts.holds_store()
+            && !self.scrub.has_dropped_keys()
+    }
+
+    /// Whether a part of the entry behind the last one applied is applied.
+    pub(crate) fn is_within_entry(&self) -> bool {
+        self.long_commands.has_write() || self.applying.place.is_some()
+    }
+
+    /// Applies the operations of an entry from `place` on, up to one that takes too long for the
+    /// rest of this turn. They are in [`Applying::parts`], unless the entry is `shared`. Only the
+    /// leader counts the keys that go.
+    fn apply_batch(
+        &mut self,
+        (index, term, stamp): (Index, Term, Stamp),
+        shared: Option<&[u8]>,
+        mut place: Place,
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        let mut parts = core::mem::take(&mut self.applying.parts);
+        let (bug, steps) = (context.config.bug, context.config.limits.write_steps);
+        let now = planted!(stamp.wall(), bug, ExpireByOwnClock => context.now.wall);
+        let (leads, by_index) = (u64::from(self.raft.leads()), planted!(WaiterByIndex, bug));
+        // A write takes longer if it has to copy pages that it shares with a snapshot.
+        let weight = if self.store.snapshot_in_progress() { 2 } else { 1 };
+        let (mut answer, from) = (core::mem::take(context.scratch), (place, context.visited.get()));
+        while !self.long_commands.has_write() {
+            let body = shared.unwrap_or(&parts);
+            let position = Position { index, place: place.number };
+            self.backlog.reach(position, context);
+            prefetch(place.number, &body[place.start..], &self.store);
+            if !self.look_up_beside(&mut answer, position, (&body[place.start..], now), context) {
+                self.applying.place = Some(place);
+                break;
+            }
+            let mut reader = Reader::new(&body[place.start..]);
+            let operation = entry::take_operation(&mut reader).expect(READABLE);
+            let Some(Operation { forwarded, bytes }) = operation else { break };
+            let next = Place { number: place.number + 1, start: body.len() - reader.len() };
+            let mine =
+                |waiter: &mut Waiter| waiter.index == index && (waiter.term == term || by_index);
+            let known = self.waiters.pop_front_if(mine);
+            let waiter = known.unwrap_or(Waiter { index, term, ..NOBODY });
+            if let Some(forwarded) = forwarded
+                && let verdict = self.answers.judge(forwarded.node, forwarded.sequence)
+                && !is_applied(verdict, bytes, bug)
+            {
+                self.answer_unapplied(verdict, waiter, forwarded, outbox, context);
+                place = next;
+                continue;
+            }
+            self.answer_earlier_reads(&waiter, forwarded, outbox, context);
+            let mut reply = reply_for(&waiter, forwarded, &mut answer, context.config);
+            let (version, before) = (version_of(index, place.number), context.visited.get());
+            let applying = command::Applying { now, version, steps, visited: context.visited, bug };
+            let receivers = Receivers { waiter: &waiter, forwarded: &forwarded };
+            let how = (applying, known.is_some());
+            match self.apply_operation(bytes, how, (&mut reply, receivers), outbox, context) {
+                Applied::Whole(expired) => {
+                    self.count_items(before, weight, context);
+                    context.counts.expired += u64::from(expired) * leads;
+                    self.name_author(waiter.origin, version, context);
+                    self.answer_write(receivers, (&answer, version), outbox, context);
+                }
+                Applied::Evicted(keys) => context.counts.evicted += u64::from(keys) * leads,
+                Applied::Later | Applied::Script => {
+                    known.inspect(|waiter| self.waiters.push_front(*waiter));
+                    self.applying.place = Some(planted!(place, bug, PutOffWriteSkipped => next));
+                    break;
+                }
+                Applied::Long => {
+                    let (range, proto) = (next.start - bytes.len()..next.start, reply.proto());
+                    let batch = shared.map_or_else(|| core::mem::take(&mut parts), <[u8]>::to_vec);
+                    self.apply_apart((batch, range, proto), applying, receivers, next, context);
+                }
+            }
+            place = next;
+        }
+        (*context.scratch, self.applying.parts) = (answer, parts);
+        self.end_batch(from, place, context);
+    }
+
+    /// Lets another thread apply the operation in a range of a batch.
+    #[cold]
+    fn apply_apart(
+        &mut self,
+        (batch, range, proto): (Vec<u8>, Range<usize>, Proto),
+        applying: command::Applying<'_>,
+        receivers: Receivers<'_>,
+        next: Place,
+        context: &mut Context<'_>,
+    ) {
+        if Step::take(&batch[range.clone()]).is_ok() {
+            let piece = LongPiece::new(batch, range, applying, &self.store);
+            self.finish_apart(piece.into(), (*receivers.waiter, next), context);
+        } else {
+            let command = LongCommand::write(batch, range, proto, applying, &self.store);
+            self.write_apart((command, applying.version), receivers, next, context);
+        }
+    }
+
+    /// A write is applied next. Answers the earlier reads of its client that have lost their
+    /// leader, because no other one could repeat them afterwards.
+    #[inline(always)]
+    fn answer_earlier_reads(
+        &mut self,
+        waiter: &Waiter,
+        forwarded: Option<Forwarded>,
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        match forwarded {
+            Some(write) if waiter.term < self.raft.term() || outbox.commands().is_rewound() => {
+                outbox.answer_reads_before(write, self, context);
+            }
+            None if !self.recalled.is_empty() => step_down::committed(self, waiter.origin, context),
+            Some(_) | None => {}
+        }
+    }
+
+    /// The position that the store has reached. A write outside of turns counts as a whole entry.
+    pub(super) fn position(&self) -> Position {
+        match self.applying.place {
+            Some(place) => Position { index: self.applied.next(), place: place.number },
+            None if self.is_within_entry() => Position::after(self.applied.next()),
+            None => Position::after(self.applied),
+        }
+    }
+
+    /// An operation has visited the items since `before`. The turn counts each `weight` times.
+    #[inline(always)]
+    fn count_items(&mut self, before: usize, weight: usize, context: &Context<'_>) {
+        let items = context.visited.get() - before;
+        self.backlog.note_visited(items);
+        context.visited.set(before + items * weight);
+    }
+
+    /// Operations are applied up to `place`. `from`: their first place, and the items before them.
+    #[inline]
+    fn end_batch(&mut self, from: (Place, usize), place: Place, context: &Context<'_>) {
+        self.applying.note_sizes(place);
+        self.applying.twin = Twin::default();
+        let (bytes, items) = (place.start - from.0.start, context.visited.get() - from.1);
+        self.snapshot.replay_items += items.saturating_sub(bytes / ITEM_BYTES) as u64;
+    }
+
+    /// A write that takes more than a turn has visited items.
+    #[inline]
+    pub(super) fn note_work(&mut self, items: usize) {
+        self.snapshot.replay_items += items as u64;
+        self.backlog.note_visited(items);
+    }
+
+    /// Applies one operation. `proposed`: this replica has put it into the log.
+    #[inline(always)]
+    fn apply_operation(
+        &mut self,
+        op: &[u8],
+        (applying, proposed): (command::Applying<'_>, bool),
+        (reply, receivers): (&mut Bounded<'_>, Receivers<'_>),
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) -> Applied {
+        let Applying { arguments, twin, .. } = &mut self.applying;
+        let before_return: BeforeReturn<'_> = &mut |write, store| {
+            twin.prepare((op, write), (store, applying), receivers, outbox, context);
+        };
+        let state = (&mut self.store, arguments);
+        match command::apply_within(op, applying, state, reply, before_return).expect(READABLE) {
+            Applied::Script => {
+                let origin = receivers.origin(outbox, context);
+                self.apply_script(op, applying, proposed, (reply, origin), context)
+            }
+            applied => applied,
+        }
+    }
+
+    /// Lets reads look at the store between two operations. They use the same memory for their
+    /// answers. Returns false if one borrows the keys, so that the `rest` of the entry has to wait.
+    #[inline]
+    fn look_up_beside(
+        &mut self,
+        answer: &mut Vec<u8>,
+        position: Position,
+        (rest, now): (&[u8], WallTime),
+        context: &mut Context<'_>,
+    ) -> bool {
+        if !self.reads.is_empty() {
+            core::mem::swap(context.scratch, answer);
+            self.look_up(position, context);
+            core::mem::swap(context.scratch, answer);
+        }
+        let goes_on = !self.long_commands.holds_store();
+        if goes_on && planted!(TransactionSeenHalfDone, context.config.bug) {
+            self.show_half(position, rest, now, context);
+        }
+        goes_on
+    }
+
+    /// Answers a write that was applied. Other nodes may send it again, so its answer is kept.
+    #[inline(always)]
+    fn answer_write(
+        &mut self,
+        receivers: Receivers<'_>,
+        (answer, version): (&[u8], Version),
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        if answer.len() > LARGE_ANSWER {
+            let twin = self.applying.twin.take(version);
+            return self.answer_large_write(receivers, (answer, twin), outbox, context);
+        }
+        let (waiter, forwarded) = (*receivers.waiter, *receivers.forwarded);
+        if let Some(Forwarded { node, sequence, .. }) = forwarded {
+            self.answers.record(node, sequence, answer);
+            context.sessions.room.take(answer.len());
+        } else if matches!(waiter.origin, Origin::None) {
+            return;
+        }
+        self.tell_answer(waiter, forwarded, answer, outbox, context);
+    }
+
+    /// Sends the answer to the node that forwarded the write, which may be this one.
+    #[inline(always)]
+    pub(super) fn tell_answer(
+        &mut self,
+        waiter: Waiter,
+        forwarded: Option<Forwarded>,
+        answer: &[u8],
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        if waiter.origin != Origin::None && !context.withholds(waiter.origin, answer.len()) {
+            context.answer_bytes(self.id, waiter.origin, answer);
+        }
+        if let Some(own) = forwarded.filter(|it| it.is_of(context.config.node, context.life))
+            && !self.is_corrupt()
+            && let Some(origin) = outbox.finish_write(own.sequence.number, answer.len(), context)
+        {
+            context.answer_bytes(self.id, origin, answer);
+        }
+    }
+
+    /// Answers a forwarded write that is not applied, or was applied before.
+    fn answer_unapplied(
+        &mut self,
+        verdict: Verdict,
+        waiter: Waiter,
+        forwarded: Forwarded,
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        let Forwarded { node, sequence, .. } = forwarded;
+        match verdict {
+            Verdict::Fresh => unreachable!("it is applied"),
+            Verdict::Repeated => {
+                if let Some(answer) = self.answers.answer(node, sequence) {
+                    self.tell_answer(waiter, Some(forwarded), &answer, outbox, context);
+                }
+            }
+            Verdict::Refused => {
+                context.not_taken(self.id, waiter.origin, Fate::Overwritten, waiter.term, None);
+            }
+            Verdict::Outlived(later) => context.outlived(self.id, node, waiter.origin, later),
+        }
+    }
+
+    /// For a planted bug: lets reads see the keys while the transaction at `position` is half done.
+    fn show_half(
+        &mut self,
+        position: Position,
+        operations: &[u8],
+        now: WallTime,
+        context: &mut Context<'_>,
+    ) {
+        let Position { index, place } = position;
+        let (store, arguments) = (&mut self.store, &mut self.applying.arguments);
+        let next = entry::take_operation(&mut Reader::new(operations)).expect(READABLE);
+        if let Some(half) = next.and_then(|operation| command::half_of(operation.bytes)) {
+            let (version, bug) = (version_of(index, place), context.config.bug);
+            let visited = &Cell::new(0);
+            let applying = command::Applying { now, version, steps: usize::MAX, visited, bug };
+            let (state, reply) = ((store, arguments), &mut Bounded::nowhere());
+            let done = command::apply_within(&half, applying, state, reply, &mut |_, _| ());
+            assert!(done.is_ok(), "{READABLE}");
+            self.look_up(Position::after(index), context);
+        }
+    }
+
+    /// The entry of `term` at `index` is committed. Waiters for earlier indexes or terms learn that
+    /// their entries were overwritten, since terms never fall along a log. The remaining waiters
+    /// are in the order of the log.
+    pub(super) fn drop_waiters(&mut self, index: Index, term: Term, context: &mut Context<'_>) {
+        if planted!(WaiterByIndex, context.config.bug) {
+            return;
+        }
+        let dead = |waiter: &mut Waiter| waiter.index < index || waiter.term < term;
+        while let Some(waiter) = self.waiters.pop_front_if(dead) {
+            step_down::overwritten(self, waiter.origin, context);
+        }
+    }
+
+    /// A snapshot has replaced entries up to `index`, so the outcomes of their commands are lost.
+    /// Other nodes will ask again; clients get `UNKNOWN`.
+    pub(super) fn lose_waiters(&mut self, index: Index, context: &mut Context<'_>) {
+        let running = self.long_commands.abandon_write();
+        self.applying.place = None;
+        self.scripts.forget_store();
+        if let Some(waiter) = running {
+            context.lose(self.id, waiter.origin);
+        }
+        while let Some(waiter) = self.waiters.pop_front_if(|waiter| waiter.index <= index) {
+            step_down::forget(self, waiter.origin, context);
+            context.lose(self.id, waiter.origin);
+        }
+    }
+}
+
+/// Where the reply to a write goes: into `answer`, unless nobody will ever ask for it.
+#[inline]
+fn reply_for<'a>(
+    waiter: &Waiter,
+    forwarded: Option<Forwarded>,
+    answer: &'a mut Vec<u8>,
+    config: &EngineConfig,
+) -> Bounded<'a> {
+    answer.clear();
+    match forwarded {
+        Some(forwarded) => Bounded::new(answer, forwarded.proto, config.limits.result_bytes),
+        None if matches!(waiter.origin, Origin::None) => Bounded::nowhere(),
+        None => Bounded::new(answer, waiter.proto, config.limits.result_bytes),
+    }
+}
+
+/// Whether a forwarded operation is applied: only the first time.
+#[inline]
+fn is_applied(verdict: Verdict, operation: &[u8], bug: Bug) -> bool {
+    let forgets = planted!(RetryNotDeduplicated, bug)
+        || planted!(TransactionRepeated, bug) && command::is_transaction(operation);
+    verdict == Verdict::Fresh || forgets && verdict == Verdict::Repeated
+}
+
+/// At every few operations of a batch, begins to load the keys of the next ones.
+#[inline(always)]
+pub(super) fn prefetch(number: u32, operations: &[u8], store: &Store) {
+    if (number as usize).is_multiple_of(TOGETHER) {
+        prefetch_keys(operations, store);
+    }
+}
+
+#[inline(never)]
+fn prefetch_keys(operations: &[u8], store: &Store) {
+    let mut reader = Reader::new(operations);
+    Prefetch::records(|| {
+        let operation = entry::take_operation(&mut reader).ok()??;
+        store.prefetch(command::first_key(operation.bytes)?)
+    });
+}
+
+/// Stands for a write that nobody here waits for.
+const NOBODY: Waiter = Waiter {
+    index: Index(0),
+    term: Term(0),
+    origin: Origin::None,
+    proto: Proto::Resp2,
+    local: false,
+};
+
+/// A write that visits only its own arguments has at least this many bytes for each item.
+const ITEM_BYTES: usize = 8;
+/// Bytes that the buffer for operations may keep.
+const PARTS_KEPT: usize = 64 << 10;
+
+const READABLE: &str = "entries are read before they enter the log";

@@ -1,0 +1,292 @@
+//! Scripts at a replica. A script takes the steps of one turn at a time, so heartbeats and other
+//! partitions go on while it runs.
+//!
+//! **Invariant: a script sees no change but its own, and nothing sees it half done.**
+//!
+//! * While a script of the log is unfinished, no later operation is applied and no read looks.
+//! * While a script that only reads is unfinished, nothing is applied. Such reads run one by one.
+//!   Their clients send nothing meanwhile, so each may see a later state than the one it asked for.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::cell::Cell;
+use core::hint::cold_path;
+
+use crate::budget::Holder;
+use crate::command::{
+    self, Applied, Applying, CommandId, Effects, ITEMS_OF_CALLS, LongCall, Micros, NOT_BUSY,
+    Outcome, Queued, Reading, ScriptRead, ScriptWrite, UNKILLABLE,
+};
+use crate::config::{Flaw, Size, planted};
+use crate::context::{Context, Origin, Request};
+use crate::ids::Index;
+use crate::replica::Replica;
+use crate::replica::apply::large_replies::originals_for;
+use crate::replica::pubsub::audience::LoggedAudience;
+use crate::replica::read::changes::index_of;
+use crate::resp::{ArgsBuffer, Bounded, Reply};
+use crate::time::{Instant, LogClock};
+
+/// A script with a heap up to this size never holds up other partitions.
+const SMALL_HEAP: Size = Size::new(256 << 10, 1 << 10);
+
+const KILLS: [CommandId; 2] = [CommandId::named("script|kill"), CommandId::named("function|kill")];
+
+/// The scripts of a replica that need more than a turn.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Scripts {
+    write: ScriptWrite,
+    /// The numbers of the reads, oldest first, and the run of the first one.
+    reads: VecDeque<u64>,
+    running: Option<ScriptRead>,
+    /// The earliest time that the next read may get from TIME.
+    earliest: Micros,
+    /// The entries that have waited for the last read. They come before the next one.
+    held_up: Index,
+    audience: LoggedAudience,
+}
+
+impl Scripts {
+    /// Whether a read needs the store as it is.
+    #[inline]
+    pub(in crate::replica) fn holds_store(&self) -> bool {
+        self.running.is_some()
+    }
+
+    /// Whether a script of the log waits for its next steps.
+    #[inline]
+    pub(in crate::replica) fn has_write(&self) -> bool {
+        self.write.is_unfinished()
+    }
+
+    /// Whether a read waits for its next steps.
+    #[inline]
+    pub(in crate::replica) fn has_reads(&self) -> bool {
+        !self.reads.is_empty()
+    }
+
+    /// Lets later scripts see a later time than a read has seen, whether they read or write.
+    fn pass_time(&mut self, read: &ScriptRead, log_clock: &mut LogClock, now: Instant) {
+        if let Some(seen) = read.time_seen() {
+            self.earliest = self.earliest.max(seen.next());
+            log_clock.catch_up(seen.next().stamp(), now);
+        }
+    }
+
+    /// A long call has run.
+    pub(in crate::replica) fn take_back(&mut self, call: Box<LongCall>) {
+        let of_read = self.running.as_mut().and_then(ScriptRead::detour);
+        of_read.unwrap_or(self.write.detour()).arrive(call);
+    }
+
+    /// A snapshot replaces the store. A read begins anew, and a write is part of the snapshot.
+    pub(super) fn forget_store(&mut self) {
+        (self.write, self.running) = (ScriptWrite::default(), None);
+    }
+}
+
+impl Replica {
+    /// Logs the changes of the audience ahead of a write, if that has scripts.
+    pub(in crate::replica) fn update_audience(
+        &mut self,
+        write: &Request<'_>,
+        context: &Context<'_>,
+    ) {
+        if let Some(update) =
+            self.scripts.audience.news(write, self.raft.term(), &self.store, context)
+        {
+            self.push_operation(|entry| command::encode_audience(&update, entry));
+        }
+    }
+
+    /// Gives an operation with scripts the steps of this turn. Only the replica that has `proposed`
+    /// it publishes its messages and reports its calls, so that happens once.
+    #[inline(never)]
+    pub(super) fn apply_script(
+        &mut self,
+        op: &[u8],
+        applying: Applying<'_>,
+        proposed: bool,
+        (reply, origin): (&mut Bounded<'_>, Origin),
+        context: &mut Context<'_>,
+    ) -> Applied {
+        let (was_paused, before) = (self.scripts.has_write(), applying.visited.get());
+        if !self.admits_script(was_paused, context) {
+            return Applied::Later;
+        }
+        if !self.scripts.write.is_unfinished() {
+            self.scripts.write.keep(originals_for(origin, op, &self.store, context));
+        }
+        context.interpreter.calls.is_muted = !proposed;
+        self.ask_for_accesses(context);
+        let (state, buffer) =
+            ((&mut self.store, &mut *context.interpreter), &mut self.applying.arguments);
+        let stays = Flaw::LongCallStays.active(context.flaw);
+        let steps = if stays { usize::MAX } else { context.config.limits.steps };
+        let when = (applying, self.applied_stamp);
+        let effects = self.scripts.write.resume(op, when, steps, state, buffer, reply);
+        context.interpreter.calls.is_muted = false;
+        self.note_scripts(context);
+        self.note_heap(self.scripts.write.heap(), context);
+        if self.scripts.write.is_unfinished() {
+            self.snapshot.replay_items += applying.steps as u64;
+            self.backlog.note_visited(applying.steps.saturating_mul(ITEMS_OF_CALLS));
+            self.long_commands.call_apart(self.id, self.scripts.write.detour(), context);
+        }
+        let Some(Effects { changed, mut published, originals }) = effects else {
+            return Applied::Later;
+        };
+        if let Some(originals) = originals {
+            self.applying.twin.prepare_script(
+                op,
+                (applying, self.applied_stamp),
+                *originals,
+                reply,
+                &self.store,
+            );
+        }
+        self.backlog.note_visited((applying.visited.get() - before).saturating_mul(ITEMS_OF_CALLS));
+        if was_paused && self.scripts.has_reads() {
+            // Ends the turn. A read could never begin if each turn ended within a script.
+            applying.visited.update(|visited| visited.saturating_add(applying.steps));
+        }
+        let index = index_of(applying.version);
+        if !planted!(ScriptWakesNobody, context.config.bug) {
+            for name in &changed {
+                self.blocked.note_applied(index, name);
+            }
+        }
+        if proposed && !published.is_empty() {
+            context.published.append(&mut published);
+            context.sessions.urgent = true;
+        }
+        Applied::Whole(0)
+    }
+
+    /// Lets the script of a read take the steps of one turn. Most need no more.
+    pub(in crate::replica) fn try_script(
+        &mut self,
+        &Request { spec, keyspace, args, .. }: &Request<'_>,
+        reading: Reading<'_>,
+        reply: &mut Bounded<'_>,
+        context: &mut Context<'_>,
+    ) -> Outcome {
+        if !self.admits_script(false, context) {
+            return Outcome::Long;
+        }
+        let (mut run, command) =
+            (ScriptRead::new(reading, self.scripts.earliest), &Queued { spec, keyspace, args });
+        self.ask_for_accesses(context);
+        let limits = &context.config.limits;
+        let outcome = run.resume(command, limits, &self.store, context.interpreter, reply);
+        self.note_scripts(context);
+        self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
+        reading.found.set(run.found.get());
+        outcome
+    }
+
+    /// Queues a read whose script needs more. It begins anew. Returns its number.
+    pub(in crate::replica) fn run_script_later(&mut self, context: &mut Context<'_>) -> u64 {
+        let number = self.long_commands.begin(context);
+        self.scripts.reads.push_back(number);
+        number
+    }
+
+    /// Gives the oldest read that runs a script the steps of this turn.
+    #[inline]
+    pub(in crate::replica) fn resume_script_read(&mut self, context: &mut Context<'_>) {
+        let Some(&number) = self.scripts.reads.front() else { return };
+        cold_path();
+        if self.store.has_open_journal()
+            || self.long_commands.holds_scripts()
+            || (self.is_behind() && self.applied < self.scripts.held_up)
+            || !self.admits_script(self.scripts.holds_store(), context)
+        {
+            return;
+        }
+        let mut run = self.scripts.running.take().unwrap_or_else(|| {
+            let (log, clock, found) = (self.applied_at(), self.clock(context), &Cell::default());
+            let (chance, bug) = (context.chance.bits(), context.config.bug);
+            ScriptRead::new(
+                Reading { log, clock, chance, found, steps: 0, bug },
+                self.scripts.earliest,
+            )
+        });
+        self.ask_for_accesses(context);
+        // The replica may have lost its leadership since, and returned its reads.
+        if let Some(read) = self.reads.numbered(number) {
+            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let args = buffer.decode(&read.args).expect("it was encoded here");
+            let (command, limits) =
+                (Queued { spec: read.spec, keyspace: read.keyspace, args }, &context.config.limits);
+            let reply = &mut Bounded::new(&mut bytes, read.proto, limits.result_bytes);
+            let outcome = run.resume(&command, limits, &self.store, context.interpreter, reply);
+            self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
+            self.note_scripts(context);
+            match outcome {
+                Outcome::Long => {
+                    self.note_heap(run.heap(), context);
+                    let detour = run.detour().expect("it has had a turn");
+                    self.long_commands.call_apart(self.id, detour, context);
+                    return self.scripts.running = Some(run);
+                }
+                Outcome::Done => self.reads.end_script(number, Some(bytes), run.found.get()),
+                Outcome::Overdue => self.reads.end_script(number, None, run.found.get()),
+            }
+        }
+        self.note_heap(0, context);
+        self.scripts.reads.pop_front();
+        if context.sessions.room.is_limited() {
+            self.scripts.held_up = self.raft.commit();
+        }
+    }
+
+    fn admits_script(&self, is_paused: bool, context: &mut Context<'_>) -> bool {
+        context.interpreter.heaps.admits(self.id, is_paused, context.now.mono)
+    }
+
+    /// Notes the heap that a script keeps until the next turn.
+    fn note_heap(&self, bytes: u64, context: &mut Context<'_>) {
+        let part =
+            context.books.budget().share(Holder::Scripts) as u64 / self.memory.portion.replicas;
+        context.interpreter.heaps.note(
+            self.id,
+            (bytes > part.max(SMALL_HEAP.within(&context.config.limits) as u64)).then_some(bytes),
+            context.now.mono,
+        );
+    }
+
+    /// Answers a read if it is SCRIPT KILL or FUNCTION KILL. It must not wait, as other reads do.
+    pub(in crate::replica) fn kills_scripts(
+        &mut self,
+        request: &Request<'_>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        if !KILLS.contains(&request.spec.id) {
+            return false;
+        }
+        let (numbers, mut running) =
+            (core::mem::take(&mut self.scripts.reads), self.scripts.running.take());
+        if running.is_some() {
+            self.note_heap(0, context);
+        }
+        for number in &numbers {
+            let Some(read) = self.reads.numbered(*number) else { continue };
+            let mut bytes = Vec::new();
+            let reply = &mut Reply::new(&mut bytes, read.proto);
+            match running.take() {
+                Some(run) => run.put_killed(reply),
+                None => reply.error(command::KILLED),
+            }
+            self.reads.end_script(*number, Some(bytes), command::Found::default());
+        }
+        let is_writing = self.scripts.write.is_within_script();
+        context.answer(self.id, request.origin, request.proto, |reply| match numbers.len() {
+            0 if is_writing => reply.error(UNKILLABLE),
+            0 => reply.error(NOT_BUSY),
+            _ => reply.ok(),
+        });
+        true
+    }
+}

@@ -1,0 +1,316 @@
+//! Eviction: while a node with a replica is short of memory, the leader chooses keys by the policy
+//! of that node, and proposes to remove them.
+//!
+//! **Invariant: only an operation of the log evicts, and only the versions that it names.** So
+//! replicas stay equal, and a key that was written after the choice stays.
+//!
+//! Only the leader has a table of accesses. Followers send it those that they serve.
+
+use alloc::vec::Vec;
+
+use crate::bytes::{Malformed, put_u32};
+use crate::command::{self, CommandId};
+use crate::config::{Flaw, planted};
+use crate::context::victims::{self, Round, Victims};
+use crate::context::{Context, Request};
+use crate::ids::{Index, Key, NodeId};
+use crate::message::{self, Message};
+use crate::replica::Replica;
+use crate::replica::read::changes::version_of;
+use crate::resp::Reply;
+use crate::ring::Level;
+use crate::room::Occupancy;
+use crate::store::{Candidate, Store};
+use crate::time::Instant;
+
+const IDLETIME: CommandId = CommandId::named("object|idletime");
+const FREQ: CommandId = CommandId::named("object|freq");
+
+/// A follower sends its accesses with each measurement, or once they have this many bytes.
+const MOST_UNTOLD: usize = 4 << 10;
+
+/// What a replica keeps for eviction.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Eviction {
+    victims: Victims,
+    round: Round,
+    /// At a follower under LRU or LFU: the hashes of the accesses that its leader lacks.
+    untold: Option<Vec<u8>>,
+    /// The last entry that evicts.
+    last: Index,
+    /// The report that has caused that entry.
+    cause: Option<Occupancy>,
+    /// The node whose demand it last served, the memory that this node had reported, and when.
+    served: Option<(NodeId, u64, Instant)>,
+}
+
+/// What a node asks of one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Demand {
+    bytes: u64,
+    node: NodeId,
+    room: Occupancy,
+}
+
+impl Demand {
+    /// Bytes that the node asks of all its partitions.
+    pub(crate) fn excess(&self) -> u64 {
+        self.room.excess()
+    }
+}
+
+impl Eviction {
+    pub(in crate::replica) fn memory(&self) -> usize {
+        self.victims.memory()
+    }
+
+    #[inline]
+    pub(in crate::replica) fn tracks_accesses(&self) -> bool {
+        self.victims.accesses.is_some() || self.untold.is_some()
+    }
+
+    /// The key with this hash is used now. Every access ends here.
+    fn note(&mut self, hash: u32, context: &mut Context<'_>) {
+        if let Some(accesses) = &mut self.victims.accesses {
+            accesses.note(hash, context.now.mono, context.chance);
+        } else if let Some(untold) = &mut self.untold {
+            put_u32(untold, hash);
+        }
+    }
+
+    /// Whether the last operation has met only a part of the demand of this node.
+    fn goes_on_for(&self, node: NodeId) -> bool {
+        self.round.goes_on() && self.served.is_some_and(|(served, ..)| served == node)
+    }
+}
+
+impl Replica {
+    /// Follows the policies of the nodes with a replica. Returns the largest of their demands.
+    pub(crate) fn eviction_demand(&mut self, context: &mut Context<'_>) -> Option<Demand> {
+        self.tell_accesses(context);
+        let (leads, context) = (self.raft.leads(), &*context);
+        self.eviction.untold = (!leads && self.leader_wants_accesses(context)).then(Vec::new);
+        if !(leads || planted!(ReplicaEvictsAlone, context.config.bug))
+            || !context.partitioning.has(self.id)
+        {
+            self.eviction.victims.follow(core::iter::empty(), &self.store, context);
+            self.eviction.round = Round::default();
+            return None;
+        }
+        let nodes = context.ring.row(self.id).nodes();
+        let rooms = nodes.filter_map(|node| Some((node, context.peers.rooms.of(node)?)));
+        let policies = rooms.clone().map(|(_, room)| room.policy);
+        self.eviction.victims.follow(policies, &self.store, context);
+        let demands = rooms.filter(|(_, room)| room.excess() > 0).map(|(node, room)| Demand {
+            bytes: victims::demanded(&self.store, room),
+            node,
+            room: *room,
+        });
+        // Earlier releases repeat a demand only once a second.
+        let is_fresh = |node| {
+            context.peers.rooms.is_fresh(node, context.now.mono, &context.config.timing)
+                || context.level_of(node) < Some(Level::RELEASE_0_5)
+        };
+        let counts = |&Demand { bytes, node, .. }: &Demand| {
+            bytes > 0
+                && is_fresh(node)
+                && self.raft.follower(node).is_none_or(|follower| !follower.is_spared())
+                && (self.eviction.goes_on_for(node) || self.has_evicted(node, context))
+        };
+        let demand = demands.filter(counts).max_by_key(|demand| demand.bytes);
+        if demand.is_none() {
+            self.eviction.round = Round::default();
+        }
+        demand
+    }
+
+    /// Whether a node has the last eviction. One that lags behind would ask for ever more.
+    fn has_evicted(&self, node: NodeId, context: &Context<'_>) -> bool {
+        let mut followers = self.raft.leading().into_iter().flat_map(|leading| &leading.matched);
+        node == context.config.node
+            || followers.any(|(follower, last)| *follower == node && *last >= self.eviction.last)
+    }
+
+    /// Proposes to evict keys, unless an earlier round has not shown its effect yet. Returns
+    /// whether it did.
+    pub(crate) fn evict(&mut self, demand: Demand, context: &mut Context<'_>) -> bool {
+        let (now, config) = (context.now.mono, context.config);
+        let is_same_report = self.eviction.served.is_some_and(|(node, used, at)| {
+            (node, used) == (demand.node, demand.room.used.memory)
+                && now.since(at) < config.timing.resend_every
+        });
+        if planted!(ReplicaEvictsAlone, config.bug) && !self.raft.leads() {
+            return self.evict_alone(demand, context);
+        }
+        // An entry that another leader has replaced will never be applied.
+        let last = self.eviction.last.min(self.raft.log.last());
+        let may_propose = self.serves() && self.batch.has_place() && !self.is_held();
+        let goes_on = self.eviction.goes_on_for(demand.node);
+        if !may_propose || !goes_on && (is_same_report || last > self.applied) {
+            return false;
+        }
+        if !goes_on {
+            let expires = self.next_expiry(context).is_some() && !context.sessions.pause.lasts(now);
+            let expiring = if expires { self.store.overdue_memory(self.clock(context)) } else { 0 };
+            self.eviction.round = Round::beside(expiring);
+        }
+        let (index, mut operation) = (self.batch_index(), Vec::new());
+        let Eviction { victims, round, .. } = &mut self.eviction;
+        let mut victims = victims.choose(&self.store, &demand.room, round, context);
+        if let Some(locked) = self.participant.locks() {
+            victims.retain(|victim| !locked.covers(victim.key.name));
+        }
+        self.eviction.served = Some((demand.node, demand.room.used.memory, now));
+        if victims.is_empty() {
+            return false;
+        }
+        command::encode_evict(victims.iter().map(|it| (it.key, it.version)), &mut operation);
+        for victim in &victims {
+            self.touched.note(victim.key.name, index);
+        }
+        self.push_operation(|entry| entry.extend_from_slice(&operation));
+        (self.eviction.last, self.eviction.cause) = (index, Some(demand.room));
+        true
+    }
+
+    /// The entry of the last eviction that it has proposed, and the report that has caused it.
+    pub(crate) fn last_eviction(&self) -> Option<(Index, Occupancy)> {
+        Some((self.eviction.last, self.eviction.cause?))
+    }
+
+    /// Since when it remembers every access, if it tracks them.
+    pub(crate) fn knows_accesses_since(&self) -> Option<Instant> {
+        Some(self.eviction.victims.accesses.as_ref()?.complete_since)
+    }
+
+    /// For a planted bug: removes a key without an entry.
+    fn evict_alone(&mut self, demand: Demand, context: &mut Context<'_>) -> bool {
+        let round = &mut Round::default();
+        let victims = self.eviction.victims.choose(&self.store, &demand.room, round, context);
+        let Some(Candidate { key, .. }) = victims.first() else { return false };
+        let (keyspace, name) = (key.keyspace, key.name.to_vec());
+        let version = version_of(self.applied, u16::MAX.into()).max(self.store.changes().last());
+        self.store.evict(Key { keyspace, name: &name }, version);
+        true
+    }
+
+    /// Notes that a command uses its keys.
+    #[cold]
+    pub(in crate::replica) fn note_accesses(
+        &mut self,
+        request: &Request<'_>,
+        context: &mut Context<'_>,
+    ) {
+        self.note_keys(context, |store, note| {
+            command::accessed_by(&request.command(), store, note);
+        });
+    }
+
+    /// The same for calls of a transaction across partitions.
+    pub(crate) fn note_calls(&mut self, calls: &[u8], context: &mut Context<'_>) {
+        self.note_keys(context, |store, note| command::accessed_by_calls(calls, store, note));
+    }
+
+    /// Whether the eviction policy needs to know which keys are used.
+    pub(crate) fn tracks_accesses(&self) -> bool {
+        self.eviction.tracks_accesses()
+    }
+
+    /// Tells the scripts that begin next whether to list the keys that they use.
+    pub(in crate::replica) fn ask_for_accesses(&self, context: &mut Context<'_>) {
+        let calls = &mut context.interpreter.calls;
+        let is_wanted = self.eviction.tracks_accesses() && !calls.is_muted;
+        calls.access_secret = is_wanted.then_some(context.config.secret);
+    }
+
+    /// Notes these keys, for the scripts that have just ended.
+    pub(in crate::replica) fn note_scripts(&mut self, context: &mut Context<'_>) {
+        for hash in core::mem::take(&mut context.interpreter.calls.accesses) {
+            self.eviction.note(hash, context);
+        }
+    }
+
+    fn note_keys(
+        &mut self,
+        context: &mut Context<'_>,
+        list: impl FnOnce(&Store, &mut dyn FnMut(Key<'_>)),
+    ) {
+        let (Self { eviction, store, .. }, secret) = (&mut *self, context.config.secret);
+        if eviction.tracks_accesses() {
+            list(store, &mut |key| eviction.note(command::access_hash(key, secret), context));
+        }
+        if eviction.untold.as_ref().is_some_and(|untold| untold.len() >= MOST_UNTOLD) {
+            self.tell_accesses(context);
+        }
+    }
+
+    fn leader_wants_accesses(&self, context: &Context<'_>) -> bool {
+        let wants =
+            |node| context.peers.rooms.of(node).is_some_and(|it| it.policy.needs_accesses());
+        context.ring.level() >= Level::RELEASE_0_5
+            && context.partitioning.has(self.id)
+            && context.ring.row(self.id).nodes().any(wants)
+    }
+
+    /// Sends the leader the accesses that it lacks. They are only hints, so they may get lost.
+    fn tell_accesses(&mut self, context: &mut Context<'_>) {
+        let Some(untold) = self.eviction.untold.as_mut().map(core::mem::take) else { return };
+        let is_open = |to: &NodeId| *to != context.config.node && !context.clogged(*to);
+        if let Some(leader) = self.raft.leader().filter(is_open) {
+            for hashes in untold.chunks(MOST_UNTOLD) {
+                message::send(
+                    &mut context.out.sends,
+                    leader.0,
+                    &Message::Accesses(self.id, hashes),
+                );
+            }
+        }
+    }
+
+    /// Takes the accesses that a follower has served.
+    pub(crate) fn on_accesses(
+        &mut self,
+        hashes: &[u8],
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        self.eviction.victims.hear(hashes, context)
+    }
+
+    /// A read has run, with this many `hits`. The functions of OBJECT IDLETIME and FREQ know only
+    /// the store, so their `answer` is replaced here.
+    #[cold]
+    pub(in crate::replica) fn note_read(
+        &mut self,
+        request: &Request<'_>,
+        hits: u64,
+        answer: &mut Vec<u8>,
+        context: &mut Context<'_>,
+    ) {
+        let Request { spec, keyspace, ref args, proto, .. } = *request;
+        let warms =
+            command::counts_as_access(spec) && !Flaw::ReadsLeaveKeysCold.active(context.flaw);
+        if warms && !spec.is_plain {
+            self.note_accesses(request, context);
+        } else if warms && hits > 0 {
+            // This spares GET and its like a second lookup.
+            self.note_keys(context, |_, note| note(Key { keyspace, name: args.at(1) }));
+        }
+        let Some(accesses) = &self.eviction.victims.accesses else { return };
+        if hits == 0 || spec.id != IDLETIME && !(spec.id == FREQ && accesses.by_frequency) {
+            return;
+        }
+        let key = command::keys_of(spec, args, keyspace).next().expect("the read has found it");
+        let heat = accesses.heat(key, context.now.mono);
+        answer.clear();
+        let mut reply = Reply::new(answer, proto);
+        match spec.id {
+            FREQ => reply.count(heat.frequency.into()),
+            _ if accesses.by_frequency => reply.error(NO_IDLE_TIME),
+            _ => reply.count(heat.idle.as_millis() / 1_000),
+        }
+    }
+}
+
+const NO_IDLE_TIME: &str = "ERR An LFU maxmemory policy is selected, idle time not tracked. Please \
+    note that when switching between policies at runtime LRU and LFU data will take some time to \
+    adjust.";

@@ -1,0 +1,184 @@
+//! Keeps a replica within its part of the memory: its writes in flight, its log and its snapshots.
+//!
+//! **Invariant: the quotas of all partitions add up to the memory that is free below the hard
+//! limit, plus one result for each engine that leads, and one for a transaction across
+//! partitions.**
+//!
+//! * `usage`: what a replica counts towards the memory limit.
+//! * `eviction`: removes keys by the eviction policy.
+//! * `expiry`: removes keys whose TTL has ended.
+//! * `large_writes`: lets writes in parts take turns.
+
+pub(super) mod eviction;
+pub(super) mod expiry;
+mod large_writes;
+pub(super) mod usage;
+
+use crate::command::{self, Built, Ceiling, DraftLimits, Quota, Spec};
+use crate::config::Flaw;
+use crate::context::Context;
+use crate::context::portion::{Footprint, Portion};
+use crate::ids::Index;
+use crate::replica::apply::script_caches::Retention;
+use crate::replica::forwarding::WriteOrder;
+use crate::replica::read::changes::{index_of, version_of};
+use crate::replica::{Outbox, Replica};
+use crate::resp::Args;
+use crate::ring::Level;
+
+/// The size of a write predicts that of the next ones for this many entries and milliseconds.
+const PREDICTS_ENTRIES: u64 = 64;
+const PREDICTS_MS: u64 = 1_000;
+/// Fewer bytes of keys stay until a snapshot has replaced them.
+const WORTH_DROPPING: usize = 64 << 10;
+
+/// The limits of one replica.
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    pub(super) portion: Portion,
+    pub(super) write_order: WriteOrder,
+    retention: Retention,
+    /// The last entry with the quota of the favoured partition, until it is applied.
+    favoured_until: Option<Index>,
+}
+
+impl Replica {
+    pub(crate) fn footprint(&self) -> Footprint {
+        Footprint {
+            log: self.raft.log.bytes() as usize + self.batch.bytes() + self.applying.copied_bytes(),
+            kept: self.store.snapshot_memory()
+                + self.store.memory_of_shadows()
+                + self.feeds.memory(&self.store),
+            received: self.snapshot.received().unwrap_or(0),
+        }
+    }
+
+    /// Whether the writes that it has taken leave room for another one.
+    #[inline]
+    pub(super) fn has_log_room(&self) -> bool {
+        let settled = self.applying.open_batch().unwrap_or(self.raft.commit());
+        let taken = self.raft.log.bytes_after(settled) as usize + self.batch.bytes();
+        !self.is_proposing() && taken <= self.memory.portion.open_log
+    }
+
+    /// Whether a large command has to stay out because of the held ones. Those enter the log
+    /// together, whatever room it has then.
+    #[inline]
+    pub(crate) fn holds_too_much_for(&self, args: &Args<'_>, context: &Context<'_>) -> bool {
+        self.held.bytes() > self.memory.portion.open_log
+            && args.bytes_len() > context.config.limits.entry_bytes
+    }
+
+    /// Takes new limits, and frees what exceeds them. Returns whether it has to finish this turn.
+    pub(crate) fn fit(&mut self, portion: Portion, context: &Context<'_>) -> bool {
+        self.memory.portion = portion;
+        if !portion.keeps_spare_log && self.raft.leads() {
+            self.release_log(context);
+        }
+        let drops = portion.lacks_snapshot_room && self.may_drop_keys();
+        if drops {
+            self.store.clear(None, version_of(self.applied, u16::MAX.into()));
+            self.store.take_events();
+            self.remember_changes(self.applied);
+            self.note_keys_dropped(context.now.mono);
+            self.memory.portion.lacks_snapshot_room = false;
+        }
+        drops
+    }
+
+    /// Whether it has keys that nothing uses, and that a snapshot is about to replace.
+    fn may_drop_keys(&self) -> bool {
+        let is_used = self.raft.leads() || self.is_within_entry() || self.scripts.has_reads();
+        self.snapshot.received().is_some()
+            && self.store.live_memory() >= WORTH_DROPPING
+            && !is_used
+            && !self.scrub.has_dropped_keys()
+    }
+
+    /// Lets the log have the present size of the script caches, before a write that depends on it.
+    #[inline(never)]
+    pub(super) fn update_retention(&mut self, context: &Context<'_>) {
+        // A piece must trim streams as its draft did.
+        if self.participant.locks().is_some() {
+            return;
+        }
+        let (leader, replicas) = ((self.id, self.raft.term()), self.memory.portion.replicas);
+        if let Some(bytes) = self.memory.retention.news(leader, replicas, &self.store, context) {
+            self.push_operation(|entry| command::encode_retention(bytes, entry));
+        }
+    }
+
+    /// The quota of a write that joins the batch now, if it gets one.
+    #[inline(never)]
+    pub(super) fn grant_quota(&mut self, spec: &Spec, context: &mut Context<'_>) -> Option<Quota> {
+        let (now, config, level) = (context.now.mono, context.config, context.ring.level());
+        let is_covered = level >= Level::RELEASE_0_4 || spec.ceiling() != Some(Ceiling::HardLimit);
+        let free = self.free_memory(context).filter(|_| is_covered)?;
+        let mut bytes = self.part_of(free);
+        let favoured = &mut context.peers.rooms.favoured;
+        if favoured.is_none_or(|(id, until)| id == self.id || until <= now) {
+            // The time matters only if this replica is deleted first.
+            *favoured = Some((self.id, now.plus(config.timing.patience)));
+            self.memory.favoured_until = Some(self.batch_index());
+            bytes = bytes.max(free.min(config.limits.result_bytes as u64));
+        }
+        Some(Quota::new(&self.store, bytes, level))
+    }
+
+    /// The limits for the draft of a transaction across partitions.
+    pub(crate) fn draft_limits(&self, context: &Context<'_>) -> DraftLimits {
+        let free =
+            self.free_memory(context).filter(|_| !Flaw::DraftWithoutQuota.active(context.flaw));
+        let [own, shared] = free.map_or([u64::MAX; 2], |free| [self.part_of(free), free]);
+        let [own, shared] = [own, shared].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+        let most = command::most_across(context.config.limits.result_bytes, context.ring.level());
+        DraftLimits { most, own, shared }
+    }
+
+    /// The part of the free memory for the writes of this log. Under locks, a draft gets half.
+    fn part_of(&self, free: u64) -> u64 {
+        let is_locked = self.participant.is_active || self.store.has_locks();
+        free.div_ceil(self.memory.portion.replicas << u8::from(is_locked))
+    }
+
+    /// Lets another partition have the large quota, once the writes here need it no longer.
+    #[inline]
+    pub(super) fn return_quota(&mut self, context: &mut Context<'_>) {
+        let is_over = |last| last <= self.settled().0 || !self.raft.leads();
+        if self.memory.favoured_until.is_some_and(is_over) {
+            self.memory.favoured_until = None;
+            context.peers.rooms.favoured.take_if(|(id, _)| *id == self.id);
+        }
+    }
+
+    /// Whether the open commands of this node are likely to use up its part of the quota. Then the
+    /// next one waits, so that it does not fail while there is memory.
+    #[inline(never)]
+    pub(crate) fn awaits_quota(&self, outbox: &Outbox, context: &Context<'_>) -> bool {
+        let built = Built::of(&self.store);
+        let predicts = built.last > 0
+            && self.applied.0 <= index_of(built.version).0 + PREDICTS_ENTRIES
+            && self.clock(context).0 <= built.at.0 + PREDICTS_MS;
+        predicts
+            && self.free_memory(context).is_some_and(|free| {
+                let senders = context.ring.row(self.id).nodes().count() as u64;
+                let open = outbox.commands().open_writes() + self.waiters.len() + self.batch.len();
+                open > 0
+                    && (open as u64 + 1) * built.last * senders
+                        > free / self.memory.portion.replicas
+            })
+    }
+
+    /// The least memory that a node of the partition has below its hard limit. `None` if writes get
+    /// no quotas.
+    fn free_memory(&self, context: &Context<'_>) -> Option<u64> {
+        let (ring, rooms) = (context.ring, &context.peers.rooms);
+        let has_quotas = ring.level() >= Level::RELEASE_0_3 && ring.has(self.id);
+        let own = rooms.storable.filter(|_| has_quotas)?;
+        // A follower that lags will have at least the keys that are here.
+        let keys = self.store.live_memory() as u64;
+        let reports = context.holders_of(self.id, false).filter_map(|node| rooms.of(node));
+        let free = reports.map(|room| room.hard_limit().saturating_sub(room.used.memory.max(keys)));
+        Some(free.fold(own, u64::min))
+    }
+}

@@ -1,0 +1,71 @@
+//! What a replica counts towards the memory limit of its node.
+//!
+//! **Invariant: only keys that the cluster has now, each once, count in full.** All other memory is
+//! *overhead*: it comes and goes with restarts, leaders and reshardings, so no key should pay for
+//! it while the process has room.
+
+use crate::config::Flaw;
+use crate::context::{Context, victims};
+use crate::ids::Index;
+use crate::replica::Replica;
+use crate::room::{EVICTION_PAUSED, Policy, Usage};
+use crate::time::Instant;
+
+/// Knows whether a replica is catching up after an absence. Meanwhile it may have keys that are
+/// long gone, and its entries may have evicted as much as they have written.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct CatchUp {
+    is_done: bool,
+    /// The commit index of the last message from a leader, and when that came.
+    heard: Option<(Index, Instant)>,
+}
+
+impl CatchUp {
+    /// The leader has named its commit index, while the log here ended at `last`.
+    #[inline]
+    pub(in crate::replica) fn hear(&mut self, commit: Index, last: Index, context: &Context<'_>) {
+        let (now, timeout) = (context.now.mono, context.config.timing.election_timeout);
+        let before = self.heard.replace((commit, now));
+        self.is_done &= commit <= last || before.is_some_and(|(_, at)| now.since(at) < timeout);
+    }
+}
+
+impl Replica {
+    /// Notes whether it has caught up in this turn.
+    #[inline]
+    pub(in crate::replica) fn follow_catch_up(&mut self) {
+        let Self { catch_up, raft, applied, .. } = self;
+        if self.snapshot.received().is_some() {
+            *catch_up = CatchUp::default();
+        } else if !catch_up.is_done && raft.log.term(*applied) == Some(raft.term()) {
+            catch_up.is_done = raft.leads() || catch_up.heard.is_some_and(|it| it.0 <= *applied);
+        }
+    }
+
+    /// What this replica uses at a node with this policy, and the bytes of its overhead.
+    pub(crate) fn usage(&self, policy: Policy, context: &Context<'_>) -> (Usage, u64) {
+        let data = self.store.live_memory() as u64;
+        let gained = (self.snapshot.received().unwrap_or(0) as u64).saturating_sub(data);
+        let unapplied = self.raft.log.bytes_after(self.applied);
+        let beside = (self.store.changes().memory() + self.eviction.memory()) as u64;
+        // A new partition of a resharding evicts nothing, because it has to mirror the old ones.
+        let serves = context.partitioning.has(self.id);
+        let evictable = if serves { victims::evictable(&self.store, policy) } else { 0 };
+        let uncounted = Usage { data, largest: data, evictable, ..Usage::default() };
+        let counted = Usage { memory: data, pending: unapplied + gained, ..uncounted };
+        let is_copy = context.ring.reshard().is_some_and(|reshard| reshard.to.has(self.id));
+        if is_copy && !Flaw::EvictsForSecondCopy.active(context.flaw) {
+            (uncounted, beside + data + gained)
+        } else if self.catch_up.is_done || !serves || Flaw::EvictsForStaleKeys.active(context.flaw)
+        {
+            (counted, beside)
+        } else if Flaw::EvictsForUnappliedEntries.active(context.flaw) {
+            (Usage { memory: data + unapplied, ..uncounted }, beside)
+        } else if policy == Policy::NoEviction {
+            // Its entries may delete keys, so writers wait instead of being refused.
+            (Usage { evictable: EVICTION_PAUSED, ..counted }, beside)
+        } else {
+            (uncounted, beside + data + gained)
+        }
+    }
+}

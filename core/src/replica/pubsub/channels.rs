@@ -1,0 +1,480 @@
+//! Channels at the leader of their partition. It counts the subscribers of each node, and sends a
+//! message once to each node that has any.
+//!
+//! **Invariant: a client whose SUBSCRIBE was answered gets every message that is published later,
+//! once and in one order for all. Otherwise its connection ends.**
+//!
+//! * A subscription is answered once a leader has counted it. The commands here run like reads: by
+//!   the lease, or after a round. A new leader also waits until all earlier leases are over.
+//! * A new leader knows of no subscribers. Before its first command, it asks all nodes that it
+//!   hears. It waits for those that hear it too, up to half the patience of a client.
+//! * Messages from one node to another have numbers, and heartbeats tell the last one. A node that
+//!   lacks a message closes its subscribers.
+//!
+//! Messages are never sent again. So the latest messages of a leader may be lost if it crashes.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::bytes::Malformed;
+use crate::command::{ChannelKind, SEALED, Scope, Spec, Subscribers};
+use crate::config::{Reads, planted};
+use crate::context::{Context, Origin, Request};
+use crate::ids::{Index, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::message::{self, EventPlace, Message, Published, SubscriberList};
+use crate::peers::{Peer, Peers};
+use crate::replica::Replica;
+use crate::replica::forwarding::Outbox;
+use crate::replica::pubsub::notifications::lose_events;
+use crate::replica::read::reads::WaitingRead;
+use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::session::NAME_BYTES;
+use crate::store::KeyEvent;
+use crate::time::{Instant, Span};
+
+/// How long a new leader waits for the subscribers of a node, once that is not connected.
+const PATIENCE: Span = Span::millis(200);
+/// How soon a node is asked again.
+const ASK_EVERY: Span = Span::millis(50);
+
+/// The subscribers that a leader knows of, and the commands that wait.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Channels {
+    /// The term of this leadership.
+    term: Term,
+    nodes: BTreeMap<NodeId, Known>,
+    pub(in crate::replica) subscribers: Subscribers<NodeId>,
+    /// Bytes of the names to which clients of other nodes have subscribed.
+    pub(in crate::replica) for_others: usize,
+    waiting: Vec<WaitingRead>,
+    /// Events of keys that are not published yet, oldest first.
+    pub(in crate::replica) events: Vec<(EventPlace, KeyEvent)>,
+    /// The last entry that was committed here and had to wait: a long write or the end of the turn
+    /// held it up.
+    pub(in crate::replica) held_up: Index,
+}
+
+/// What is known of the subscribers of one node.
+#[derive(Debug)]
+struct Known {
+    life: Life,
+    /// Whether the node has answered.
+    listed: bool,
+    /// The last change that was counted, or that the answer must include.
+    number: u64,
+    /// When it was first asked, and until when commands wait for it.
+    asked_since: Instant,
+    wait_until: Instant,
+    ask_at: Instant,
+}
+
+impl Channels {
+    /// The memory of the commands that wait.
+    pub(in crate::replica) fn memory(&self) -> usize {
+        self.waiting.iter().map(WaitingRead::memory).sum()
+    }
+
+    pub(in crate::replica) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// The senders of the commands that wait.
+    pub(in crate::replica) fn origins(&self) -> impl Iterator<Item = Origin> {
+        self.waiting.iter().map(|command| command.origin)
+    }
+
+    /// Takes the commands out, to give them to another leader.
+    pub(in crate::replica) fn take_waiting(&mut self) -> Vec<WaitingRead> {
+        core::mem::take(&mut self.waiting)
+    }
+
+    /// When to ask again, or to wait no longer.
+    pub(in crate::replica) fn deadline(&self) -> Option<Instant> {
+        if self.waiting.is_empty() && self.events.is_empty() {
+            return None;
+        }
+        self.nodes.values().filter(|known| !known.listed).map(|known| known.ask_at).min()
+    }
+
+    /// Whether a command has to wait for the subscribers of a node.
+    fn lacks_subscribers(&self, command: &WaitingRead, now: Instant) -> bool {
+        let unknown = |known: &Known| !known.listed;
+        match command.origin {
+            // A subscription waits for its own node, without a time limit.
+            Origin::Peer { node, .. } if matches!(command.spec.scope, Scope::Subscribe(_)) => {
+                self.nodes.get(&node).is_none_or(unknown)
+            }
+            _ => self.awaits_subscribers(now),
+        }
+    }
+
+    /// Whether nodes were asked for their subscribers.
+    pub(super) fn knows_nodes(&self) -> bool {
+        !self.nodes.is_empty()
+    }
+
+    /// Whether the leader of this term has asked for the subscribers.
+    pub(super) fn has_asked_in(&self, term: Term) -> bool {
+        self.term == term && self.knows_nodes()
+    }
+
+    /// Whether some node still has time to name its subscribers.
+    pub(in crate::replica) fn awaits_subscribers(&self, now: Instant) -> bool {
+        self.nodes.values().any(|known| !known.listed && now < known.wait_until)
+    }
+
+    /// Whether the contact with a node has ended, and what is known of it still holds. It had no
+    /// subscribers, or the contact would have lasted, and it gets none without asking this leader.
+    pub(in crate::replica) fn needs_no_contact(&self, peer: &Peer) -> bool {
+        let is_listed = |known: &Known| known.listed && known.life == peer.life;
+        !peer.contact.is_open() && self.nodes.get(&peer.node).is_some_and(is_listed)
+    }
+
+    /// Whether a later life of a node is known.
+    fn is_over(&self, node: NodeId, life: Life) -> bool {
+        self.nodes.get(&node).is_some_and(|known| life < known.life)
+    }
+
+    /// Takes all subscribers of a node.
+    fn take_sums(
+        &mut self,
+        [node, me]: [NodeId; 2],
+        number: u64,
+        sums: &[u8],
+    ) -> Result<(), Malformed> {
+        // An older answer may arrive late.
+        if let Some(known) = self.nodes.get_mut(&node).filter(|known| number >= known.number) {
+            let taken = self.subscribers.take_sums(node, sums);
+            if taken.is_ok() {
+                (known.listed, known.number) = (true, number);
+            }
+            self.count_for_others(me);
+            return taken;
+        }
+        Ok(())
+    }
+
+    /// Forgets a node and its subscribers. It is asked again before the next command.
+    pub(in crate::replica) fn forget(&mut self, node: NodeId, me: NodeId) {
+        self.nodes.remove(&node);
+        self.subscribers.remove(node);
+        self.count_for_others(me);
+    }
+
+    fn count_for_others(&mut self, me: NodeId) {
+        let names = ChannelKind::ALL.into_iter().flat_map(|kind| self.subscribers.of(kind));
+        self.for_others = names.map(|(name, counts)| bytes_for_others(name, counts, me)).sum();
+    }
+
+    /// Sets the subscribers of a node to one name.
+    fn set(&mut self, kind: ChannelKind, name: &[u8], [node, me]: [NodeId; 2], count: u32) {
+        let bytes = |all: &Subscribers<NodeId>| {
+            all.of(kind).get(name).map_or(0, |counts| bytes_for_others(name, counts, me))
+        };
+        self.for_others -= bytes(&self.subscribers);
+        self.subscribers.set(kind, name, node, count);
+        self.for_others += bytes(&self.subscribers);
+    }
+
+    /// Takes a change: its number, then pairs of a sum and a name. Returns false if an earlier
+    /// change is missing, so that the node has to be asked.
+    fn take_change(
+        &mut self,
+        [node, me]: [NodeId; 2],
+        kind: ChannelKind,
+        args: &Args<'_>,
+        now: Instant,
+    ) -> bool {
+        let number =
+            args.get(1).and_then(|number| Some(u64::from_le_bytes(number.try_into().ok()?)));
+        let (Some(number), Some(known)) = (number, self.nodes.get_mut(&node)) else { return true };
+        if number <= known.number {
+            return true;
+        }
+        let counted = core::mem::replace(&mut known.number, number);
+        if number > counted + 1 {
+            (known.listed, known.ask_at, known.asked_since) = (false, now, now);
+            known.wait_until = now.plus(PATIENCE);
+            return false;
+        }
+        for at in (2..args.len().saturating_sub(1)).step_by(2) {
+            if let Ok(sum) = args.at(at).try_into() {
+                self.set(kind, args.at(at + 1), [node, me], u32::from_le_bytes(sum));
+            }
+        }
+        true
+    }
+}
+
+impl Replica {
+    /// Takes a command on channels. It runs at the end of the turn, or once that is possible.
+    pub(in crate::replica) fn accept_channel_command(&mut self, command: WaitingRead) {
+        self.channels.waiting.push(command);
+    }
+
+    /// Runs the commands that are ready. If this replica no longer leads, all of them return to
+    /// the outbox.
+    pub(in crate::replica) fn serve_channels(
+        &mut self,
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        if self.applied < self.raft.commit() && self.raft.leads() {
+            self.channels.held_up = self.raft.commit();
+        } else if self.applied < self.channels.held_up && self.store.has_event_setting() {
+            self.channels.held_up = Index(0);
+            lose_events(context);
+        }
+        if self.store.has_events() {
+            self.collect_events(context);
+        }
+        if self.channels.waiting.is_empty() && self.channels.events.is_empty() {
+            if self.channels.for_others > 0 && !self.raft.leads() {
+                self.channels = Channels { held_up: self.channels.held_up, ..Channels::default() };
+            }
+            return;
+        }
+        cold_path();
+        let waiting = self.channels.take_waiting();
+        if !self.raft.leads() || self.is_corrupt() {
+            self.end_events(context);
+            return self.give_back(waiting, outbox, context);
+        }
+        let (now, term) = (context.now.mono, self.raft.term());
+        if self.channels.term != term {
+            let events = core::mem::take(&mut self.channels.events);
+            self.channels = Channels { term, events, ..Channels::default() };
+        }
+        // Before the first entry of this term is committed, an earlier leader may still publish.
+        let settled = self.raft.lease_age(now).is_some();
+        if settled {
+            self.ask_for_subscribers(context);
+            if !self.channels.awaits_subscribers(now) {
+                self.publish_events(context);
+            }
+        }
+        if !waiting.is_empty() && (!settled || self.channels.awaits_subscribers(now)) {
+            self.long_commands.plan_report(context);
+        }
+        let lease = context.config.reads == Reads::Lease
+            && self.raft.lease_holds(context.now.mono, context.config, context.flaw);
+        for mut command in waiting {
+            if let Origin::Peer { node, .. } = command.origin {
+                // A node that does not hear this one gets no answer. It sends the command again,
+                // unless that is a message. After a cut, those arrive ahead of its next heartbeat.
+                let (peers, bug) = (&*context.peers, context.config.bug);
+                let stays = peers.connected(node)
+                    || command.spec.scope == Scope::Publish && peers.alive(node);
+                if !planted!(stays, bug, DeafSubscriberWaits => peers.alive(node)) {
+                    continue;
+                }
+            }
+            if !settled || self.channels.lacks_subscribers(&command, now) {
+                // The leadership must be confirmed after this.
+                command.round = 0;
+                self.channels.waiting.push(command);
+                continue;
+            }
+            if !lease && command.round == 0 {
+                command.round = self.round_of_turn();
+            }
+            if (!lease && command.round > self.raft.confirmed_round())
+                || !self.run_channel_command(&command, context)
+            {
+                self.channels.waiting.push(command);
+            }
+        }
+    }
+
+    /// The nodes that have subscribers at this leader, or have not said yet whether they do.
+    pub(crate) fn subscribing_nodes(&self) -> BTreeSet<NodeId> {
+        let Channels { term, nodes, subscribers, .. } = &self.channels;
+        if self.raft.leading_term() != Some(*term) {
+            return BTreeSet::new();
+        }
+        let counts = ChannelKind::ALL.into_iter().flat_map(|kind| subscribers.of(kind).values());
+        let unlisted = nodes.iter().filter(|(_, known)| !known.listed).map(|(node, _)| *node);
+        counts.flatten().map(|(node, _)| *node).chain(unlisted).collect()
+    }
+
+    /// Asks the nodes whose subscribers are unknown.
+    fn ask_for_subscribers(&mut self, context: &mut Context<'_>) {
+        let (partition, now, channels) = (self.id, context.now.mono, &mut self.channels);
+        let (term, me) = (channels.term, context.config.node);
+        let strangers = context.ring.nodes().take_while(|_| context.peers.large);
+        for node in strangers.filter(|it| !channels.nodes.contains_key(it)).collect::<Vec<_>>() {
+            context.need(node);
+        }
+        for peer in context.peers.peers() {
+            if channels.needs_no_contact(peer) {
+                continue;
+            }
+            let may_answer = peer.alive || peer.is_being_contacted(now);
+            let known = channels.nodes.get(&peer.node);
+            if known.is_some_and(|known| !may_answer || known.life != peer.life) {
+                channels.forget(peer.node, me);
+            }
+            if !may_answer {
+                continue;
+            }
+            let listed = planted!(false, context.config.bug, UnansweredHasNoSubscribers => true);
+            let known = channels.nodes.entry(peer.node).or_insert(Known {
+                life: peer.life,
+                listed,
+                number: 0,
+                asked_since: now,
+                wait_until: now.plus(PATIENCE),
+                ask_at: now,
+            });
+            if !known.listed && context.peers.seems(peer.node, now, Peers::connected) {
+                if known.ask_at < known.wait_until && known.ask_at.plus(PATIENCE) <= now {
+                    // No command has waited, so a lost request was not repeated in its time.
+                    known.asked_since = now;
+                }
+                // It is slow, not gone. Without its list, its subscribers would be closed.
+                let latest = known.asked_since.plus(Span(context.config.timing.patience.0 / 2));
+                known.wait_until = known.wait_until.max(now.plus(PATIENCE).min(latest));
+            }
+            if !known.listed && known.ask_at <= now {
+                known.ask_at = now.plus(ASK_EVERY);
+                let ask = Message::AskSubscribers { partition, term };
+                message::send(&mut context.out.sends, peer.node.0, &ask);
+            }
+        }
+        if channels.nodes.get(&me).is_none_or(|known| !known.listed) {
+            let listeners = context.sessions.channels.listeners(partition);
+            listeners.term = term;
+            let mut sums = Vec::new();
+            listeners.engines.put_sums(&mut sums);
+            let (life, listed, number) = (Life(0), false, 0);
+            let known =
+                Known { life, listed, number, asked_since: now, wait_until: now, ask_at: now };
+            channels.nodes.insert(me, known);
+            let taken =
+                channels.take_sums([me, me], listeners.number(context.life, context.flaw), &sums);
+            debug_assert!(taken.is_ok(), "they were just encoded");
+        }
+    }
+
+    /// A node has answered with its subscribers.
+    pub(crate) fn on_subscribers(
+        &mut self,
+        from: NodeId,
+        list: &SubscriberList<'_>,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        context.sessions.room.take(list.sums.len());
+        if self.raft.leading_term() == Some(list.term) && self.channels.term == list.term {
+            self.channels.take_sums([from, context.config.node], list.number, list.sums)?;
+            // The node learns of skipped messages before it has new subscribers to close for them.
+            if context.peers.peer(from).is_some_and(|peer| peer.published_told < peer.published) {
+                context.peers.heartbeat_now(from);
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs a command, now that this replica surely leads. Returns false if it has to wait.
+    fn run_channel_command(&mut self, command: &WaitingRead, context: &mut Context<'_>) -> bool {
+        let mut buffer = ArgsBuffer::default();
+        let args = buffer.decode(&command.args).expect("it was encoded here");
+        let (origin, proto) = (command.origin, command.proto);
+        if self.store.is_sealed() {
+            context.answer(self.id, origin, proto, |reply| reply.error(SEALED));
+            return true;
+        }
+        if let Scope::Subscribe(kind) = command.spec.scope {
+            let node = match origin {
+                // The numbers of an ended life mean nothing, and no client waits for the answer.
+                Origin::Peer { node, life, .. } if self.channels.is_over(node, life) => {
+                    return true;
+                }
+                Origin::Peer { node, .. } => node,
+                Origin::None | Origin::Client(_) | Origin::Engine(..) => context.config.node,
+            };
+            context.need(node);
+            let nodes = [node, context.config.node];
+            let before = self.channels.for_others;
+            let counted = self.channels.take_change(nodes, kind, &args, context.now.mono);
+            context.sessions.room.take(self.channels.for_others.saturating_sub(before));
+            if counted {
+                context.answer(self.id, origin, proto, |reply| reply.simple("OK"));
+            }
+            return counted;
+        }
+        if command.spec.scope == Scope::Publish {
+            let shard = command.spec.name == "spublish";
+            let message = [args.at(1), args.at(2)];
+            let reached = self.publish(shard, EventPlace::default(), message, context);
+            context.answer(self.id, origin, proto, |reply| reply.count(reached));
+            return true;
+        }
+        let (subscribers, ring) = (&self.channels.subscribers, context.ring);
+        context.answer(self.id, origin, proto, |reply| {
+            subscribers.describe(command.spec, &args, self.id, ring, reply);
+        });
+        true
+    }
+
+    /// Sends a message to the subscribers of a channel. Returns how many clients get it.
+    pub(super) fn publish(
+        &mut self,
+        shard: bool,
+        event: EventPlace,
+        [channel, message]: [&[u8]; 2],
+        context: &mut Context<'_>,
+    ) -> u64 {
+        let (mut reached, mut nodes) = (0, BTreeSet::new());
+        for (_, counts) in self.channels.subscribers.matching(shard, channel) {
+            for (node, count) in counts {
+                reached += u64::from(*count);
+                nodes.insert(*node);
+            }
+        }
+        let term = self.channels.term;
+        let (partition, number) = (self.id, 0);
+        let published = Published { partition, term, number, shard, event, channel, message };
+        if nodes.remove(&context.config.node) {
+            context.pass_on(&published);
+        }
+        for node in &nodes {
+            context.publish(*node, &published);
+        }
+        // An unknown node may have subscribers, too.
+        for peer in context.peers.peers_mut() {
+            let known = self.channels.nodes.get(&peer.node);
+            if known.is_none_or(|known| !known.listed) && !nodes.contains(&peer.node) {
+                peer.published += 1;
+            }
+        }
+        reached
+    }
+}
+
+/// The memory of a name, unless only clients of this node have subscribed: those pay for it.
+fn bytes_for_others(name: &[u8], counts: &[(NodeId, u32)], me: NodeId) -> usize {
+    let is_for_others = counts.iter().any(|(node, _)| *node != me);
+    if is_for_others { name.len() + NAME_BYTES / 2 + size_of_val(counts) } else { 0 }
+}
+
+/// A node gives up a change of its subscribers. The leader notices that by the number of the next
+/// one. So the latest one is sent again, until it arrives.
+pub(in crate::replica) fn repeat_latest_change(
+    id: PartitionId,
+    spec: &'static Spec,
+    change: &[u8],
+    outbox: &mut Outbox,
+    context: &mut Context<'_>,
+) {
+    let mut buffer = ArgsBuffer::default();
+    let args = buffer.decode(change).expect("it was encoded here");
+    let latest = context.sessions.channels.listeners(id).number(context.life, context.flaw);
+    let is_latest = args.at(1) == latest.to_le_bytes();
+    if planted!(is_latest, context.config.bug, LeavingUnreported => false) {
+        let (origin, keyspace, proto) = (Origin::None, Keyspace(0), Proto::Resp2);
+        let request =
+            Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
+        outbox.push(&request, context);
+    }
+}

@@ -1,0 +1,77 @@
+//! Answers CHANGES for clients that watch keys. Applied changes are final, so any replica can
+//! return them. Only the leader knows the present end of the history.
+
+use crate::command::{ChangesOptions, Scope};
+use crate::context::{Context, Request};
+use crate::ids::{Index, PartitionId};
+use crate::replica::Replica;
+use crate::replica::read::reads::Found;
+use crate::resp::Args;
+use crate::store::{Store, Version};
+
+/// The shortest history that is of use.
+pub(in crate::replica) const LEAST_BYTES: usize = 4 << 10;
+
+/// The partition that CHANGES names.
+pub(crate) fn partition_of_changes(args: &Args<'_>) -> Option<PartitionId> {
+    core::str::from_utf8(args.at(1)).ok()?.parse().ok().filter(|id| *id > 0).map(PartitionId)
+}
+
+/// Whether any replica may answer at once: the command names a version from an earlier answer.
+pub(crate) fn anyone_tells(request: &Request<'_>) -> bool {
+    request.spec.scope == Scope::Changes
+        && ChangesOptions::parse(&request.args).is_ok_and(|options| options.after.is_some())
+}
+
+/// The version of operation `place` of the entry at `index`.
+pub(in crate::replica) fn version_of(index: Index, place: u32) -> Version {
+    Version(index.0 << 16 | u64::from(place))
+}
+
+/// The entry of a version.
+pub(in crate::replica) fn index_of(version: Version) -> Index {
+    Index(version.0 >> 16)
+}
+
+impl Replica {
+    /// Answers CHANGES from the state applied here, also without leading.
+    pub(crate) fn tell_changes(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
+        let told = self.tell_as_applied(request, context);
+        assert!(told, "changes do not wait for any clock");
+    }
+
+    /// Answers a read from the state applied here, also without leading. Returns false if a key has
+    /// expired by the clock here but not by the log. Then only the leader can answer.
+    pub(crate) fn tell_as_applied(
+        &mut self,
+        request: &Request<'_>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        // The leader answers long commands.
+        let Found::Answer(found, lookups) = self.look(request, None, context) else { return false };
+        context.answer_read(self.id, request.origin, &found, lookups);
+        *context.scratch = found;
+        true
+    }
+
+    /// Begins the history of changes at `index`, the last entry applied to the store.
+    pub(in crate::replica) fn remember_changes(&mut self, index: Index) {
+        let none = self.changes_bytes == 0;
+        let most = if none { 0 } else { self.changes_bytes.max(LEAST_BYTES) };
+        self.store.remember_changes(most, version_of(index, 0xFFFF));
+        self.store.limit_changes(self.spare_bytes.max(LEAST_BYTES));
+    }
+
+    /// Limits the history of changes, and the log that this replica keeps as a follower.
+    pub(crate) fn limit_spare_memory(&mut self, bytes: usize) {
+        if core::mem::replace(&mut self.spare_bytes, bytes) != bytes {
+            self.store.limit_changes(bytes.max(LEAST_BYTES));
+        }
+    }
+}
+
+/// Lets a store remember about `bytes` of the changes after the entry at `index`.
+pub(in crate::replica) fn remember_after(index: Index, bytes: usize, store: &mut Store) {
+    let most = if bytes == 0 { 0 } else { bytes.max(LEAST_BYTES) };
+    store.remember_changes(most, version_of(index, 0xFFFF));
+}

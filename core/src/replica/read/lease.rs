@@ -1,0 +1,136 @@
+//! Fits the length of leases to the time that commits take, and renews them for dense reads.
+//!
+//! After a crash, writes wait for the end of the old lease, so it should be short. But only a
+//! commit renews it, and without it each read needs a round trip. So it must outlast a few commits.
+
+use crate::config::{Fsync, Reads};
+use crate::context::Context;
+use crate::entry::Kind;
+use crate::replica::Replica;
+use crate::time::{Instant, Span};
+
+/// A lease should last this many commits: it is renewed when half of it is over.
+const COMMITS_IN_LEASE: u64 = 3;
+
+/// A lease is halved once no commit has needed it for this long. Each change costs a synced entry.
+/// Where other entries are not synced, that one may be a slow commit itself.
+fn calm(fsync: Fsync) -> Span {
+    Span::millis(if fsync == Fsync::Always { 10_000 } else { 600_000 })
+}
+
+/// The length of leases that a replica wants while it leads.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct LeaseFit {
+    /// How often the shortest lease is doubled.
+    doublings: u32,
+    /// When a commit last needed that length, or the length last changed.
+    needed_at: Instant,
+}
+
+impl LeaseFit {
+    /// The length between the shortest and the longest.
+    fn length(&self, (shortest, longest): (Span, Span)) -> Span {
+        assert!(shortest <= longest, "the settings limit a lease");
+        Span(shortest.0.saturating_mul(1 << self.doublings)).min(longest)
+    }
+
+    /// Grows at once for a slow commit, and shrinks slowly.
+    fn note_commit(&mut self, took: Span, (now, calm): (Instant, Span), bounds: (Span, Span)) {
+        let (shortest, longest) = bounds;
+        let needed = Span(took.0 * COMMITS_IN_LEASE).min(longest);
+        while self.length(bounds) < needed {
+            self.doublings += 1;
+        }
+        let Some(fewer) = self.doublings.checked_sub(1) else { return };
+        if Span(shortest.0 << fewer) < needed {
+            self.needed_at = now;
+        } else if now.since(self.needed_at) >= calm {
+            (self.doublings, self.needed_at) = (fewer, now);
+        }
+    }
+}
+
+impl Replica {
+    /// The length of leases that this replica writes into the log.
+    pub(in crate::replica) fn wanted_lease(&self, context: &Context<'_>) -> Span {
+        self.lease_fit.length(self.lease_bounds(context))
+    }
+
+    /// The shortest and the longest lease. No successor waits for a replica that is alone.
+    fn lease_bounds(&self, context: &Context<'_>) -> (Span, Span) {
+        let longest = context.config.timing.lease;
+        (if self.raft.config().is_alone() { longest } else { context.shortest_lease }, longest)
+    }
+
+    /// After a commit, proposes another length of leases if that fits better.
+    pub(in crate::replica) fn fit_lease(&mut self, context: &mut Context<'_>) {
+        let Some(took) = self.raft.take_commit_time() else { return };
+        let bounds @ (shortest, longest) = self.lease_bounds(context);
+        if shortest == longest || context.config.reads != Reads::Lease {
+            return;
+        }
+        self.lease_fit.note_commit(took, (context.now.mono, calm(context.config.fsync)), bounds);
+        if self.batch.is_empty()
+            && let Some(config) = self.raft.with_lease(self.wanted_lease(context), context.config)
+        {
+            self.propose_entry(Kind::Config, |entry| config.put(entry), context);
+        }
+    }
+
+    /// Whether the lease holds for a read. If not, the read needs the round of this turn.
+    pub(super) fn use_lease(&mut self, context: &mut Context<'_>) -> bool {
+        if context.config.reads != Reads::Lease {
+            return false;
+        }
+        self.read_pace.note_read();
+        let holds = self.raft.lease_holds(context.now.mono, context.config, context.flaw);
+        if !holds {
+            let round = self.round_of_turn();
+            self.read_pace.time_round(self.raft.term(), round, context.now.mono);
+        }
+        holds
+    }
+
+    /// Appends an entry if half of the lease is over and reads are dense: more of them are likely,
+    /// and a lease makes them free.
+    pub(in crate::replica) fn renew_lease(&mut self, context: &mut Context<'_>) {
+        let (raft, now) = (&self.raft, context.now.mono);
+        self.read_pace.end_round(raft.term(), || raft.confirmed_round(), now);
+        if !self.read_pace.end_turn(now, context.shortest_lease) {
+            return;
+        }
+        let length = context.config.timing.lease.min(raft.logged_lease(context.flaw));
+        let is_old = raft.lease_age(now).is_none_or(|age| age > Span(length.0 / 2));
+        let idle = raft.commit() == raft.log.last() && self.batch.is_empty();
+        if is_old && idle && self.accepts() {
+            self.propose_plain(Kind::Open, context);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_grows_at_once_and_shrinks_after_a_calm_time() {
+        let (mut fit, bounds) = (LeaseFit::default(), (Span::millis(100), Span::millis(350)));
+        // The second of a commit, its milliseconds, and the lease afterwards.
+        let table = [
+            (1, 33, 100),
+            (2, 34, 200),
+            (3, 900, 350),
+            (12, 67, 350),
+            (21, 66, 350),
+            (22, 66, 200),
+            (31, 1, 200),
+            (32, 1, 100),
+            (99, 1, 100),
+        ];
+        for (second, took, lease) in table {
+            let now = Instant(Span::millis(1_000 * second).0);
+            fit.note_commit(Span::millis(took), (now, calm(Fsync::Always)), bounds);
+            assert_eq!(fit.length(bounds), Span::millis(lease), "at {second} s");
+        }
+    }
+}

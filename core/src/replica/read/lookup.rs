@@ -1,0 +1,127 @@
+//! One look of a read at the store: its reply, or why it has none yet.
+
+use alloc::vec::Vec;
+use core::cell::Cell;
+
+use crate::command::{self, Outcome, Reading, Scope};
+use crate::config::{Flaw, planted};
+use crate::context::read_queue::{awaits_room, room_for_reply};
+use crate::context::{Context, Request, scan};
+use crate::replica::Replica;
+use crate::replica::forwarding::OVERTAKEN;
+use crate::replica::read::reads::Found;
+use crate::replica::ring::closing::refusal;
+use crate::resp::Bounded;
+use crate::ring::Level;
+use crate::time::WallTime;
+
+impl Replica {
+    /// Lets a read look at the store now. If it has waited, it goes by the time when it `arrived`.
+    pub(in crate::replica) fn look(
+        &mut self,
+        request: &Request<'_>,
+        arrived: Option<WallTime>,
+        context: &mut Context<'_>,
+    ) -> Found {
+        let Request { spec, proto, args, .. } = request;
+        // The history of changes hides a script that is half done, but the keys do not.
+        if self.store.has_open_journal()
+            && planted!(spec.scope != Scope::Changes, context.config.bug, ScriptSeenHalfDone => false)
+        {
+            return Found::Overdue;
+        }
+        let is_locked = command::refuses_locked(spec, args, &self.store)
+            && !Flaw::LockedKeyRead.active(context.flaw);
+        if is_locked && self.participant.is_patient(context) {
+            return Found::Overdue;
+        }
+        let chance = if spec.is_random { context.chance.bits() } else { 0 };
+        let (found, log) = (Cell::new(command::Found::default()), self.applied_at());
+        let reading = Reading {
+            log,
+            // Without deadlines, the time matters only for idle times in streams, and for scripts.
+            clock: if self.store.may_expire() || spec.level >= Level::STREAMS {
+                planted!(arrived, context.config.bug, ReadByLateClock => None)
+                    .map_or_else(|| self.clock(context), |arrived| arrived.max(log))
+            } else {
+                log
+            },
+            chance,
+            found: &found,
+            steps: context.config.limits.steps,
+            bug: context.config.bug,
+        };
+        let mut bytes = core::mem::take(context.scratch);
+        bytes.clear();
+        let most = room_for_reply(request, self.reads.found_bytes, context);
+        let mut reply = Bounded::new(&mut bytes, *proto, most);
+        let error = refusal(request, &self.store).or(is_locked.then_some(command::LOCKED));
+        let is_overtaken = request.forwarded.is_some_and(|write| self.answers.has_applied(write))
+            && !Flaw::RepeatedReadSeesLaterWrite.active(context.flaw);
+        let outcome = if let Some(error) = error.or(is_overtaken.then_some(OVERTAKEN)) {
+            reply.error(error);
+            Outcome::Done
+        } else if let Some(retry) = command::broken_guard(spec, args, &self.store) {
+            retry.put(&mut reply);
+            Outcome::Done
+        } else {
+            self.run_read(request, reading, &mut reply, context)
+        };
+        if outcome != Outcome::Done
+            || (reply.is_spent() && awaits_room(request, &mut reply, context))
+        {
+            *context.scratch = bytes;
+            let waits = outcome == Outcome::Overdue;
+            return if waits { Found::Overdue } else { self.read_later(request, reading, context) };
+        }
+        if self.eviction.tracks_accesses() {
+            self.note_read(request, found.get().hits, &mut bytes, context);
+        }
+        // With a share, replies are bounded by their real sizes.
+        self.reads.finds.note(if context.sessions.room.is_limited() { 0 } else { bytes.len() });
+        Found::Answer(bytes, found.get())
+    }
+
+    /// The reply to a read at the present place and time of the log, unless it takes longer.
+    pub(in crate::replica) fn read_at_once(
+        &mut self,
+        request: &Request<'_>,
+        context: &mut Context<'_>,
+    ) -> Option<(Vec<u8>, command::Found)> {
+        let may = !self.is_corrupt() && !request.spec.runs_script();
+        match may.then(|| self.look(request, Some(self.applied_at()), context))? {
+            Found::Answer(reply, lookups) => Some((reply, lookups)),
+            Found::Overdue | Found::Long(_) | Found::Script => None,
+        }
+    }
+
+    #[inline(always)]
+    fn run_read(
+        &mut self,
+        request: &Request<'_>,
+        reading: Reading<'_>,
+        reply: &mut Bounded<'_>,
+        context: &mut Context<'_>,
+    ) -> Outcome {
+        let (&Request { spec, keyspace, ref args, .. }, store) = (request, &self.store);
+        if spec.scope == Scope::Scan {
+            return scan(self.id, store, keyspace, args, reading, context, reply);
+        }
+        let command = &request.command();
+        let outcome = if command.undeclared_items(store) > reading.steps {
+            Outcome::Long
+        } else {
+            let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
+            command::read_within(command, store, (reading, skew), reply)
+        };
+        match outcome {
+            Outcome::Long if spec.runs_script() => {
+                self.try_script(request, reading, reply, context)
+            }
+            Outcome::Long if self.long_commands.holds_store() && command.borrows() => {
+                Outcome::Overdue
+            }
+            outcome => outcome,
+        }
+    }
+}

@@ -1,0 +1,611 @@
+//! Linearizable reads: Raft's `ReadIndex` and leases. The leader answers at once while its lease
+//! holds, else after a round to a majority. A read waits for earlier writes of the same key.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use crate::answer_budget::AnswerBudget;
+use crate::command::spec::flag;
+use crate::command::{self, LongCommand, LongResult, Scope, Spec};
+use crate::config::{Flaw, planted};
+use crate::context::{Context, Origin, Request};
+use crate::entry::Forwarded;
+use crate::ids::{Index, Keyspace};
+use crate::message::Fate;
+use crate::replica::Replica;
+use crate::replica::forwarding::{OVERTAKEN, Outbox};
+use crate::replica::read::changes::anyone_tells;
+use crate::replica::read::read_order::{LatestReads, PASSED};
+use crate::replica::write::step_down;
+use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::session::Holding;
+use crate::time::WallTime;
+
+/// The expected size of the first reads, in bytes.
+const FIRST_FIND: usize = 4 << 10;
+
+/// A position in the log: before operation `place` of the entry at `index`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Position {
+    pub(crate) index: Index,
+    pub(crate) place: u32,
+}
+
+impl Position {
+    /// The position after a whole entry.
+    pub(crate) fn after(index: Index) -> Self {
+        Self { index, place: u32::MAX }
+    }
+}
+
+/// The rounds of messages by which a leader without a lease confirms reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Rounds {
+    /// Counts the reads that have needed a round.
+    pub asked: u64,
+    /// The round that the last of them needs.
+    pub asked_round: u64,
+    /// The newest round that counts as confirmed in this term.
+    pub confirmed: u64,
+}
+
+/// A read that cannot be answered yet.
+#[derive(Debug)]
+pub(crate) struct WaitingRead {
+    pub(in crate::replica) origin: Origin,
+    pub(in crate::replica) spec: &'static Spec,
+    pub(in crate::replica) keyspace: Keyspace,
+    pub(in crate::replica) proto: Proto,
+    /// [`Args::put`].
+    pub(in crate::replica) args: Vec<u8>,
+    /// The position at which it reads the store. It never falls from one waiting read to the next.
+    position: Position,
+    /// The clock of the log when it arrived. Writes that its client has sent since are no earlier,
+    /// so the read never has to wait for the time to pass them.
+    arrived: WallTime,
+    /// The first entry that may hold such a write.
+    next_entry: Index,
+    /// See [`Request::forwarded`].
+    forwarded: Option<Forwarded>,
+    /// Its id and attempt, while it is only the copy of a read that is open in the outbox.
+    in_outbox: Option<(u64, u64)>,
+    state: State,
+    /// The round to confirm before it is answered; 0 if the lease held, or once it is confirmed.
+    pub(in crate::replica) round: u64,
+}
+
+/// How far a waiting read is.
+#[derive(Debug)]
+enum State {
+    /// It has not read the store.
+    Waits,
+    /// It runs outside of turns, under this number.
+    Runs(u64),
+    /// This is its answer, with its hits and misses.
+    Found(Vec<u8>, command::Found),
+    /// The same, as [`Context::answer_long`] takes it.
+    Ran(Vec<u8>, command::Found),
+}
+
+/// The result of a read in the store.
+pub(in crate::replica) enum Found {
+    /// This answer, with its hits and misses.
+    Answer(Vec<u8>, command::Found),
+    /// Nothing, until the log's time has passed the clock, or a script, lock or loan has ended.
+    Overdue,
+    /// Nothing yet: the command takes longer than a turn may.
+    Long(Box<LongCommand>),
+    /// Nothing yet: its script takes longer than a turn may.
+    Script,
+}
+
+impl WaitingRead {
+    pub(in crate::replica) fn memory(&self) -> usize {
+        size_of::<Self>() + self.args.capacity()
+    }
+
+    fn found_bytes(&self) -> usize {
+        match &self.state {
+            State::Found(bytes, _) | State::Ran(bytes, _) => bytes.len(),
+            State::Waits | State::Runs(_) => 0,
+        }
+    }
+
+    /// Whether it has not read the store yet, or its round is not confirmed.
+    pub(in crate::replica) fn needs_leader(&self) -> bool {
+        self.round > 0 || matches!(self.state, State::Waits)
+    }
+
+    /// Whether it needs the leader, or an earlier read of its client does. Call it for all reads in
+    /// their order.
+    fn is_unfinished(&self, earlier: &mut LatestReads) -> bool {
+        if self.needs_leader() {
+            earlier.add(self.origin, self.spec);
+        }
+        self.needs_leader() || earlier.has_any(self.origin, self.spec)
+    }
+
+    fn new(
+        request: &Request<'_>,
+        at: (Position, WallTime, Index),
+        state: State,
+        round: u64,
+    ) -> Self {
+        let args = request.args.encoded();
+        let Request { origin, spec, keyspace, proto, forwarded, .. } = *request;
+        let (position, arrived, next_entry) = at;
+        Self {
+            origin,
+            spec,
+            keyspace,
+            proto,
+            args,
+            position,
+            arrived,
+            next_entry,
+            forwarded,
+            in_outbox: None,
+            state,
+            round,
+        }
+    }
+}
+
+/// The reads of a replica that are not answered yet.
+#[derive(Debug)]
+pub(in crate::replica) struct Reads {
+    waiting: Vec<WaitingRead>,
+    /// Those that still need this replica to lead. Later reads of their clients wait for them.
+    unfinished: LatestReads,
+    /// Bytes in the answers of waiting reads.
+    pub(super) found_bytes: usize,
+    /// The expected size of the next reads.
+    pub(super) finds: AnswerBudget,
+    /// The round that this turn's reads share; 0 if none was begun.
+    turn_round: u64,
+    /// Counts the reads and queries that have needed a round, and names the round of the last.
+    pub(in crate::replica) asked: u64,
+    pub(super) asked_round: u64,
+}
+
+impl Default for Reads {
+    fn default() -> Self {
+        let finds = AnswerBudget::new(FIRST_FIND, 1);
+        let unfinished = LatestReads::default();
+        Self {
+            waiting: Vec::new(),
+            unfinished,
+            found_bytes: 0,
+            finds,
+            turn_round: 0,
+            asked: 0,
+            asked_round: 0,
+        }
+    }
+}
+
+impl Reads {
+    pub(in crate::replica) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(in crate::replica) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Whether the answer to one more read is likely to fit into a budget, in bytes. Reads that
+    /// run outside of turns do not count: they may take seconds, and must not keep others out.
+    pub(in crate::replica) fn fits(&self, budget: usize) -> bool {
+        let fits_beside = |open| self.finds.fits(open, self.found_bytes, budget);
+        if fits_beside(self.len()) {
+            return true;
+        }
+        fits_beside(0) && fits_beside(self.len() - self.running().count())
+    }
+
+    /// What the reads hold.
+    pub(in crate::replica) fn holding(&self) -> Holding {
+        let commands = self.waiting.iter().map(WaitingRead::memory).sum();
+        Holding { commands, replies: self.found_bytes, ..Holding::default() }
+    }
+
+    /// Keeps the answer of a read that has to wait.
+    fn keep(
+        &mut self,
+        mut bytes: Vec<u8>,
+        found: command::Found,
+        context: &mut Context<'_>,
+    ) -> State {
+        bytes.shrink_to(FIRST_FIND + bytes.len());
+        self.found_bytes += bytes.len();
+        context.sessions.room.take(bytes.len());
+        State::Found(bytes, found)
+    }
+
+    /// Whether any read still needs this replica to lead.
+    pub(in crate::replica) fn needs_leader(&self) -> bool {
+        self.waiting.iter().any(WaitingRead::needs_leader)
+    }
+
+    /// Whether the client of a command has an earlier read that needs this replica to lead.
+    pub(in crate::replica) fn has_unfinished(&self, origin: Origin) -> bool {
+        let Some(own) = origin.ticket() else { return false };
+        let is_earlier = |read: &&WaitingRead| {
+            read.origin.client() == origin.client()
+                && read.origin.ticket().is_some_and(|it| it.sequence < own.sequence)
+        };
+        self.waiting.iter().filter(is_earlier).any(WaitingRead::needs_leader)
+    }
+
+    /// Returns whether a new read waits at `place`, and needs this replica to lead. It then stays
+    /// open in the outbox, with this id and attempt.
+    pub(in crate::replica) fn leave_open(&mut self, place: usize, name: (u64, u64)) -> bool {
+        let Some(read) = self.waiting.get_mut(place) else { return false };
+        read.in_outbox = self.unfinished.has_any(read.origin, read.spec).then_some(name);
+        read.in_outbox.is_some()
+    }
+
+    /// Later reads need a round of their own.
+    pub(in crate::replica) fn end_turn(&mut self, flaw: Flaw) {
+        if !(Flaw::ReadJoinsEarlierRound.active(flaw) && self.needs_leader()) {
+            self.turn_round = 0;
+        }
+    }
+
+    /// Takes all reads out, because the replica ends.
+    pub(in crate::replica) fn take_waiting(&mut self) -> Vec<WaitingRead> {
+        core::mem::take(&mut self.waiting)
+    }
+
+    /// The batch moves from the index `before` to `after`.
+    pub(in crate::replica) fn move_reads(&mut self, before: Index, after: Index) {
+        for read in self.waiting.iter_mut().filter(|read| read.position.index == before) {
+            read.position.index = after;
+        }
+    }
+
+    /// A read that ran outside of turns has its answer.
+    pub(in crate::replica) fn on_done(
+        &mut self,
+        number: u64,
+        result: LongResult,
+        context: &mut Context<'_>,
+    ) {
+        let mut reads = self.waiting.iter_mut();
+        // The replica may have lost its leadership since, and returned its reads.
+        let read = reads.find(|read| matches!(read.state, State::Runs(run) if run == number));
+        let Some(read) = read else { return };
+        self.found_bytes += result.reply.as_ref().map_or(0, Vec::len);
+        context.sessions.room.take(result.reply.as_ref().map_or(0, Vec::len));
+        read.state = result.reply.map_or(State::Waits, |reply| State::Ran(reply, result.found));
+    }
+
+    /// The read that runs under a number, unless the replica has returned it.
+    pub(in crate::replica) fn numbered(&self, number: u64) -> Option<&WaitingRead> {
+        self.waiting.iter().find(|read| matches!(read.state, State::Runs(run) if run == number))
+    }
+
+    /// The script of a read has ended: with an answer, or at a key that is overdue.
+    pub(in crate::replica) fn end_script(
+        &mut self,
+        number: u64,
+        answer: Option<Vec<u8>>,
+        found: command::Found,
+    ) {
+        let mut reads = self.waiting.iter_mut();
+        let read = reads.find(|read| matches!(read.state, State::Runs(run) if run == number));
+        self.found_bytes += answer.as_ref().map_or(0, Vec::len);
+        let state = answer.map_or(State::Waits, |answer| State::Found(answer, found));
+        read.expect("its script has just run").state = state;
+    }
+
+    /// The reads that run outside of turns.
+    pub(in crate::replica) fn running(&self) -> impl Iterator<Item = Origin> {
+        let runs = |read: &&WaitingRead| matches!(read.state, State::Runs(_));
+        self.waiting.iter().filter(runs).map(|read| read.origin)
+    }
+
+    /// Takes out the reads that only a leader can finish, and the later ones of their clients. The
+    /// others have seen the store under a confirmed leadership, so their answers stay true.
+    fn take_unfinished(&mut self, corrupt: bool, context: &Context<'_>) -> Vec<WaitingRead> {
+        let all = planted!(corrupt, context.config.bug, LongReadDropped => true);
+        self.unfinished.clear();
+        let mut unfinished = LatestReads::default();
+        let open = |read: &mut WaitingRead| all || read.is_unfinished(&mut unfinished);
+        let taken: Vec<WaitingRead> = self.waiting.extract_if(.., open).collect();
+        self.found_bytes -= taken.iter().map(WaitingRead::found_bytes).sum::<usize>();
+        taken
+    }
+}
+
+impl Replica {
+    /// Answers a read, or keeps it until that is possible.
+    pub(crate) fn accept_read(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
+        assert!(self.raft.leads(), "only a leader answers linearizable reads");
+        self.commands += 1;
+        if anyone_tells(request) {
+            return self.tell_changes(request, context);
+        }
+        let lease = self.use_lease(context);
+        if request.spec.has(flag::PUBSUB) {
+            let at = (Position::after(self.applied), self.applied_at(), self.batch_index());
+            let command = WaitingRead::new(request, at, State::Waits, 0);
+            context.sessions.room.take(command.memory());
+            return self.accept_channel_command(command);
+        }
+        if request.spec.keys.is_empty() && self.kills_scripts(request, context) {
+            return;
+        }
+        self.prepare_watch(request.spec, context);
+        if request.spec.runs_script() {
+            self.note_skew(context);
+        }
+        let needed = self.needed_by(request.spec, &request.args, context);
+        let now = needed <= Position::after(self.applied);
+        let is_next = self.reads.is_empty()
+            || !self.reads.unfinished.has_any(request.origin, request.spec)
+            || Flaw::PassedReadRepeated.active(context.flaw);
+        match now.then(|| self.look(request, None, context)) {
+            Some(Found::Answer(bytes, lookups)) if lease && is_next => {
+                context.answer_read(self.id, request.origin, &bytes, lookups);
+                *context.scratch = bytes;
+            }
+            found => self.keep_read(request, needed, found, lease, context),
+        }
+    }
+
+    /// Keeps a read that waits for a position, a round, or its own end. It has `found` this so far.
+    #[inline(never)]
+    fn keep_read(
+        &mut self,
+        request: &Request<'_>,
+        mut position: Position,
+        found: Option<Found>,
+        lease: bool,
+        context: &mut Context<'_>,
+    ) {
+        let state = match found {
+            None => State::Waits,
+            Some(Found::Answer(bytes, lookups)) => self.reads.keep(bytes, lookups, context),
+            Some(Found::Long(command)) => {
+                State::Runs(self.run_apart(command, request.origin, context))
+            }
+            Some(Found::Script) => State::Runs(self.run_script_later(context)),
+            Some(Found::Overdue) => {
+                position = self.catch_up(context);
+                State::Waits
+            }
+        };
+        let round = if lease { 0 } else { self.round_of_turn() };
+        let waiting =
+            self.reads.waiting.iter().rev().find(|read| matches!(read.state, State::Waits));
+        position = waiting.map_or(position, |read| position.max(read.position));
+        self.batch.awaited |= position == Position::after(self.batch_index());
+        let at = (position, self.clock(context), self.batch_index());
+        context.sessions.room.take(request.args.encoded_len());
+        let read = WaitingRead::new(request, at, state, round);
+        if read.needs_leader() {
+            self.reads.unfinished.add(read.origin, read.spec);
+        }
+        self.reads.waiting.push(read);
+    }
+
+    /// The position after the last write that may change the keys of the read.
+    fn needed_by(&self, spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> Position {
+        if planted!(DoubtfulTailIgnored, context.config.bug)
+            || planted!(ReadBeforeCommit, context.config.bug)
+        {
+            return Position::after(self.applied);
+        }
+        let last = self.raft.log.last();
+        let mut needed = self.touched.last_write_of_all();
+        // A new leader has not recorded the keys in the entries that it inherited.
+        if let Some(leading) = self.raft.leading()
+            && leading.inherited > self.applied
+        {
+            needed = needed.max(leading.inherited);
+        }
+        needed = if spec.is_plain {
+            needed.max(self.touched.last_write(args.at(1)))
+        } else {
+            self.needed_by_keys(needed, spec, args, context)
+        };
+        if needed <= last || self.batch.is_empty() {
+            return Position::after(needed.min(last));
+        }
+        let index = self.batch_index();
+        // The batch may still take writes, which this read must not see.
+        Position { index, place: self.batch.len() as u32 }
+    }
+
+    /// The last entry that may change any of several keys, if it comes after `needed`.
+    #[inline(never)]
+    fn needed_by_keys(
+        &self,
+        mut needed: Index,
+        spec: &Spec,
+        args: &Args<'_>,
+        context: &Context<'_>,
+    ) -> Index {
+        let last = if self.batch.is_empty() { self.raft.log.last() } else { self.batch_index() };
+        let names_none = spec.keys.is_empty() && spec.scope != Scope::Exec;
+        let names_none = names_none && !Flaw::KeylessReadPassesWrite.active(context.flaw);
+        if names_none || spec.runs_script() || !command::patterns(spec, args).is_empty() {
+            needed = last;
+        }
+        command::reads_any(spec, args, |name| {
+            needed = needed.max(name.map_or(last, |name| self.touched.last_write(name)));
+            planted!(false, context.config.bug, FirstKeyDecides => true)
+        });
+        needed
+    }
+
+    /// The round of this turn, which all its reads share.
+    pub(in crate::replica) fn round_of_turn(&mut self) -> u64 {
+        if self.reads.turn_round == 0 {
+            self.reads.turn_round = self.raft.begin_round();
+        }
+        self.reads.asked += 1;
+        self.reads.asked_round = self.reads.turn_round;
+        self.reads.turn_round
+    }
+
+    /// See [`ReplicaView::rounds`](crate::ReplicaView::rounds).
+    pub(crate) fn rounds(&self) -> Rounds {
+        let Reads { asked, asked_round, .. } = self.reads;
+        Rounds { asked, asked_round, confirmed: self.raft.confirmed_round() }
+    }
+
+    /// Moves the log's time past this leader's clock. Returns the position after which that is
+    /// done.
+    fn catch_up(&mut self, context: &mut Context<'_>) -> Position {
+        let may = self.raft.leading().is_some_and(|it| !it.has_ordered()) && !self.is_corrupt();
+        let entry = if may { self.push_expiry(context) } else { self.raft.log.last() };
+        Position::after(entry)
+    }
+
+    /// Lets the reads that waited for `position` read the store.
+    pub(in crate::replica) fn look_up(&mut self, position: Position, context: &mut Context<'_>) {
+        if self.reads.is_empty() {
+            return;
+        }
+        let mut reads = core::mem::take(&mut self.reads.waiting);
+        let mut buffer = ArgsBuffer::default();
+        // Positions never fall, so the first read that has to wait ends the search.
+        let mut waiting = reads.iter_mut().filter(|read| matches!(read.state, State::Waits));
+        while let Some(read) = waiting.next().filter(|read| read.position <= position) {
+            let args = buffer.decode(&read.args).expect("it was encoded here");
+            let WaitingRead { origin, spec, keyspace, proto, arrived, forwarded, .. } = *read;
+            let request = Request { origin, spec, keyspace, proto, args, forwarded, local: false };
+            read.state = match self.look(&request, Some(arrived), context) {
+                Found::Answer(bytes, lookups) => self.reads.keep(bytes, lookups, context),
+                Found::Long(command) => State::Runs(self.run_apart(command, origin, context)),
+                Found::Script => State::Runs(self.run_script_later(context)),
+                Found::Overdue => State::Waits,
+            };
+        }
+        self.reads.waiting = reads;
+    }
+
+    /// Answers the reads that are ready. Returns those that need a leader to the outbox, if this
+    /// replica no longer is one.
+    pub(in crate::replica) fn serve_reads(
+        &mut self,
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        if self.reads.is_empty() {
+            return;
+        }
+        step_down::all(self, outbox, context);
+        self.reads.unfinished.clear();
+        let waiting = core::mem::take(&mut self.reads.waiting);
+        let confirmed = self.raft.confirmed_round();
+        // A read that has met an overdue key looks again before each later write, which may be its
+        // client's. Only after the last one does it need an entry of its own.
+        let is_last = self.applied == self.raft.log.last() && self.batch.is_empty();
+        let is_last = planted!(is_last, context.config.bug, OverdueReadSkipsWrites => true);
+        for mut read in waiting {
+            if read.round <= confirmed {
+                read.round = 0;
+            }
+            let is_final = !read.is_unfinished(&mut self.reads.unfinished);
+            if let Some(name) = read.in_outbox.take_if(|_| is_final)
+                && !outbox.hand_over(self.id, name, context)
+            {
+                self.reads.found_bytes -= read.found_bytes();
+                continue;
+            }
+            match &mut read.state {
+                State::Found(found, lookups) if is_final => {
+                    self.reads.found_bytes -= found.len();
+                    context.answer_read(self.id, read.origin, found, *lookups);
+                }
+                State::Ran(found, lookups) if is_final => {
+                    self.reads.found_bytes -= found.len();
+                    context.count_lookups(read.origin, (lookups.hits, lookups.misses));
+                    context.answer_long(read.origin, core::mem::take(found));
+                }
+                State::Waits if is_last && read.position <= Position::after(self.applied) => {
+                    read.position = self.catch_up(context);
+                    self.batch.awaited |= read.position == Position::after(self.batch_index());
+                    self.reads.waiting.push(read);
+                }
+                State::Found(..) | State::Ran(..) | State::Runs(_) | State::Waits => {
+                    self.reads.waiting.push(read);
+                }
+            }
+        }
+        // Reads may have asked for another entry in this turn.
+        self.propose_batch(context);
+    }
+
+    /// Returns the reads and the commands on channels that only a leader can finish.
+    pub(in crate::replica) fn return_reads(
+        &mut self,
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        let mut waiting = self.reads.take_unfinished(self.is_corrupt(), context);
+        waiting.append(&mut self.channels.take_waiting());
+        if !waiting.is_empty() {
+            self.give_back(waiting, outbox, context);
+        }
+    }
+
+    /// Whether a later write of its client may have changed the keys of a waiting read already.
+    fn is_overtaken(&self, read: &WaitingRead, args: &Args<'_>, context: &Context<'_>) -> bool {
+        let reached = self.position();
+        let is_ahead = matches!(read.state, State::Waits) && read.position >= reached;
+        let written = match read.origin {
+            _ if is_ahead || reached.index < read.next_entry => false,
+            Origin::Client(ticket) => context.sessions.writes_after(ticket),
+            Origin::Engine(..) => !read.spec.has(flag::PUBSUB),
+            Origin::None | Origin::Peer { .. } => false,
+        };
+        let within = u64::from(read.position.place < u32::MAX);
+        written
+            && command::reads_any(read.spec, args, |name| {
+                let last = name
+                    .map(|it| self.touched.last_write(it).max(self.touched.last_write_of_all()));
+                last.is_none_or(|last| last.0 + within > read.position.index.0)
+            })
+    }
+
+    /// Passes reads on to the next leader, or returns them to the node that forwarded them.
+    pub(in crate::replica) fn give_back(
+        &mut self,
+        waiting: Vec<WaitingRead>,
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        let (term, leader) = (self.raft.term(), self.raft.leader());
+        let mut buffer = ArgsBuffer::default();
+        let sent = outbox.commands().sent_reads();
+        for read in waiting.into_iter().filter(|read| read.in_outbox.is_none()) {
+            match read.origin {
+                Origin::Peer { .. } => {
+                    context.not_taken(self.id, read.origin, Fate::Overwritten, term, leader);
+                }
+                Origin::None => {}
+                Origin::Client(_) | Origin::Engine(..) => {
+                    let args = buffer.decode(&read.args).expect("it was encoded here");
+                    let overtaken =
+                        read.forwarded.is_some() || self.is_overtaken(&read, &args, context);
+                    let WaitingRead { origin, spec, keyspace, proto, .. } = read;
+                    if overtaken || sent.has_later(origin, spec) {
+                        let text = if overtaken { OVERTAKEN } else { PASSED };
+                        context.answer(self.id, origin, proto, |reply| reply.error(text));
+                        continue;
+                    }
+                    let (forwarded, local) = (None, false);
+                    let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
+                    if !self.recalled.add(&request, context) {
+                        outbox.push(&request, context);
+                    }
+                }
+            }
+        }
+    }
+}

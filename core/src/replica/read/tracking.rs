@@ -1,0 +1,124 @@
+//! The leader's side of CLIENT TRACKING: it lists the keys that have changed since a place.
+//!
+//! The history of changes has them already, so the leader knows no tracked keys and no clients.
+
+use alloc::vec::Vec;
+
+use crate::config::Flaw;
+use crate::context::{Context, Origin};
+use crate::ids::{KEYSPACES, NodeId};
+use crate::message::{ChangedKeys, Finding, Query, QueryReply};
+use crate::replica::Replica;
+use crate::replica::read::changes::{index_of, version_of};
+use crate::ring::Level;
+use crate::store::{CLOSED, ChangeKind, Changes, Version};
+use crate::time::{Instant, Span};
+
+/// How long a question waits for a change. The answer then shows that there was none.
+pub(crate) const CHANGES_HOLD: Span = Span::millis(250);
+/// The bytes of the keys in one answer. Beyond them, it says that any key may have changed.
+const KEYS_BYTES: usize = 1 << 20;
+
+/// The nodes that want to know the versions of their writes (NOLOOP), each until some time.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Authors(Vec<(NodeId, Instant)>);
+
+impl Authors {
+    /// A node wants them until its next questions are overdue.
+    pub(in crate::replica) fn want(&mut self, node: NodeId, now: Instant) {
+        self.0.retain(|(known, _)| *known != node);
+        self.0.push((node, now.plus(Span(4 * CHANGES_HOLD.0))));
+    }
+}
+
+impl Replica {
+    /// Answers a question for changes, if there are some or it has waited long enough (`over`).
+    /// Returns whether it is answered.
+    pub(super) fn list_changes(
+        &mut self,
+        (from, query): (NodeId, &Query<'_>),
+        (asked, after): (Instant, Option<u64>),
+        over: bool,
+        context: &mut Context<'_>,
+    ) -> bool {
+        // A node whose place is from an earlier leader has waited already.
+        let is_current = |after| {
+            after >= self.store.changes().last()
+                && self.raft.log.term(index_of(after)) == Some(self.raft.term())
+        };
+        if after.map(Version).is_some_and(is_current) && !over {
+            return false;
+        }
+        // The history of the next leader may begin at a snapshot behind the last change.
+        let (last, term) = (version_of(self.applied, u16::MAX.into()).0, self.raft.term());
+        let since = |after| keys_since(Version(after), self.store.changes(), context.flaw);
+        let keys = after.map_or(Err(Unlisted::Unknown), since);
+        let is_flush = keys == Err(Unlisted::Flushed) && context.ring.level() >= Level::RELEASE_0_3;
+        self.store.mark_changes();
+        let changed =
+            ChangedKeys { asked, after, term, last, keys: keys.as_deref().ok(), is_flush };
+        context.answer_query(from, &query.reply(Finding::Changes(changed)));
+        true
+    }
+
+    /// Tells the node of a client the version of its write, before the answer and the change.
+    #[inline(always)]
+    pub(in crate::replica) fn name_author(
+        &mut self,
+        origin: Origin,
+        version: Version,
+        context: &mut Context<'_>,
+    ) {
+        if !self.authors.0.is_empty() {
+            self.send_version(origin, version, context);
+        }
+    }
+
+    #[cold]
+    fn send_version(&mut self, origin: Origin, version: Version, context: &mut Context<'_>) {
+        self.authors.0.retain(|(_, until)| context.now.mono < *until);
+        let (own, term, version) = (context.config.engine, self.raft.term(), version.0);
+        let written = |ticket| Finding::Written { ticket, term, version };
+        let (node, life, engine, finding) = match origin {
+            Origin::None => return,
+            Origin::Client(ticket) => (context.config.node, context.life, own, written(ticket)),
+            Origin::Engine(from, ticket) => {
+                (context.config.node, context.life, from, written(ticket))
+            }
+            Origin::Peer { node, life, attempt, id } => {
+                (node, life, own, Finding::Forwarded { attempt, id, term, version })
+            }
+        };
+        if self.authors.0.iter().any(|(known, _)| *known == node) {
+            context.answer_query(node, &QueryReply { partition: self.id, engine, life, finding });
+        }
+    }
+}
+
+/// Why any key may have changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Unlisted {
+    Flushed,
+    Unknown,
+}
+
+/// The encoded keys that have changed after a version.
+fn keys_since(after: Version, changes: &Changes, flaw: Flaw) -> Result<Vec<u8>, Unlisted> {
+    let mut keys = Vec::new();
+    for change in changes.since(after).ok_or(Unlisted::Unknown)? {
+        // A keyspace that closes may get writes elsewhere.
+        if change.key == CLOSED || keys.len() + change.key.name.len() > KEYS_BYTES {
+            return Err(Unlisted::Unknown);
+        }
+        if change.key.keyspace.0 < KEYSPACES {
+            if change.kind == ChangeKind::Cleared {
+                return Err(Unlisted::Flushed);
+            }
+            if Flaw::NewTtlNotInvalidated.active(flaw) && change.kind == ChangeKind::Expiry {
+                continue;
+            }
+            ChangedKeys::put(&mut keys, change.version.0, change.key.name);
+        }
+    }
+    Ok(keys)
+}

@@ -1,0 +1,102 @@
+//! Applies committed entries before the first turn, so that a long log need not fit into memory
+//! beside the keys. Nobody waits for these entries. The result is that of [`crate::replica::apply`], and the
+//! replica begins as if it had a snapshot of it.
+
+use alloc::vec::Vec;
+use core::cell::Cell;
+
+use crate::bytes::Reader;
+use crate::command::{self, Applied, Applying, Interpreter, ScriptWrite};
+use crate::config::EngineConfig;
+use crate::entry::{self, Entry, Kind, Operation};
+use crate::ids::Index;
+use crate::raft::Log;
+use crate::replica::apply::prefetch;
+use crate::replica::forwarding::{LARGE_ANSWER, Verdict};
+use crate::replica::read::changes::version_of;
+use crate::replica::snapshot::format::Snapshot;
+use crate::replica::verify_batch;
+use crate::resp::{ArgsBuffer, Bounded};
+
+/// Bytes of answers to forwarded writes that a partition may always keep.
+const KEPT_BYTES: usize = 2 << 20;
+
+const READABLE: &str = "entries are read before they enter the log";
+
+/// Applies the first entry of a log and drops it, or all entries of its first batch. Returns false
+/// if they are not all committed.
+pub(in crate::replica) fn advance(
+    (state, interpreter): (&mut Snapshot, &mut Interpreter),
+    log: &mut Log,
+    committed: Index,
+    config: &EngineConfig,
+) -> bool {
+    let read = |index| entry::decode(log.entry(index).expect("it is held").1).expect(READABLE);
+    let mut known = (log.before().0 + 1..=committed.min(log.last()).0).map(Index);
+    let Some(last) = known.find(|index| read(*index).kind != Kind::Part) else { return false };
+    let Entry { kind, stamp, body } = read(last);
+    state.stamp = stamp;
+    match kind {
+        Kind::Batch => apply_batch((state, interpreter), last, body, config),
+        Kind::Rest => {
+            let parts = (log.before().0 + 1..=last.0).map(|index| read(Index(index)).body);
+            let batch = parts.collect::<Vec<_>>().concat();
+            if verify_batch(&batch).is_ok() {
+                apply_batch((state, interpreter), last, &batch, config);
+            }
+        }
+        // Parts without their rest have no effect.
+        Kind::Open | Kind::Config | Kind::Check | Kind::Part => {}
+    }
+    log.release(last);
+    true
+}
+
+fn apply_batch(
+    (state, interpreter): (&mut Snapshot, &mut Interpreter),
+    index: Index,
+    batch: &[u8],
+    config: &EngineConfig,
+) {
+    let Snapshot { store, answers, stamp, .. } = state;
+    let (mut reader, mut buffer) = (Reader::new(batch), ArgsBuffer::default());
+    let mut answer = Vec::new();
+    for place in 0..u32::MAX {
+        prefetch(place, &batch[batch.len() - reader.len()..], store);
+        let operation = entry::take_operation(&mut reader).expect(READABLE);
+        let Some(Operation { forwarded, bytes }) = operation else { break };
+        if forwarded.is_some_and(|it| answers.judge(it.node, it.sequence) != Verdict::Fresh) {
+            continue;
+        }
+        answer.clear();
+        let most = config.limits.result_bytes;
+        let reply = &mut forwarded
+            .map_or(Bounded::nowhere(), |it| Bounded::new(&mut answer, it.proto, most));
+        let (now, version, visited) = (stamp.wall(), version_of(index, place), &Cell::new(0));
+        let applying = Applying { now, version, steps: usize::MAX, visited, bug: config.bug };
+        let applied =
+            command::apply_within(bytes, applying, (store, &mut buffer), reply, &mut |_, _| ());
+        let applied = applied.expect(READABLE);
+        assert!(!matches!(applied, Applied::Later | Applied::Long), "there is no limit of steps");
+        if matches!(applied, Applied::Script) {
+            let state = (&mut *store, &mut *interpreter);
+            let effects = ScriptWrite::default().resume(
+                bytes,
+                (applying, *stamp),
+                usize::MAX,
+                state,
+                &mut buffer,
+                reply,
+            );
+            assert!(effects.is_some(), "there is no limit of steps");
+        }
+        if let Some(forwarded) = forwarded {
+            answers.record(forwarded.node, forwarded.sequence, &answer);
+            if answer.len() > LARGE_ANSWER {
+                answers.shed((config.limits.result_bytes / 8).max(KEPT_BYTES));
+            }
+        }
+    }
+    store.take_events();
+    store.free(usize::MAX);
+}

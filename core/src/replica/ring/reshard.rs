@@ -1,0 +1,122 @@
+//! A replica's part in a change of the number of partitions: the seal, and the end.
+
+use core::hint::cold_path;
+
+use crate::bytes::Reader;
+use crate::command::{self, Import};
+use crate::config::{Bug, Flaw, planted};
+use crate::context::Context;
+use crate::entry;
+use crate::event::StepDown;
+use crate::ids::{Epoch, Index};
+use crate::replica::write::step_down;
+use crate::replica::{Outbox, Replica};
+use crate::resp::Args;
+use crate::ring::{Phase, Ring};
+use crate::time::{Stamp, WallTime};
+
+impl Replica {
+    /// Whether this replica takes commands of clients now. Behind a seal they would only fail.
+    #[inline]
+    pub(crate) fn serves(&self) -> bool {
+        self.accepts() && !self.store.is_sealed() && self.last_seal <= self.applied
+    }
+
+    /// Looks for a seal among the entries that this leader has yet to apply.
+    pub(in crate::replica) fn find_last_seal(&mut self, bug: Bug) {
+        let log = &self.raft.log;
+        let has_seal = |index: &Index| {
+            let bytes = log.entry(*index).filter(|(_, bytes)| entry::needs_sync(bytes));
+            let entry = bytes.and_then(|(_, bytes)| entry::decode(bytes).ok());
+            // It has an entry of its own.
+            entry.filter(|entry| entry.kind == entry::Kind::Batch).is_some_and(|entry| {
+                let first = entry::take_operation(&mut Reader::new(entry.body));
+                first.ok().flatten().is_some_and(|first| command::is_seal(first.bytes))
+            })
+        };
+        let is_ignored = planted!(WritesAfterSeal, bug)
+            || planted!(LocalBehindSeal, bug)
+            || planted!(SealWithoutPause, bug);
+        let last = (self.applied.0 + 1..=log.last().0).map(Index).rfind(has_seal);
+        self.last_seal = last.filter(|_| !is_ignored).unwrap_or_default();
+    }
+
+    /// Whether this leader has applied every entry that may hold a seal. Such a seal would refuse a
+    /// write of level `local` after its OK.
+    pub(in crate::replica) fn is_surely_unsealed(&self, bug: Bug) -> bool {
+        let inherited = self.raft.leading().map_or(self.applied, |leading| leading.inherited);
+        self.touched.last_write_of_all().max(inherited) <= self.applied
+            || planted!(LocalBehindSeal, bug)
+    }
+
+    /// When the next key is to be removed. Until the switch, only the old partitions remove expired
+    /// keys. So subscribers hear of each key once. Nothing is removed while keys are locked.
+    pub(in crate::replica) fn next_expiry(&self, context: &Context<'_>) -> Option<WallTime> {
+        let serves = context.partitioning.has(self.id);
+        self.store
+            .next_deadline()
+            .filter(|_| self.participant.locks().is_none())
+            .filter(|_| serves || planted!(NewPartitionExpires, context.config.bug))
+    }
+
+    /// The epoch of the seal that the ring asks of this partition, if any.
+    pub(in crate::replica) fn due_seal(&self, ring: &Ring) -> Option<Epoch> {
+        let reshard = ring.reshard().filter(|it| it.phase == Phase::Sealing)?;
+        ring.partitioning().has(self.id).then_some(reshard.since)
+    }
+
+    /// Proposes a seal or its end, if the ring asks for that. Held commands go first: this
+    /// leader has taken them already, and behind the seal they would fail.
+    pub(in crate::replica) fn follow_reshard(&mut self, context: &mut Context<'_>) {
+        let ring = context.ring;
+        let (epoch, sealed) = match self.due_seal(ring) {
+            Some(since) => (since, true),
+            None if self.store.is_sealed() => (ring.epoch(), false),
+            None => return,
+        };
+        cold_path();
+        let proposal = (self.raft.term(), epoch);
+        if self.seal_proposed == proposal
+            || epoch <= self.store.seal().0
+            || !self.accepts()
+            || self.batch.is_cut()
+            || sealed && self.has_held_commands()
+            || self.participant.locks().is_some() && !Flaw::SealIgnoresLocks.active(context.flaw)
+        {
+            return;
+        }
+        self.propose_barrier(|entry| command::encode_seal(epoch, sealed, entry), context);
+        self.seal_proposed = proposal;
+        self.find_last_seal(context.config.bug);
+    }
+
+    /// The time of the log, once the seal of this epoch is applied and all events are published.
+    pub(crate) fn sealed_at(&self, since: Epoch, context: &Context<'_>) -> Option<Stamp> {
+        let sealed = self.store.seal() == (since, true);
+        (sealed && self.channels.events.is_empty()).then(|| self.log_time(context))
+    }
+
+    /// Prepares for the last import of a source. The source may be deleted after it, so all imports
+    /// must be synced. And no key that has ended there may return here.
+    #[cold]
+    pub(in crate::replica) fn expect_import(&mut self, args: &Args<'_>, context: &Context<'_>) {
+        if let Some(stamp) = Import::decode(args.at(2)).ok().and_then(|import| import.sealed_at) {
+            self.batch.synced = true;
+            if planted!(true, context.config.bug, NewLogTimeBehind => false) {
+                self.log_clock.catch_up(stamp, context.now.mono);
+            }
+        }
+    }
+
+    /// The ring has dropped the partition: gives up all commands. Reads go to the outbox.
+    pub(crate) fn abandon(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
+        if self.raft.leads() {
+            self.raft.resign(StepDown::Transferred, &mut context.raft());
+        }
+        self.propose_batch(context);
+        let mut reads = self.reads.take_waiting();
+        reads.append(&mut self.channels.take_waiting());
+        self.give_back(reads, outbox, context);
+        step_down::all(self, outbox, context);
+    }
+}

@@ -1,0 +1,60 @@
+//! Lends the parts of a replica to its [snapshots](crate::replica::snapshot) and its [feeds](crate::replica::feed).
+
+use crate::config::planted;
+use crate::context::Context;
+use crate::ids::{Index, NodeId};
+use crate::replica::Replica;
+use crate::replica::feed::Leader;
+use crate::replica::snapshot::Contents;
+use crate::wal::Block;
+
+impl Replica {
+    /// Requests a snapshot for the disk, so that the old part of the log can be deleted. Returns
+    /// whether it can begin now.
+    pub(crate) fn want_snapshot(&mut self) -> bool {
+        self.snapshot.want(self.settled().0);
+        // It begins between two entries.
+        self.snapshot.may_begin() && !self.is_within_entry() && !self.is_corrupt()
+    }
+
+    /// Begins, continues or gives up snapshots and feeds. Each turn does a small part.
+    #[inline]
+    pub(crate) fn continue_snapshot(&mut self, context: &mut Context<'_>) {
+        if self.snapshot.are_due() || self.feeds.are_due(&self.raft, context.peers) {
+            advance(self, context);
+        }
+    }
+
+    /// Takes the bytes that were read for a follower.
+    pub(crate) fn on_read(&mut self, node: NodeId, block: &Block<'_>, context: &mut Context<'_>) {
+        let is_intact = self.feeds.on_read(node, block, &mut self.raft, context);
+        // The next start would need the bad file, unless a snapshot replaces it.
+        if !is_intact && crate::replica::has_room_on_disk(self.store.live_memory() as u64, context)
+        {
+            self.snapshot.want_again();
+        }
+    }
+}
+
+#[cold]
+fn advance(replica: &mut Replica, context: &mut Context<'_>) {
+    let bug = context.config.bug;
+    let within = planted!(replica.is_within_entry(), bug, SnapshotWithinEntry => false);
+    let settled = (!within && !replica.scrub.has_dropped_keys()).then(|| replica.settled());
+    // After a loss, the next start needs the entries behind the damage until a snapshot has them.
+    let least = planted!(replica.loss.map(|loss| loss.last), bug, SnapshotEndsLoss => None);
+    let Replica { id, raft, store, answers, snapshot, feeds, scrub, memory, .. } = replica;
+    snapshot.review_taking(raft, context);
+    let contents = Contents { partition: *id, store, answers, settled };
+    let replicas = memory.portion.replicas;
+    let mut leader = Leader { raft, contents, replicas, wants_snapshot: false };
+    feeds.advance(&mut leader, context);
+    let Leader { raft, mut contents, wants_snapshot, .. } = leader;
+    if wants_snapshot {
+        snapshot.want_again();
+    }
+    if !scrub.is_corrupt() {
+        snapshot.begin_saving(least.unwrap_or(Index(0)), &mut contents, raft, context);
+    }
+    snapshot.save(&mut contents, context);
+}

@@ -1,0 +1,386 @@
+//! A leader's part in transactions across partitions: it locks keys, runs rounds in a draft, and
+//! logs its piece. Nothing here has to survive, because the store has the locks.
+//!
+//! **Invariant: [`Participant::locks`] covers the keys that are locked at the end of the log.** So
+//! the leader can hold back exactly the commands that its replicas would refuse.
+//!
+//! **Invariant: whatever has waited for one batch enters the log before the locks of the next**,
+//! as far as the [backlog](crate::replica::write::backlog) has room.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use crate::bytes::Reader;
+use crate::command::{self, Draft, Piece, Queued, Step};
+use crate::config::Flaw;
+use crate::context::{Context, Origin, Request};
+use crate::entry::{self, Kind};
+use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
+use crate::message::{Fate, Finding, Order, Query, Question, Report};
+use crate::replica::transactions::drafting::Drafting;
+use crate::replica::{Outbox, Replica};
+use crate::resp::Proto;
+use crate::rope::{Bytes, Rope};
+use crate::store::LockSet;
+use crate::time::{Instant, Span};
+
+/// Time between two reminders of the coordinator.
+const REMIND_EVERY: Span = Span::millis(100);
+/// Locks are stuck once the coordinator has not answered the reminders for this long.
+const STUCK_AFTER: Span = Span::millis(1_000);
+
+/// The state of one leader.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Participant {
+    locked: Option<Locked>,
+    /// The next round, until its locks are applied.
+    round: Option<Round>,
+    /// The last batch for which this leader has proposed locks.
+    proposed: BatchId,
+    /// Whether this turn has shown that fewer keys are locked than it seemed.
+    has_fewer_locks: bool,
+    /// Whether there are locks or a round. Other turns pay one comparison.
+    pub(in crate::replica) is_active: bool,
+}
+
+/// The locks at the end of the log.
+#[derive(Debug)]
+struct Locked {
+    /// `None` until a new leader has applied its inherited entries. Any key may be locked then.
+    batch: Option<BatchId>,
+    keys: Vec<u8>,
+    /// When they began, or when the coordinator last said that their batch runs.
+    since: Instant,
+    remind_at: Instant,
+    drafting: Option<Drafting>,
+    /// The piece, until it is proposed.
+    piece: Option<Bytes>,
+}
+
+/// An [`Order::Round`] that owns its bytes.
+#[derive(Debug)]
+struct Round {
+    asker: Asker,
+    batch: BatchId,
+    number: u32,
+    locks: Vec<u8>,
+    calls: Bytes,
+}
+
+/// The engine that gets the reports.
+#[derive(Clone, Copy, Debug)]
+struct Asker(NodeId, Query<'static>);
+
+impl Asker {
+    const QUESTION: Question<'static> = Question::Transaction(Order::Probe);
+
+    fn own(partition: PartitionId, context: &Context<'_>) -> Self {
+        let (engine, life) = (context.config.engine, context.life);
+        Self(context.config.node, Query { partition, engine, life, question: Self::QUESTION })
+    }
+
+    fn tell(&self, report: Report<'_>, context: &mut Context<'_>) {
+        context.answer_query(self.0, &self.1.reply(Finding::Transaction(report)));
+    }
+}
+
+impl Locked {
+    fn new(batch: Option<BatchId>, keys: Vec<u8>, since: Instant) -> Self {
+        let remind_at = since.plus(REMIND_EVERY);
+        Self { batch, keys, since, remind_at, drafting: None, piece: None }
+    }
+}
+
+impl Participant {
+    #[inline]
+    pub(in crate::replica) fn locks(&self) -> Option<LockSet<'_>> {
+        self.locked.as_ref().map(|locked| LockSet(&locked.keys))
+    }
+
+    /// Whether a command that entered the log now might be refused there.
+    #[inline]
+    pub(in crate::replica) fn bars(&self, request: &Request<'_>) -> bool {
+        self.locks().is_some_and(|keys| command::meets_locks(request.spec, &request.args, keys))
+    }
+
+    /// Whether commands still wait for the locks. After the patience, they get their error. For
+    /// inherited locks, the patience begins once the new leader has applied them.
+    pub(in crate::replica) fn is_patient(&self, context: &Context<'_>) -> bool {
+        let is_planted = Flaw::InheritedLocksAgeEarly.active(context.flaw);
+        let known = self.locked.as_ref().filter(|locked| locked.batch.is_some() || is_planted);
+        let age = known.map(|locked| context.now.mono.since(locked.since));
+        age < Some(context.config.timing.patience)
+    }
+
+    /// Whether a command has to wait for the end of the locks.
+    pub(in crate::replica) fn delays(&self, request: &Request<'_>, context: &Context<'_>) -> bool {
+        let is_ignored =
+            Flaw::LockedKeyRead.active(context.flaw) && !crate::context::writes(request.spec);
+        self.bars(request) && self.is_patient(context) && !is_ignored
+    }
+
+    /// Bytes of the results that it keeps for the coordinator.
+    pub(in crate::replica) fn result_bytes(&self) -> usize {
+        self.drafting().map_or(0, Drafting::result_bytes)
+    }
+
+    fn drafting(&self) -> Option<&Drafting> {
+        self.locked.as_ref()?.drafting.as_ref()
+    }
+
+    fn batch(&self) -> Option<BatchId> {
+        self.locked.as_ref()?.batch
+    }
+}
+
+impl Replica {
+    /// Whether it leads, and has locks of which the coordinator says nothing.
+    pub(crate) fn has_stuck_locks(&self, now: Instant) -> bool {
+        let locked = self.participant.locked.as_ref().filter(|locked| locked.batch.is_some());
+        locked.is_some_and(|locked| now.since(locked.since) >= STUCK_AFTER)
+    }
+}
+
+/// When an active participant needs a turn even if nothing arrives.
+pub(in crate::replica) fn deadline(replica: &Replica, now: Instant) -> Option<Instant> {
+    let Participant { locked, round, has_fewer_locks, .. } = &replica.participant;
+    let has_work = locked.as_ref().map_or(round.is_some(), |locked| locked.piece.is_some());
+    let at = if *has_fewer_locks || has_work && may_propose(replica) {
+        now
+    } else {
+        locked.as_ref()?.remind_at
+    };
+    Some(at.max(Instant(now.0 + 1)))
+}
+
+fn may_propose(replica: &Replica) -> bool {
+    replica.accepts() && !replica.is_proposing()
+}
+
+/// A term begins, perhaps with the locks of an earlier leader.
+pub(in crate::replica) fn inherit(replica: &mut Replica, now: Instant) {
+    let log = &replica.raft.log;
+    let mut unapplied =
+        (replica.applied.0 + 1..=log.last().0).filter_map(|it| log.entry(Index(it)));
+    let is_active = replica.id != PartitionId::RING
+        && (replica.store.has_locks() || unapplied.any(|(_, bytes)| may_lock(bytes)));
+    let locked = is_active.then(|| Locked::new(None, Vec::new(), now));
+    replica.participant = Participant { locked, is_active, ..Participant::default() };
+}
+
+/// Whether an entry may take locks.
+fn may_lock(bytes: &[u8]) -> bool {
+    let Some(entry) = entry::decode(bytes).ok().filter(|_| entry::needs_sync(bytes)) else {
+        return false;
+    };
+    let mut reader = Reader::new(entry.body);
+    let mut operations = core::iter::from_fn(|| entry::take_operation(&mut reader).ok()?);
+    entry.kind == Kind::Rest
+        || entry.kind == Kind::Batch && operations.any(|it| Step::take(it.bytes).is_ok())
+}
+
+/// Takes an order. The leader carries it out at the end of the turn.
+pub(in crate::replica) fn take(
+    replica: &mut Replica,
+    (from, query): (NodeId, &Query<'_>),
+    order: Order<'_>,
+    context: &mut Context<'_>,
+) {
+    let asker = Asker(from, Query { question: Asker::QUESTION, ..*query });
+    let (may_lock, own) = (replica.serves() && !replica.is_held(), &mut replica.participant);
+    match order {
+        Order::Round { batch, number, locks, calls } if replica.id != PartitionId::RING => {
+            if own.round.as_ref().is_some_and(|it| (it.batch, it.number) >= (batch, number)) {
+                let runs = own.drafting().is_some_and(Drafting::is_running);
+                return asker.tell(Report::Working { batch, runs }, context);
+            }
+            let (locks, calls) = (locks.to_vec(), calls.to_bytes());
+            (own.round, own.is_active) = (Some(Round { asker, batch, number, locks, calls }), true);
+        }
+        Order::Finish { batch, piece } => {
+            own.round.take_if(|round| round.batch == batch);
+            if let Some(locked) = own.locked.as_mut().filter(|it| it.batch == Some(batch)) {
+                locked.piece.get_or_insert_with(|| piece.to_bytes());
+            }
+        }
+        Order::Continue { batch } => {
+            if let Some(locked) = own.locked.as_mut().filter(|it| it.batch == Some(batch)) {
+                locked.since = context.now.mono;
+            }
+        }
+        Order::Probe if may_lock => {
+            let store = &replica.store;
+            let finished = if store.has_locks() { BatchId::default() } else { store.last_batch() };
+            asker.tell(Report::Ready { finished }, context);
+        }
+        Order::Remind { batch, participant } if replica.id == PartitionId::RING => {
+            replica.submissions.locked.insert((participant, batch));
+        }
+        Order::Round { .. } | Order::Probe | Order::Remind { .. } => {}
+    }
+}
+
+/// Before the held commands: proposes the piece, if it has come.
+pub(in crate::replica) fn unlock(replica: &mut Replica, context: &mut Context<'_>) {
+    let may_propose = may_propose(replica);
+    let Some(Locked { batch: Some(batch), keys, piece: Some(piece), .. }) =
+        replica.participant.locked.take_if(|locked| locked.piece.is_some() && may_propose)
+    else {
+        return;
+    };
+    let step = Step::Finish(batch, Piece(&[])).followed_by(&piece.clone().into());
+    let index = propose(replica, &step, context);
+    replica.touched.note_locks(LockSet(&keys), index);
+    replica.blocked.end_offers_across(LockSet(&keys), index);
+    let claims = replica.waiting_clients() > 0 && !Flaw::PieceClaimsNothing.active(context.flaw);
+    command::each_command(Piece(&piece).calls(), |Queued { spec, keyspace, args }| {
+        if claims {
+            command::uses(spec, *keyspace, args, |one| replica.claim_added(one, context));
+        }
+        command::written(spec, args, |name| match name {
+            Some(name) => replica.blocked.note(index, name, false),
+            None => replica.blocked.note_all(index),
+        });
+    });
+    replica.queries.iter_mut().for_each(crate::replica::read::queries::WaitingQuery::note_unlock);
+}
+
+/// After the held commands: proposes the locks of the next batch, if it has come.
+pub(in crate::replica) fn lock(
+    replica: &mut Replica,
+    outbox: &mut Outbox,
+    context: &mut Context<'_>,
+) {
+    let Participant { locked: None, round: Some(round), proposed, .. } = &replica.participant
+    else {
+        return;
+    };
+    let (batch, is_first) = (round.batch, round.number == 0 && LockSet(&round.locks).is_valid());
+    let is_new = batch > replica.store.last_batch().max(*proposed);
+    if !is_first || !is_new || replica.store.is_sealed() || replica.is_held() {
+        return refuse(replica, context);
+    }
+    if !may_propose(replica) {
+        return;
+    }
+    // None of these may happen under locks, and there may be no other gap for a long time.
+    let keys = round.locks.clone();
+    replica.release_held(outbox, context);
+    replica.follow_reshard(context);
+    if replica.has_held_commands() && replica.due_seal(context.ring).is_some() {
+        // The seal waits for those commands, and further locks would hold more of them.
+        return refuse(replica, context);
+    }
+    replica.follow_closing(context);
+    replica.note_skew(context);
+    replica.expire_if_due(context);
+    replica.update_retention(context);
+
+    propose(replica, &Step::Lock(batch, LockSet(&keys)).followed_by(&Rope::default()), context);
+    replica.participant.proposed = batch;
+    replica.participant.locked = Some(Locked::new(Some(batch), keys, context.now.mono));
+}
+
+/// Adds an operation to this turn's entry, which all replicas will sync. Returns its index.
+fn propose(replica: &mut Replica, step: &Rope, context: &mut Context<'_>) -> Index {
+    if !replica.batch.has_place() {
+        replica.propose_whole(context);
+    }
+    replica.batch.push_shared((Origin::None, Proto::Resp2), None, step);
+    replica.settle_shared(context.config);
+    replica.batch.synced |= !Flaw::LocksNotSynced.active(context.flaw);
+    replica.batch_index()
+}
+
+fn refuse(replica: &mut Replica, context: &mut Context<'_>) {
+    if let Some(Round { asker, batch, .. }) = replica.participant.round.take() {
+        asker.tell(Report::Refused { batch, last: replica.store.last_batch() }, context);
+    }
+}
+
+/// After entries were applied: follows the store, runs the round, and reminds the coordinator.
+pub(in crate::replica) fn serve(replica: &mut Replica, context: &mut Context<'_>) {
+    let Some(leading) = replica.raft.leading() else {
+        refuse(replica, context);
+        return replica.participant = Participant::default();
+    };
+    let (now, is_sound) = (context.now.mono, !replica.is_corrupt());
+    let has_inherited = replica.applied >= leading.inherited;
+    let (own, applied) = (&mut replica.participant, replica.store.locks());
+    own.has_fewer_locks = false;
+    let is_applied = |batch| applied.is_some_and(|locks| Some(locks.batch) == batch);
+    // A seal before the locks has made them void.
+    let is_outdated = |locked: &mut Locked| match locked.batch {
+        Some(batch) => !is_applied(Some(batch)) && replica.store.last_batch() >= batch,
+        None => has_inherited,
+    };
+    if is_sound && let Some(Locked { since, .. }) = own.locked.take_if(is_outdated) {
+        own.locked = applied.map(|it| Locked::new(Some(it.batch), it.keys.0.to_vec(), since));
+        // Only now can it ask for their end, so commands wait a whole patience for that.
+        own.locked.iter_mut().for_each(|locked| locked.since = now);
+        own.has_fewer_locks = true;
+    }
+    if let Some(locked) = own.locked.as_mut().filter(|locked| locked.remind_at <= now) {
+        locked.remind_at = now.plus(REMIND_EVERY);
+        // Otherwise these nodes would take their commands for lost.
+        for origin in replica.held.first_of_nodes() {
+            context.not_taken(replica.id, origin, Fate::Running, Term(0), None);
+        }
+        if let Some(batch) = locked.batch.filter(|_| !Flaw::LockedForEver.active(context.flaw)) {
+            Asker::own(replica.id, context).tell(Report::Overdue { batch }, context);
+        }
+    }
+    match own.round.as_ref().map(|round| round.batch) {
+        None => {}
+        batch if batch < own.batch() || !is_sound => refuse(replica, context),
+        batch if batch == own.batch() && is_applied(batch) => run_round(replica, context),
+        Some(_) => {}
+    }
+    let own = &mut replica.participant;
+    own.is_active = own.locked.is_some() || own.round.is_some() || own.has_fewer_locks;
+}
+
+/// Runs a round whose locks are applied. It stays while the draft needs another thread.
+fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
+    let (store, limits) = (&replica.store, replica.draft_limits(context));
+    let Participant { locked: Some(locked), round: Some(round), .. } = &mut replica.participant
+    else {
+        unreachable!("the round is of the locked batch");
+    };
+    let Round { asker, number, .. } = *round;
+    let new = || Drafting::new(Draft::new(store, limits, context.config.bug));
+    let drafting = locked.drafting.get_or_insert_with(new);
+    if !drafting.may_run(number) {
+        return refuse(replica, context);
+    }
+    let calls = core::mem::take(&mut round.calls);
+    drafting.begin(number, &calls);
+    drafting.run((replica.id, store), &mut replica.long_commands, context);
+    if !drafting.is_running() {
+        asker.tell(drafting.report(number, store, context), context);
+        replica.participant.round = None;
+    }
+    replica.note_calls(&calls, context);
+}
+
+impl Replica {
+    /// Another thread has run calls of a draft.
+    pub(crate) fn on_draft_done(
+        &mut self,
+        number: u64,
+        draft: Box<Draft>,
+        context: &mut Context<'_>,
+    ) {
+        self.long_commands.end_loan(number);
+        if let Some(Locked { drafting: Some(drafting), .. }) = &mut self.participant.locked {
+            drafting.take_back(number, draft, &mut context.peers.rooms.drafted);
+        }
+    }
+
+    /// Whether a draft here can stand in for that of the leader.
+    pub(crate) fn may_draft(&self, batch: BatchId) -> bool {
+        self.store.locks().is_some_and(|locks| locks.batch == batch)
+            && !self.is_corrupt()
+            && !self.scrub.has_dropped_keys()
+    }
+}

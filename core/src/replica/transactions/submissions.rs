@@ -1,0 +1,170 @@
+//! The transactions that wait at the leader of partition 0. Each has come as a write, but enters
+//! the log only as its reply, together with the pieces of its batch.
+//!
+//! **Invariant: numbered writes enter the log in the order of their arrival.** So the coordinator
+//! can tell beforehand which of them the replicas will take for repeated ones, and runs the others.
+
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use crate::command::{Scope, Step};
+use crate::config::Flaw;
+use crate::context::{Context, Origin, Request, StoredRequest};
+use crate::ids::{BatchId, PartitionId, Term};
+use crate::message::Fate;
+use crate::replica::Replica;
+use crate::replica::forwarding::Verdict;
+use crate::resp::{ArgsBuffer, Proto};
+use crate::rope::{Bytes, Rope};
+use crate::time::Span;
+
+/// A step may need two commits in a row, and each may wait for a sync that is under way.
+const SYNCS_OF_STEP: u64 = 4;
+/// However slow the disks are, a step waits no longer than this many times the usual patience.
+const MOST_PATIENCES: u64 = 6;
+
+/// What the leader of partition 0 has got for its coordinator.
+#[derive(Debug, Default)]
+pub(crate) struct Submissions {
+    waiting: VecDeque<StoredRequest>,
+    /// Their bytes.
+    pub(in crate::replica) bytes: usize,
+    /// Whether the first of them are in the coordinator's batch.
+    pub(crate) has_batch: bool,
+    /// The participants that wait for the outcome of a batch.
+    pub(crate) locked: BTreeSet<(PartitionId, BatchId)>,
+}
+
+impl Submissions {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// The receivers of their replies, in order.
+    pub(crate) fn origins(&self) -> impl Iterator<Item = Origin> {
+        self.waiting.iter().map(|command| command.origin)
+    }
+
+    /// Takes a write of partition 0, if it is a transaction or has to stay behind one.
+    #[cold]
+    pub(in crate::replica) fn takes(
+        &mut self,
+        request: &Request<'_>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let takes =
+            request.spec.scope == Scope::Exec || request.forwarded.is_some() && !self.is_empty();
+        if takes {
+            self.bytes += request.args.encoded_len();
+            context.sessions.room.take(request.args.encoded_len());
+            self.waiting.push_back(StoredRequest::new(request, context.now.mono));
+        }
+        takes
+    }
+
+    fn pop(&mut self) -> StoredRequest {
+        let command = self.waiting.pop_front().expect("the caller has seen it");
+        self.bytes -= command.args.len();
+        command
+    }
+}
+
+/// Whether a leader has applied its whole log, and so knows each decision that can ever commit in
+/// its term or an earlier one.
+pub(crate) fn is_settled(replica: &Replica) -> bool {
+    replica.accepts() && replica.last_taken() == Some(replica.applied)
+}
+
+/// Proposes the changes of the ring that no transaction is ahead of.
+pub(crate) fn release_others(replica: &mut Replica, context: &mut Context<'_>) {
+    let (mut own, mut buffer) = (core::mem::take(&mut replica.submissions), ArgsBuffer::default());
+    while own.waiting.front().is_some_and(|first| first.spec.scope != Scope::Exec) {
+        replica.accept_write(&own.pop().request(&mut buffer), context);
+    }
+    replica.submissions = own;
+}
+
+/// Offers the first transactions for a batch, as long as `take` returns true. It also learns
+/// whether each is fresh. Other ones must not run, and their replies will be ignored.
+pub(crate) fn offer(
+    replica: &mut Replica,
+    flaw: Flaw,
+    mut take: impl FnMut(&Request<'_>, bool) -> bool,
+) {
+    assert!(is_settled(replica), "no numbered write is on its way into the log");
+    let (mut answers, mut buffer) = (replica.answers.without_replies(), ArgsBuffer::default());
+    replica.submissions.has_batch = true;
+    for command in replica.submissions.waiting.iter().take_while(|it| it.spec.scope == Scope::Exec)
+    {
+        let is_fresh = command.forwarded.is_none_or(|write| {
+            let is_fresh = answers.judge(write.node, write.sequence) == Verdict::Fresh;
+            if is_fresh {
+                answers.record(write.node, write.sequence, &[]);
+            }
+            is_fresh
+        });
+        let is_fresh = is_fresh || Flaw::ResentTransactionRuns.active(flaw);
+        if !take(&command.request(&mut buffer), is_fresh) {
+            break;
+        }
+    }
+}
+
+/// Proposes some steps and the replies to the first transactions. They are applied all or none.
+pub(crate) fn propose(
+    replica: &mut Replica,
+    steps: impl Iterator<Item = Rope>,
+    replies: Vec<Vec<u8>>,
+    context: &mut Context<'_>,
+) {
+    assert!(replica.accepts(), "only the leader of its term decides a batch");
+    replica.propose_whole(context);
+    steps.for_each(|step| replica.batch.push_shared((Origin::None, Proto::Resp2), None, &step));
+    replica.submissions.has_batch &= replies.is_empty();
+    for reply in replies {
+        let StoredRequest { origin, proto, forwarded, .. } = replica.submissions.pop();
+        let step = Step::Reply(&[]).followed_by(&Bytes::from(reply).into());
+        replica.batch.push_shared((origin, proto), forwarded, &step);
+    }
+    replica.settle_shared(context.config);
+}
+
+/// How long a step of a transaction may wait for a partition. Slow syncs of a majority extend the
+/// patience. A disk that hangs completes none, so it gains no time.
+pub(crate) fn patience_with(id: PartitionId, context: &Context<'_>) -> Span {
+    let disks = context.peers.disks(context.config.node, context.now.mono);
+    let reports = context.ring.row(id).nodes().filter_map(|node| disks.of(node));
+    let mut syncs: Vec<Span> = reports.map(|report| report.last_sync).collect();
+    syncs.sort_unstable();
+    let median = syncs.get(syncs.len() / 2).map_or(0, |sync| sync.0);
+    let usual = context.config.timing.patience.0;
+    Span((SYNCS_OF_STEP * median).clamp(usual, MOST_PATIENCES * usual))
+}
+
+/// Tells other nodes that their transactions are not lost, as long as this leader commits.
+pub(crate) fn reassure(replica: &Replica, context: &mut Context<'_>) {
+    let patience = patience_with(replica.id, context);
+    let works = replica.accepts() && replica.raft.commits(context.now.mono, patience);
+    let mut nodes = BTreeSet::new();
+    for origin in replica.submissions.origins().filter(|_| works) {
+        if matches!(origin, Origin::Peer { node, .. } if nodes.insert(node)) {
+            context.not_taken(replica.id, origin, Fate::Running, Term(0), None);
+        }
+    }
+}
+
+/// Returns the transactions to their senders, if this replica can decide them no longer.
+pub(in crate::replica) fn return_if_deposed(replica: &mut Replica, context: &mut Context<'_>) {
+    if !replica.raft.leads() || replica.is_corrupt() {
+        let (term, leader) = (replica.raft.term(), replica.raft.leader());
+        for command in core::mem::take(&mut replica.submissions).waiting {
+            context.not_taken(replica.id, command.origin, Fate::Overwritten, term, leader);
+        }
+    }
+}
+
+/// A participant knows a batch of this term that the leader here has not begun. Either it is
+/// deposed, or partition 0 has lost terms with its disks. The next leader must be above that term.
+pub(crate) fn yield_to(term: Term, replica: &mut Replica, context: &mut Context<'_>) {
+    replica.raft.skip_term(term, &mut context.raft());
+}

@@ -1,0 +1,575 @@
+//! Proposes writes. All writes of a partition in one turn become one entry. A large batch becomes
+//! several entries, some in each turn, so that work of other partitions passes between them.
+//! Meanwhile the partition takes no more writes.
+
+mod shared;
+
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::command::{self, Spec, WATCH};
+use crate::config::{Bug, EngineConfig, Flaw, Size, planted};
+use crate::context::portion::Portion;
+use crate::context::{Context, Origin, Request};
+use crate::entry::{self, Forwarded, Kind};
+use crate::event::{Event, MoveStep};
+use crate::ids::{Index, Keyspace, PartitionId};
+use crate::quorum::Config;
+use crate::raft::Raft;
+use crate::replica::apply::script_caches::Retention;
+use crate::replica::memory::expiry::{MOST_OPERATIONS, Progress};
+use crate::replica::read::reads::Position;
+use crate::replica::transactions::participant;
+use crate::replica::write::backlog::Backlog;
+use crate::replica::write::step_down;
+use crate::replica::{Replica, Waiter};
+use crate::resp::{Args, Proto};
+use crate::ring::Level;
+use crate::rope::Rope;
+use crate::time::Stamp;
+
+/// Operations in one entry, at most. A version has 16 bits for their place.
+const MOST: Size = Size::new(60_000, 3);
+const _: () = assert!(MOST.usual() + 2 * MOST_OPERATIONS < 1 << 16, "expiry joins a full batch");
+
+/// The most bytes that a usual operation has beside its arguments.
+const BESIDE_ARGUMENTS: usize = 48;
+
+/// Memory for entries that is kept from turn to turn.
+const KEPT: usize = 1 << 20;
+
+/// If a batch has more bytes, its first part waits for the next turn: this turn has copied enough.
+const ENOUGH: Size = Size::new(512 << 10, 256);
+
+/// Accepted writes that are not proposed yet.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    entry: Vec<u8>,
+    /// The operations behind `entry` that are not copied yet: see [`shared`].
+    shared: Rope,
+    /// See [`Waiter`].
+    waiters: Vec<(Origin, Proto, bool)>,
+    /// The progress, if it is proposed in parts.
+    cut: Option<Cut>,
+    /// A read waits until all of the batch is applied, so no later write may join it.
+    pub(in crate::replica) awaited: bool,
+    /// See [`entry::demand_sync`].
+    pub(in crate::replica) synced: bool,
+}
+
+/// How far a large batch has been proposed.
+#[derive(Clone, Copy, Debug)]
+struct Cut {
+    /// Bytes of the entry that are in the log.
+    proposed: usize,
+    /// The index of the last part. The batch is applied with it.
+    index: Index,
+}
+
+impl Batch {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiters.is_empty()
+    }
+
+    /// The number of operations.
+    pub(crate) fn len(&self) -> usize {
+        self.waiters.len()
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.entry.len() + self.shared.len()
+    }
+
+    /// Its operations, back to back.
+    pub(in crate::replica) fn operations(&self) -> &[u8] {
+        self.entry.get(entry::HEADER..).unwrap_or_default()
+    }
+
+    /// The receivers of their replies.
+    pub(in crate::replica) fn origins(&self) -> impl DoubleEndedIterator<Item = (Origin, Proto)> {
+        self.waiters.iter().map(|&(origin, proto, _)| (origin, proto))
+    }
+
+    /// None of its writes is answered early, whatever its ack level is.
+    pub(super) fn reply_after_commit(&mut self) {
+        self.waiters.iter_mut().for_each(|(.., local)| *local = false);
+    }
+
+    /// Whether one more operation fits into it.
+    pub(in crate::replica) fn has_place(&self) -> bool {
+        self.waiters.len() < MOST.usual() && !self.awaited && !self.is_cut()
+    }
+
+    /// Adds an operation, and the receiver of its reply.
+    pub(in crate::replica) fn push(
+        &mut self,
+        (origin, proto): (Origin, Proto),
+        forwarded: Option<Forwarded>,
+        encode: impl FnOnce(&mut Vec<u8>),
+    ) {
+        if self.waiters.is_empty() {
+            entry::begin(&mut self.entry, Kind::Batch, Stamp(0));
+        }
+        let start = entry::begin_operation(&mut self.entry, forwarded);
+        encode(&mut self.entry);
+        entry::finish_operation(&mut self.entry, start);
+        self.waiters.push((origin, proto, false));
+    }
+
+    /// Empties it, and frees memory that only a large batch needs.
+    fn clear(&mut self, portion: &Portion) {
+        self.entry.clear();
+        self.entry.shrink_to(KEPT.min(portion.spare_buffer));
+        (self.cut, self.awaited, self.synced) = (None, false, false);
+    }
+
+    /// Whether parts of it are in the log. Then no more writes can join it.
+    pub(crate) fn is_cut(&self) -> bool {
+        self.cut.is_some()
+    }
+}
+
+impl Replica {
+    /// Takes a write into this turn's batch.
+    pub(crate) fn accept_write(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
+        assert!(self.raft.leads(), "only a leader takes writes");
+        self.commands += 1;
+        assert!(!self.batch.is_cut(), "no write joins a batch that is being proposed");
+        debug_assert!(!self.is_held(), "no write passes the hold of a backup");
+        if self.id == PartitionId::RING && self.submissions.takes(request, context) {
+            return;
+        }
+        let Request { spec, keyspace, args, .. } = request;
+        if self.batch.waiters.len() >= MOST.within(&context.config.limits)
+            || self.batch.awaited
+            || self.fills_entry(args, context.config)
+        {
+            self.propose_whole(context);
+        }
+        // The node that forwarded a write has checked it.
+        if request.forwarded.is_none()
+            && let Err(refusal) = command::check(spec, args)
+        {
+            context.answer(self.id, request.origin, request.proto, |reply| refusal.put(reply));
+            return;
+        }
+        if Retention::concerns(spec) {
+            // Ids of entries and the Unix times of scripts go by the offset in the log.
+            self.note_skew(context);
+            self.update_retention(context);
+            self.update_audience(request, context);
+        }
+        let is_dated = command::may_name_moment(spec, args);
+        let translated = if is_dated { self.translate(request, context) } else { None };
+        let quota = if spec.builds() { self.grant_quota(spec, context) } else { None };
+        let entry = &mut self.batch.entry;
+        if self.batch.waiters.is_empty() {
+            entry::begin(entry, Kind::Batch, Stamp(0));
+        }
+        let start = entry::begin_operation(entry, request.forwarded);
+        if let Some(quota) = quota {
+            command::encode_quota(quota, entry);
+        }
+        match translated {
+            None => encode_write(spec, *keyspace, args, entry, context),
+            Some(operation) => {
+                entry.extend_from_slice(&operation);
+                self.recalled.keep_original(request, context);
+            }
+        }
+        command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.store);
+        entry::finish_operation(entry, start);
+        self.note_touched(spec, args, context.config.bug);
+        if spec.rereads {
+            let position = Position { index: self.batch_index(), place: self.batch.len() as u32 };
+            self.backlog.add(request, position, &self.store, context);
+        }
+        if self.eviction.tracks_accesses() {
+            self.note_accesses(request, context);
+        }
+        self.wake_clients(request, context);
+        if spec.id == command::RING_IMPORT {
+            self.expect_import(args, context);
+        }
+        let local = request.local
+            && !self.participant.bars(request)
+            && self.is_surely_unsealed(context.config.bug)
+            && !command::meets_closed(spec, *keyspace, args, &self.store);
+        self.batch.waiters.push((request.origin, request.proto, local));
+    }
+
+    /// Whether the batch becomes an entry now, because a write would make it too long for one.
+    /// Parts cost several copies.
+    #[inline]
+    fn fills_entry(&self, args: &Args<'_>, config: &EngineConfig) -> bool {
+        let (bytes, most) = (self.batch.bytes(), config.limits.entry_bytes);
+        (most / 2..=most).contains(&bytes)
+            && bytes + args.encoded_len() + BESIDE_ARGUMENTS > most
+            && self.may_propose_part(config)
+    }
+
+    /// Remembers that the next entry may change the keys of a write.
+    fn note_touched(&mut self, spec: &Spec, args: &Args<'_>, bug: Bug) {
+        let index = self.raft.log.last().next();
+        let takes = spec.waits_for_element();
+        if spec.is_plain {
+            self.touched.note(args.at(1), index);
+            return self.blocked.note(index, args.at(1), takes);
+        }
+        if !planted!(ReadPassesLongBatch, bug) {
+            self.note_consulted(spec, args, index);
+        }
+        command::written(spec, args, |name| {
+            let Some(name) = name else {
+                self.touched.note_all(index);
+                // The run of a script names its keys.
+                if !spec.runs_script() {
+                    self.blocked.note_all(index);
+                }
+                return;
+            };
+            self.touched.note(name, index);
+            if planted!(true, bug, RenameWakesNobody => spec.name != "rename") {
+                self.blocked.note(index, name, takes);
+            }
+        });
+    }
+
+    /// Lets reads wait for a write that only reads their keys, if those may have deadlines. A large
+    /// batch is stamped in a later turn, so a read that passed it could find a key alive that the
+    /// write has seen ended.
+    fn note_consulted(&mut self, spec: &Spec, args: &Args<'_>, index: Index) {
+        let inherited = self.raft.leading().map_or(self.applied, |leading| leading.inherited);
+        let any_may_end = self.store.may_expire()
+            || self.touched.last_write_of_all().max(inherited) > self.applied;
+        command::consulted(spec, args, &mut |name| match name {
+            None => self.touched.note_all(index),
+            Some(name) if any_may_end || self.touched.last_write(name) > self.applied => {
+                self.touched.note(name, index);
+            }
+            Some(_) => {}
+        });
+    }
+
+    /// The index of the entry after which this turn's batch is applied.
+    pub(in crate::replica) fn batch_index(&self) -> Index {
+        self.batch.cut.map_or(self.raft.log.last().next(), |cut| cut.index)
+    }
+
+    /// Adds operations to this turn's batch that remove expired keys. Returns the index of the
+    /// batch.
+    pub(crate) fn push_expiry(&mut self, context: &mut Context<'_>) -> Index {
+        assert!(self.raft.leads(), "only a leader lets keys end");
+        let index = self.batch_index();
+        if (self.expiry.index == index && !self.batch.is_empty()) || self.batch.is_cut() {
+            // The entry alone lets the log's time go on.
+            self.expiry.index = index;
+            return index;
+        }
+        let progress = Progress { clock: self.clock(context), commands: self.commands };
+        for _ in 0..self.expiry.operations(progress, &self.store, context) {
+            self.push_operation(|entry| {
+                command::encode_expire(context.config.limits.expire_batch, entry);
+            });
+        }
+        self.expiry.index = index;
+        index
+    }
+
+    /// Adds an operation to this turn's batch that no client waits for.
+    pub(in crate::replica) fn push_operation(&mut self, encode: impl FnOnce(&mut Vec<u8>)) {
+        self.batch.push((Origin::None, Proto::Resp2), None, encode);
+    }
+
+    /// Proposes an operation that may refuse later commands, in an entry that is always synced.
+    /// Reads wait for it, and no write is answered early until it is applied.
+    pub(in crate::replica) fn propose_barrier(
+        &mut self,
+        encode: impl FnOnce(&mut Vec<u8>),
+        context: &mut Context<'_>,
+    ) {
+        self.propose_whole(context);
+        self.push_operation(encode);
+        self.touched.note_all(self.batch_index());
+        self.batch.synced = true;
+        self.propose_whole(context);
+    }
+
+    /// Before the first WATCH reads its keys, lets the log begin to trace removals. So partitions
+    /// without WATCH pay nothing for that. The entry is synced: a watch may outlive a power cut.
+    #[inline]
+    pub(in crate::replica) fn prepare_watch(&mut self, spec: &Spec, context: &mut Context<'_>) {
+        if spec.id != WATCH || self.store.traces_removals() {
+            return;
+        }
+        cold_path();
+        let has_level = context.ring.level() >= Level::RELEASE_0_3;
+        if self.accepts() && (has_level || Flaw::OperationAboveLevel.active(context.flaw)) {
+            // Until it is applied, further commands repeat it, which does no harm.
+            self.propose_barrier(command::encode_trace_removals, context);
+        }
+    }
+
+    /// Removes keys that have expired by the clock.
+    pub(in crate::replica) fn expire_if_due(&mut self, context: &mut Context<'_>) {
+        let deadline = self.next_expiry(context);
+        let due = deadline.is_some_and(|deadline| deadline <= self.clock(context));
+        let paused = context.sessions.pause.lasts(context.now.mono);
+        if due && !paused && self.accepts() && self.expiry.index <= self.applied {
+            self.push_expiry(context);
+        }
+    }
+
+    /// Proposes the first entry of a term, before any command of the term.
+    #[inline]
+    pub(crate) fn open_term(&mut self, context: &mut Context<'_>) {
+        if self.raft.leading().is_some_and(|leading| leading.opening) {
+            self.propose_first(context);
+        }
+    }
+
+    #[cold]
+    fn propose_first(&mut self, context: &mut Context<'_>) {
+        assert!(self.batch.is_empty(), "nothing is taken before the term is opened");
+        self.backlog = Backlog::default();
+        participant::inherit(self, context.now.mono);
+        crate::replica::sparing::begin_term(self, context);
+        self.find_last_seal(context.config.bug);
+        if self.raft.term().is_unclean() {
+            self.report_loss(context);
+        }
+        // A log begins with its voters. From then on the log decides what a majority is, not
+        // the settings. It also holds the length of leases.
+        let first = self.raft.log.last() == Index(0);
+        let lease = Raft::lease_bound(self.wanted_lease(context), context.config);
+        let known = self.raft.config().lease == lease;
+        let members = self.raft.members_after_loss();
+        if first || !known || members.is_some() {
+            let config = Config { lease, ..members.unwrap_or(self.raft.config()).clone() };
+            self.propose_entry(Kind::Config, |entry| config.put(entry), context);
+        } else {
+            self.propose_plain(Kind::Open, context);
+        }
+        self.note_lost_time(context);
+    }
+
+    /// Appends an entry that repairs a follower with a lost disk, if no other entry does.
+    pub(in crate::replica) fn mark_damage(&mut self, context: &mut Context<'_>) {
+        let stays = self.raft.leading().is_some_and(|leading| !leading.transferring());
+        // The next part of a large batch has the same effect. A leader with wrong keys also appends
+        // the entry: without the follower it may never be replaced.
+        if self.raft.owes_entry() && stays && !self.batch.is_cut() {
+            self.propose_plain(Kind::Open, context);
+        }
+    }
+
+    /// Proposes an entry without operations.
+    pub(in crate::replica) fn propose_plain(
+        &mut self,
+        kind: Kind,
+        context: &mut Context<'_>,
+    ) -> Index {
+        self.propose_entry(kind, |_| (), context)
+    }
+
+    /// Proposes the next configuration of a move.
+    pub(in crate::replica) fn propose_config(
+        &mut self,
+        config: &Config,
+        context: &mut Context<'_>,
+    ) {
+        let step = match (self.raft.config().is_joint(), config.is_joint()) {
+            (_, true) => MoveStep::Joint,
+            (true, false) => MoveStep::Final,
+            (false, false) => MoveStep::Learners,
+        };
+        context.out.events.push(Event::Reconfigured { partition: self.id, step });
+        self.propose_entry(Kind::Config, |entry| config.put(entry), context);
+    }
+
+    pub(in crate::replica) fn propose_entry(
+        &mut self,
+        kind: Kind,
+        put_body: impl FnOnce(&mut Vec<u8>),
+        context: &mut Context<'_>,
+    ) -> Index {
+        assert!(!self.batch.is_cut(), "nothing comes between the parts of a batch");
+        let stamp = self.next_stamp(context);
+        let mut entry = core::mem::take(context.scratch);
+        entry::begin(&mut entry, kind, stamp);
+        put_body(&mut entry);
+        let index = self.raft.propose(&entry, &mut context.raft());
+        *context.scratch = entry;
+        index
+    }
+
+    fn next_stamp(&mut self, context: &Context<'_>) -> Stamp {
+        let stamp = self.log_clock.stamp(self.log_time(context), context.now.mono);
+        planted!(stamp, context.config.bug, StampGoesBack => Stamp::at(context.now.wall))
+    }
+
+    /// Proposes the batch, or its next part. If leadership was lost, passes its writes on.
+    pub(crate) fn propose_batch(&mut self, context: &mut Context<'_>) {
+        if self.batch.is_empty() {
+            return;
+        }
+        let most = context.config.limits.entry_bytes;
+        let long = self.batch.bytes() > most;
+        let parts = planted!(long, context.config.bug, EntryUncut => false);
+        if parts && self.raft.leads() {
+            let waits = !self.batch.is_cut()
+                && self.batch.entry.len() > ENOUGH.within(&context.config.limits);
+            self.cut_batch(most);
+            if !waits && self.may_propose_part(context.config) {
+                self.propose_part(most, context);
+            }
+            return;
+        }
+        self.propose_rest(context);
+    }
+
+    /// Whether a large batch is being proposed. Meanwhile no write can be taken.
+    pub(crate) fn is_proposing(&self) -> bool {
+        self.batch.is_cut()
+    }
+
+    /// Whether the next part of a batch may be proposed at once.
+    pub(in crate::replica) fn has_part_due(&self, config: &EngineConfig) -> bool {
+        self.batch.is_cut() && self.may_propose_part(config)
+    }
+
+    /// The next part waits until earlier ones are committed, so that disks and links have time for
+    /// others. If a damaged replica waits for an entry, commits may depend on it, so the part does
+    /// not wait.
+    fn may_propose_part(&self, config: &EngineConfig) -> bool {
+        let open = self.raft.log.bytes_after(self.raft.commit());
+        open as usize <= config.limits.in_flight_bytes || self.raft.owes_entry()
+    }
+
+    /// Proposes the whole batch now, however large it is.
+    pub(in crate::replica) fn propose_whole(&mut self, context: &mut Context<'_>) {
+        self.propose_batch(context);
+        while self.batch.is_cut() {
+            self.propose_part(context.config.limits.entry_bytes, context);
+        }
+    }
+
+    /// Begins to propose the batch in parts of at most `most` bytes. The last part has a later
+    /// index than the whole batch, so the reads for that index move.
+    fn cut_batch(&mut self, most: usize) {
+        if self.batch.is_cut() {
+            return;
+        }
+        let first = self.raft.log.last().next();
+        let body = self.batch.bytes() - entry::HEADER;
+        let parts = body.div_ceil(most) as u64 - 1;
+        let index = Index(first.0 + parts);
+        self.batch.cut = Some(Cut { proposed: entry::HEADER, index });
+        if self.expiry.index == first {
+            self.expiry.index = index;
+        }
+        self.touched.move_writes(first, index);
+        self.reads.move_reads(first, index);
+        self.blocked.move_writes(first, index);
+        self.backlog.move_writes(first, index);
+    }
+
+    fn propose_part(&mut self, most: usize, context: &mut Context<'_>) {
+        self.batch.copy_shared(most);
+        let length = self.batch.bytes();
+        let cut = self.batch.cut.as_mut().expect("the batch was cut");
+        let from = cut.proposed;
+        let left = length - from;
+        cut.proposed += left.min(most);
+        if left <= most {
+            assert_eq!(self.raft.log.last().next(), cut.index, "the rest comes where it was said");
+            // The header stands directly before the rest.
+            self.batch.entry.drain(entry::HEADER..from);
+            entry::rename(&mut self.batch.entry, Kind::Rest);
+            return self.propose_rest(context);
+        }
+        let stamp = self.next_stamp(context);
+        let mut part = core::mem::take(context.scratch);
+        entry::begin(&mut part, Kind::Part, stamp);
+        part.extend_from_slice(&self.batch.entry[from..from + most]);
+        self.raft.propose(&part, &mut context.raft());
+        *context.scratch = part;
+    }
+
+    /// Answers the writes of level `local` that are on the disk here.
+    pub(in crate::replica) fn answer_local_writes(&mut self, context: &mut Context<'_>) {
+        if !core::mem::take(&mut self.has_local_writes) {
+            return;
+        }
+        cold_path();
+        let term = self.raft.leading_term();
+        for waiter in self.waiters.iter_mut().filter(|it| it.local && Some(it.term) == term) {
+            if waiter.index > self.raft.durable() {
+                self.has_local_writes = true;
+                return;
+            }
+            // An earlier read of its client may have to be repeated, and must not see the write
+            // then. The client gets its replies in order, so waiting delays nothing.
+            if self.reads.has_unfinished(waiter.origin)
+                && !Flaw::LocalWritePassesRead.active(context.flaw)
+            {
+                self.has_local_writes = true;
+                continue;
+            }
+            let origin = core::mem::replace(&mut waiter.origin, Origin::None);
+            context.answer_early(self.id, origin, (waiter.term, waiter.index));
+        }
+    }
+
+    /// Proposes the rest of the batch as one entry.
+    fn propose_rest(&mut self, context: &mut Context<'_>) {
+        self.batch.copy_shared(usize::MAX);
+        if !self.raft.leads() {
+            step_down::copy_writes(self, context);
+            for (origin, ..) in core::mem::take(&mut self.batch.waiters) {
+                step_down::overwritten(self, origin, context);
+            }
+            self.batch.clear(&self.memory.portion);
+            return;
+        }
+        let stamp = self.next_stamp(context);
+        entry::restamp(&mut self.batch.entry, stamp);
+        if self.batch.synced {
+            entry::demand_sync(&mut self.batch.entry);
+        }
+        let index = self.raft.propose_buffer(&mut self.batch.entry, &mut context.raft());
+        let term = self.raft.term();
+        for (origin, proto, local) in self.batch.waiters.drain(..) {
+            let mut origin = origin;
+            if planted!(ReplyBeforeCommit, context.config.bug) {
+                context.answer(self.id, origin, proto, |reply| reply.simple("OK"));
+                origin = Origin::None;
+            }
+            self.waiters.push_back(Waiter { index, term, origin, proto, local });
+            self.has_local_writes |= local;
+        }
+        self.batch.clear(&self.memory.portion);
+    }
+}
+
+/// Appends a write to `op`, with its bound if the cluster has that level.
+#[inline(always)]
+pub(in crate::replica) fn encode_write(
+    spec: &Spec,
+    keyspace: Keyspace,
+    args: &Args<'_>,
+    op: &mut Vec<u8>,
+    context: &Context<'_>,
+) {
+    let ring = context.ring;
+    // The sender of new options has seen the level rise, which may not be known here yet.
+    let has_risen = spec.has_new_options(args, ring.level())
+        && context.may_rise_to(Level::RELEASE_0_3)
+        || ring.level() < Level::RELEASE_0_3 && command::claims_idle(args);
+    let spec = if has_risen { spec } else { spec.at(ring.level()) };
+    if ring.level() >= Level::BOUNDED || command::multiplies(spec, args) && ring.is_fixed() {
+        command::encode_bounded(spec, keyspace, args, context.config.limits.result_bytes, op);
+    } else {
+        command::encode(spec, keyspace, args, op);
+    }
+}
