@@ -125,9 +125,11 @@ impl Seen {
 
     /// Reads what [`Seen::put`] wrote. Refuses runs that are out of order, overlap or touch.
     pub fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let (mut runs, mut least) = (BTreeMap::new(), Dot::default());
+        let mut runs = BTreeMap::new();
+        let mut least = Dot::default();
         for _ in 0..reader.u32()? {
-            let (first, last) = (Dot::take(reader)?, reader.u64()?);
+            let first = Dot::take(reader)?;
+            let last = reader.u64()?;
             if first < least || !(first.sequence..=Dot::MOST).contains(&last) {
                 return Err(Malformed);
             }
@@ -165,11 +167,13 @@ mod tests {
     fn seen_behaves_like_a_set_of_dots() {
         let all = || (0..3).flat_map(|actor| (1..50).map(move |at| dot(actor, at)));
         for seed in 0..200_u64 {
-            let (mut seen, mut model) = (Seen::default(), BTreeSet::new());
+            let mut seen = Seen::default();
+            let mut model = BTreeSet::new();
             for step in 0..30_u64 {
                 let chance = xxhash_rust::xxh3::xxh3_64_with_seed(&step.to_le_bytes(), seed);
                 let first = dot(chance % 3, 1 + (chance >> 8) % 40);
-                let (last, before) = (first.sequence + (chance >> 16) % 6, seen.clone());
+                let last = first.sequence + (chance >> 16) % 6;
+                let before = seen.clone();
                 seen.insert_run(first, last);
                 model.extend((first.sequence..=last).map(|at| dot(first.actor.0, at)));
                 assert!(all().all(|dot| seen.contains(dot) == model.contains(&dot)));

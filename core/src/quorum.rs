@@ -143,8 +143,11 @@ impl Config {
             };
             (0..count).map(|_| reader.u32().and_then(node)).collect()
         };
-        let (voters, outgoing, learners) = (list()?, list()?, list()?);
-        let (lease, epoch) = (Span(reader.u64()?), Epoch(reader.u64()?));
+        let voters = list()?;
+        let outgoing = list()?;
+        let learners = list()?;
+        let lease = Span(reader.u64()?);
+        let epoch = Epoch(reader.u64()?);
         let config = Self { voters, outgoing, learners, lease, epoch };
         if config.voters.is_empty() { Err(Malformed) } else { Ok(config) }
     }
@@ -257,7 +260,8 @@ mod tests {
 
     #[test]
     fn a_configuration_comes_back_as_it_was() {
-        let (learners, lease) = (nodes(&[9]), Span::millis(7));
+        let learners = nodes(&[9]);
+        let lease = Span::millis(7);
         let config = Config { learners, lease, ..Config::of(&nodes(&[1, 2, 3])) };
         let mut buffer = Vec::new();
         config.put(&mut buffer);

@@ -73,7 +73,8 @@ impl Rope {
             range.start.saturating_sub(start).min(len)..range.end.saturating_sub(start).min(len)
         };
         // Most ranges are near the end.
-        let (mut first, mut start) = (other.shared.len(), other.shared_len);
+        let mut first = other.shared.len();
+        let mut start = other.shared_len;
         while start > range.start {
             first -= 1;
             start -= other.shared[first].len();

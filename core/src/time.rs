@@ -145,7 +145,8 @@ impl LogClock {
     /// The current time of this clock.
     #[must_use]
     pub fn read(&self, now: Now) -> Stamp {
-        let (passed, wall) = (now.mono.since(self.since).0, Stamp::at(now.wall));
+        let passed = now.mono.since(self.since).0;
+        let wall = Stamp::at(now.wall);
         let steady = self.base.plus(Span(passed));
         if !self.running && wall > steady {
             return wall;
@@ -189,7 +190,8 @@ impl LogClock {
     /// Shows at least this time from now on.
     pub fn catch_up(&mut self, time: Stamp, now: Instant) {
         if time > self.base {
-            (self.base, self.since) = (time.max(self.slowest(now)), now);
+            self.base = time.max(self.slowest(now));
+            self.since = now;
         }
     }
 

@@ -295,7 +295,8 @@ mod tests {
 
     #[test]
     fn a_command_excuses_a_tight_share_for_one_patience() {
-        let (permits, timing) = (&mut Permits::default(), Timing::default());
+        let permits = &mut Permits::default();
+        let timing = Timing::default();
         want(permits);
         (1..=3).for_each(|node| grant(permits, node));
         permits.begin(PURPOSE, Purpose::Command(ClientId(7), 0), 100);

@@ -244,7 +244,8 @@ fn flatten(value: Value<'_>, parts: &mut Vec<Vec<u8>>) {
 
 /// BLMOVE source destination LEFT | RIGHT LEFT | RIGHT timeout.
 fn blmove<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (from, to) = (End::parse(args.at(3))?, End::parse(args.at(4))?);
+    let from = End::parse(args.at(3))?;
+    let to = End::parse(args.at(4))?;
     parse_timeout(args.at(5))?;
     lists::move_element(args, from, to, apply.keys()?, reply)
 }

@@ -184,7 +184,8 @@ impl Keys<'_> {
         kind: Kind,
         mut items: impl Iterator<Item: AsRef<[u8]>>,
     ) -> Result<Collection, Stop<'static>> {
-        let (mut done, mut claimed) = (Ok(()), 0);
+        let mut done = Ok(());
+        let mut claimed = 0;
         let collection = self.store.collect(kind, |new| {
             done = items.try_for_each(|item| {
                 new.put(item.as_ref());

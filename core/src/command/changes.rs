@@ -98,7 +98,8 @@ fn changes<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
     };
     // A replica that lags may be asked from a place that it has not reached yet.
     let mut next = after.max(changes.last());
-    let (mut encoded, mut count) = (Vec::new(), 0);
+    let mut encoded = Vec::new();
+    let mut count = 0;
     let mut last = after;
     for change in later {
         let full = count >= options.count || encoded.len() >= BYTES;

@@ -166,7 +166,8 @@ fn delex<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
 
 /// DELIFEQ key value.
 fn delifeq<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, mut keys) = (args.at(1), apply.keys()?);
+    let name = args.at(1);
+    let mut keys = apply.keys()?;
     let is_equal = keys.get(name).map(Value::text).transpose()? == Some(Text::Whole(args.at(2)));
     reply.integer((is_equal && keys.remove(name)).into());
     Ok(())

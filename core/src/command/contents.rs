@@ -42,7 +42,9 @@ pub fn each_key<E>(
     skew: i64,
     mut visit: impl FnMut(Dumped<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
-    let (skew, mut payload, mut outcome) = (Skew(skew), Vec::new(), Ok(()));
+    let skew = Skew(skew);
+    let mut payload = Vec::new();
+    let mut outcome = Ok(());
     for keyspace in (0..KEYSPACES).map(Keyspace) {
         store.scan(keyspace, 0, usize::MAX, &mut |name, value| {
             if outcome.is_ok() && value.ends_at().is_none_or(|at| at > now) {

@@ -107,9 +107,11 @@ pub(crate) fn largest_reply(
     if spec.scope != Scope::Exec {
         return of_keys(spec, keyspace, args);
     }
-    let (mut sum, mut written) = (0_usize, 0_usize);
+    let mut sum = 0_usize;
+    let mut written = 0_usize;
     for command in Transaction::parse(args).map(|it| it.commands).unwrap_or_default() {
-        let (spec, args) = (command.spec, &command.args);
+        let spec = command.spec;
+        let args = &command.args;
         if spec.only_answers() || spec.may_return_values(args) {
             sum = sum.saturating_add(written).saturating_add(of_keys(spec, command.keyspace, args));
         }

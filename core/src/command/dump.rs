@@ -68,7 +68,8 @@ fn dump<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
 /// Stops if the value is too large for a turn, or has fields that have ended only by the clock.
 fn afford(content: Content<'_>, view: &View<'_>) -> Result<(), Stop<'static>> {
     let Content::Items(items) = content else { return view.afford(items_for(content.bytes())) };
-    let (log, clock) = (view.reading.log, view.reading.clock);
+    let log = view.reading.log;
+    let clock = view.reading.clock;
     if items.kind() == Kind::Hash && items.len_ended(clock) > items.len_ended(log) {
         return Err(Stop::Overdue);
     }

@@ -75,7 +75,8 @@ impl Unmergeable {
     /// Replies with an error that names the command and the reason.
     #[cold]
     pub fn put(&self, reply: &mut Reply<'_>) {
-        let (name, reason) = (self.name.to_ascii_uppercase().replace('|', " "), self.reason.text());
+        let name = self.name.to_ascii_uppercase().replace('|', " ");
+        let reason = self.reason.text();
         let (space, option) = self.option.map_or(("", ""), |option| (" ", option));
         reply.error_format(format_args!(
             "ERR {name}{space}{option} is not available in an eventual keyspace: {reason}"
@@ -126,7 +127,9 @@ mod tests {
 
     fn refusal(line: &str) -> Option<String> {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let (mut buffer, mut bytes, mut out) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let mut out = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         let refusal = refusal_in_eventual(resolve(&args).expect("a command"), &args)?;
         refusal.put(&mut Reply::new(&mut out, Proto::Resp2));

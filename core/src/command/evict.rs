@@ -26,7 +26,8 @@ pub(super) fn each_key(
 ) -> Result<(), Malformed> {
     let mut reader = Reader::new(bytes);
     while !reader.is_empty() {
-        let (keyspace, version) = (Keyspace(reader.u8()?), Version(reader.u64()?));
+        let keyspace = Keyspace(reader.u8()?);
+        let version = Version(reader.u64()?);
         if keyspace.0 >= KEYSPACES {
             return Err(Malformed);
         }

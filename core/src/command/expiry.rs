@@ -274,7 +274,8 @@ enum Change<'a> {
 impl<'a> Change<'a> {
     fn parse(args: &Args<'a>) -> Result<Self, &'static str> {
         // An option may be there twice: the last one counts.
-        let (mut persist, mut ends) = (false, None::<(Unit, &[u8])>);
+        let mut persist = false;
+        let mut ends = None::<(Unit, &[u8])>;
         let mut at = 2;
         while let Some(option) = args.get(at) {
             if option.eq_ignore_ascii_case(b"PERSIST") && ends.is_none() {
@@ -300,14 +301,16 @@ impl<'a> Change<'a> {
 
 /// GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST].
 fn getex<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, change) = (args.at(1), Change::parse(args)?);
+    let name = args.at(1);
+    let change = Change::parse(args)?;
     let mut keys = apply.keys()?;
     let now = keys.now();
     let Some(value) = keys.get(name) else {
         reply.null();
         return Ok(());
     };
-    let (text, old) = (value.text()?, value.expires_at);
+    let text = value.text()?;
+    let old = value.expires_at;
     let (changes, new) = match change {
         Change::Nothing => (false, None),
         Change::End(unit, number) => (true, Some(end_of(unit, number)?.deadline(now))),

@@ -127,7 +127,9 @@ pub(super) fn fields<'a>(
 /// The conditions of HEXPIRE, and the positions of its fields. Redis also takes a condition behind
 /// the fields, and Valkey takes several.
 fn options<'a>(args: &Args<'a>, edition: Edition) -> Result<(Conditions, Range<usize>), Stop<'a>> {
-    let (mut conditions, mut names, mut at) = (Conditions::default(), None, 3);
+    let mut conditions = Conditions::default();
+    let mut names = None;
+    let mut at = 3;
     if edition == Edition::Earlier {
         at += usize::from(conditions.add(args.at(at)));
         return Ok((

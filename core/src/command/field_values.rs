@@ -111,7 +111,8 @@ pub(super) struct Options {
 
 impl Options {
     pub(super) fn parse<'a>(args: &Args<'a>, sets: bool) -> Result<Self, Stop<'a>> {
-        let (mut options, mut at) = (Self::default(), 2);
+        let mut options = Self::default();
+        let mut at = 2;
         while let Some(word) = args.get(at) {
             let is = |name: &[u8]| word.eq_ignore_ascii_case(name);
             let unit = Unit::of_option(word);
@@ -216,7 +217,8 @@ fn get(
     keys: &mut Keys<'_>,
     reply: &mut Reply<'_>,
 ) -> Done<'static> {
-    let (now, items) = (keys.now(), keys.items(name, Kind::Hash)?);
+    let now = keys.now();
+    let items = keys.items(name, Kind::Hash)?;
     let deadline = expiration.deadline(now)?;
     let found = names.iter().filter_map(|name| items?.get(name)).map(Field::of);
     let bytes: usize = found.map(|field| field.value.len() + ELEMENT_BYTES).sum();
@@ -249,11 +251,12 @@ fn get(
 /// HSETEX key [FNX | FXX] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL] FIELDS
 /// numfields field value [field value ...].
 fn hsetex<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, Options { fields, expiration, must_exist }) =
-        (args.at(1), Options::parse(args, true)?);
+    let name = args.at(1);
+    let Options { fields, expiration, must_exist } = Options::parse(args, true)?;
     let pairs = || fields.clone().step_by(2).map(|at| (args.at(at), args.at(at + 1)));
     let mut keys = apply.keys()?;
-    let (now, expiration) = (keys.now(), expiration.unwrap_or(Expiration::Remove));
+    let now = keys.now();
+    let expiration = expiration.unwrap_or(Expiration::Remove);
     let deadline = expiration.deadline(now)?;
     let future = deadline.filter(|at| *at > now);
     let sets = keys.edit(name, Kind::Hash, |hash| {

@@ -3,7 +3,8 @@
 /// Whether `pattern` matches all of `text`. `any_case` ignores the case of ASCII letters. The time
 /// is at most the product of both lengths, since only the last `*` is tried again.
 pub fn matches(pattern: &[u8], text: &[u8], any_case: bool) -> bool {
-    let (mut p, mut t) = (0, 0);
+    let mut p = 0;
+    let mut t = 0;
     // If the rest behind the last `*` does not match here, that `*` takes one more byte.
     let mut retry: Option<(usize, usize)> = None;
     loop {
@@ -26,7 +27,8 @@ pub fn matches(pattern: &[u8], text: &[u8], any_case: bool) -> bool {
         match &mut retry {
             Some((behind, start)) if *start < text.len() => {
                 *start += 1;
-                (p, t) = (*behind, *start);
+                p = *behind;
+                t = *start;
             }
             _ => return false,
         }
@@ -62,7 +64,8 @@ fn class(pattern: &[u8], mut at: usize, byte: u8, any_case: bool) -> Option<usiz
                 at += 2;
             }
             [first, b'-', last, ..] => {
-                let (first, last) = (fold(*first, any_case), fold(*last, any_case));
+                let first = fold(*first, any_case);
+                let last = fold(*last, any_case);
                 found |= (first.min(last)..=first.max(last)).contains(&byte);
                 at += 3;
             }

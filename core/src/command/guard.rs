@@ -76,7 +76,8 @@ impl Guard {
         let (group, rest) = bytes.split_first_chunk()?;
         let (generation, &[flags]) = rest.split_first_chunk()? else { return None };
         let [follows, is_single, awaits_locks] = [1, 2, 4].map(|bit| flags & bit != 0);
-        let (group, generation) = (*group, u64::from_le_bytes(*generation));
+        let group = *group;
+        let generation = u64::from_le_bytes(*generation);
         Some(Self { group, generation, follows, is_single, awaits_locks })
     }
 

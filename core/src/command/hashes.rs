@@ -211,11 +211,14 @@ fn set<'a>(args: &Args<'a>, apply: Apply<'_>) -> Result<i64, Stop<'a>> {
         return Err(Stop::Arity);
     }
     let mut keys = apply.keys()?;
-    let (now, bug) = (keys.now(), keys.applying.bug);
+    let now = keys.now();
+    let bug = keys.applying.bug;
     let added = keys.edit(args.at(1), Kind::Hash, |hash| {
-        let (mut added, mut item) = (0, hash.buffer());
+        let mut added = 0;
+        let mut item = hash.buffer();
         for at in (2..args.len()).step_by(2) {
-            let (name, value) = (args.at(at), args.at(at + 1));
+            let name = args.at(at);
+            let value = args.at(at + 1);
             let old = || find(hash, name, now)?.expires_at;
             let expires_at = planted!(None, bug, FieldDeadlineStays => old());
             item.clear();
@@ -234,7 +237,8 @@ fn set<'a>(args: &Args<'a>, apply: Apply<'_>) -> Result<i64, Stop<'a>> {
 
 /// HSETNX key field value.
 fn hsetnx<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, value) = (args.at(2), args.at(3));
+    let name = args.at(2);
+    let value = args.at(3);
     let mut keys = apply.keys()?;
     let now = keys.now();
     let sets = keys.edit(args.at(1), Kind::Hash, |hash| {
@@ -281,7 +285,8 @@ fn change(
     mut keys: Keys<'_>,
     sum: impl FnOnce(&[u8]) -> Result<String, &'static str>,
 ) -> Result<String, Stop<'static>> {
-    let (name, now) = (args.at(2), keys.now());
+    let name = args.at(2);
+    let now = keys.now();
     let sum = keys.edit(args.at(1), Kind::Hash, |hash| {
         let old = find(hash, name, now);
         let expires_at = old.and_then(|old| old.expires_at);
@@ -355,7 +360,8 @@ struct Whole<'s> {
 impl<'s> Whole<'s> {
     fn look(args: &Args<'_>, view: &View<'s>) -> Result<Self, Stop<'static>> {
         let items = view.look_items(args.at(1), Kind::Hash)?;
-        let (now, clock) = (view.reading.log, view.reading.clock);
+        let now = view.reading.log;
+        let clock = view.reading.clock;
         let ended = items.map_or(0, |items| items.len_ended(now));
         if items.is_some_and(|items| items.len_ended(clock) > ended) {
             return Err(Stop::Overdue);
@@ -444,7 +450,8 @@ fn hrandfield<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Do
         }
         return Ok(());
     }
-    let (with_values, pairs) = (args.len() == 4, reply.proto() == Proto::Resp3);
+    let with_values = args.len() == 4;
+    let pairs = reply.proto() == Proto::Resp3;
     reply.array(if with_values && !pairs { 2 * fields.len() } else { fields.len() });
     for field in fields {
         if with_values && pairs {

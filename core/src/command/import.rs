@@ -146,7 +146,8 @@ impl Progress {
             .store
             .import(moved.transpose()?.as_deref().unwrap_or(records), keys.applying.version)?;
         keys.applying.visited.update(|visited| visited + items);
-        (self.next, self.sweep) = (self.next + 1, SWEPT_ALL);
+        self.next = self.next + 1;
+        self.sweep = SWEPT_ALL;
         if import.sealed_at.is_some() {
             self.complete = import.since;
         }
@@ -157,7 +158,8 @@ impl Progress {
     fn sweep(&mut self, last: Keyspace, import: &Import, keys: &mut Keys<'_>) -> bool {
         let mut seen = 0;
         while self.sweep.0 <= last && seen < SWEPT {
-            let ((keyspace, cursor), mut names) = (self.sweep, Vec::new());
+            let (keyspace, cursor) = self.sweep;
+            let mut names = Vec::new();
             let next = keys.store.scan(keyspace, cursor, SWEPT, &mut |name, _| {
                 seen += 1;
                 if import.from.keeper_of(Key { keyspace, name }) == import.source {

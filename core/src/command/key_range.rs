@@ -63,7 +63,8 @@ pub(crate) struct RangeQuery {
 impl RangeQuery {
     /// KEYRANGE min max [LIMIT count]. `Err` is the error to reply with.
     pub(crate) fn parse(args: &Args<'_>) -> Result<Self, &'static str> {
-        let (min, max) = (args.at(1), args.at(2));
+        let min = args.at(1);
+        let max = args.at(2);
         Place::parse_range(min, max)?;
         let limit = match args.len() {
             3 => DEFAULT_LIMIT,
@@ -175,7 +176,8 @@ fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
     let mut page = Page::<&[u8]>::new(parse_limit(args.at(3))?);
     let cursor = scan_cursor(args.at(4))?;
     let count = usize::try_from(integer(args.at(5))?).map_err(|_| texts::SYNTAX)?;
-    let (count, mut is_overdue) = (count.min(view.reading.steps), false);
+    let count = count.min(view.reading.steps);
+    let mut is_overdue = false;
     let next = view.store.walk(view.keyspace, cursor, count, |name, value| {
         if max.is_after(name) && !min.is_after(name) {
             match view.reading.sees(value) {

@@ -120,7 +120,8 @@ pub(super) const ROWS: &[Spec] = &[
 
 /// COPY source destination [DB keyspace] [REPLACE].
 fn copy<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (mut target, mut replace) = (None, false);
+    let mut target = None;
+    let mut replace = false;
     let mut at = 3;
     while let Some(option) = args.get(at) {
         if option.eq_ignore_ascii_case(b"REPLACE") {
@@ -257,7 +258,8 @@ fn renamenx<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Don
 }
 
 fn move_key(args: &Args<'_>, keys: &mut Keys<'_>) -> Result<(), &'static str> {
-    let (from, to) = (keys.key(args.at(1)), keys.key(args.at(2)));
+    let from = keys.key(args.at(1));
+    let to = keys.key(args.at(2));
     if keys.get_at(from).is_none() {
         return Err(texts::NO_SUCH_KEY);
     }

@@ -67,7 +67,8 @@ fn move_key<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Don
     i32::try_from(integer(args.at(2))?).map_err(|_| NOT_INT)?;
     let target = keyspace_in(args.at(2)).ok_or(texts::DB_INDEX)?;
     let mut keys = apply.keys()?;
-    let (from, to) = (keys.key(args.at(1)), Key { keyspace: target, name: args.at(1) });
+    let from = keys.key(args.at(1));
+    let to = Key { keyspace: target, name: args.at(1) };
     if from == to {
         return Err(texts::SAME_OBJECTS.into());
     }

@@ -283,7 +283,9 @@ fn lindex<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 
 /// LINSERT key BEFORE | AFTER pivot element.
 fn linsert<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, place, pivot) = (args.at(1), args.at(2), args.at(3));
+    let name = args.at(1);
+    let place = args.at(2);
+    let pivot = args.at(3);
     let after = place.eq_ignore_ascii_case(b"AFTER");
     if !after && !place.eq_ignore_ascii_case(b"BEFORE") {
         return Err(texts::SYNTAX.into());
@@ -313,7 +315,8 @@ fn llen<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
 
 /// LMOVE source destination LEFT | RIGHT LEFT | RIGHT.
 fn lmove<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (from, to) = (End::parse(args.at(3))?, End::parse(args.at(4))?);
+    let from = End::parse(args.at(3))?;
+    let to = End::parse(args.at(4))?;
     move_element(args, from, to, apply.keys()?, reply)
 }
 
@@ -329,7 +332,8 @@ pub(super) fn move_element<'a>(
     mut keys: Keys<'_>,
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
-    let (source, destination) = (args.at(1), args.at(2));
+    let source = args.at(1);
+    let destination = args.at(2);
     let Some(list) = keys.items(source, Kind::List)? else {
         reply.null();
         return Ok(());
@@ -457,7 +461,8 @@ fn push_more<'a>(args: &Args<'a>, end: End, keys: Keys<'_>, reply: &mut Reply<'_
 
 /// LRANGE key start stop.
 fn lrange<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (start, stop) = (integer(args.at(2))?, integer(args.at(3))?);
+    let start = integer(args.at(2))?;
+    let stop = integer(args.at(3))?;
     let Some(list) = view.look_items(args.at(1), Kind::List)? else {
         reply.array(0);
         return Ok(());
@@ -471,7 +476,8 @@ fn lrange<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 
 /// LSET key index element.
 fn lset<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, mut keys) = (args.at(1), apply.keys()?);
+    let name = args.at(1);
+    let mut keys = apply.keys()?;
     let list = keys.items(name, Kind::List)?.ok_or(texts::NO_SUCH_KEY)?;
     // Redis reads the index after it has found the list.
     let rank = rank_at(integer(args.at(2))?, list.len()).ok_or("ERR index out of range")?;
@@ -482,7 +488,9 @@ fn lset<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
 
 /// LTRIM key start stop.
 fn ltrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, start, stop) = (args.at(1), integer(args.at(2))?, integer(args.at(3))?);
+    let name = args.at(1);
+    let start = integer(args.at(2))?;
+    let stop = integer(args.at(3))?;
     let mut keys = apply.keys()?;
     if let Some(list) = keys.items(name, Kind::List)? {
         let len = list.len();

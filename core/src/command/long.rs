@@ -186,7 +186,8 @@ impl LongCommand {
         let command @ Command { spec, keyspace, budget, .. } = command_of(op).expect(STOPPED);
         let state = State::Write { now, version, budget, room: command.room(&store), bug };
         let args = OwnedArgs::Write { batch: op.to_vec(), operation: 0..op.len() };
-        let (most, rerun) = (usize::MAX, Some(rerun.into()));
+        let most = usize::MAX;
+        let rerun = Some(rerun.into());
         Self { spec, keyspace, proto, args, store, state, most, skew: 0, rerun }
     }
 
@@ -254,8 +255,11 @@ impl LongCommand {
 
     /// The size of a reply with all its values, and whether its own reply is at most that large.
     pub(crate) fn reply_size(&self) -> (usize, bool) {
-        let (mut buffer, mut bytes, mut is_bound) = (ArgsBuffer::default(), 0, true);
-        let (spec, keyspace) = (self.spec, self.keyspace);
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = 0;
+        let mut is_bound = true;
+        let spec = self.spec;
+        let keyspace = self.keyspace;
         Queued { spec, keyspace, args: self.args.decode(&mut buffer) }.each_within(|it| {
             let values =
                 keys_of(it.spec, &it.args, it.keyspace).filter_map(|key| self.store.get(key));
@@ -310,7 +314,8 @@ impl LongCommand {
     /// Ends a read with an error.
     pub(crate) fn refuse(self, error: &str) -> LongResult {
         assert!(matches!(self.state, State::Read { .. }), "a write of the log has to run");
-        let (Self { spec, keyspace, proto, args, .. }, mut bytes) = (self, Vec::new());
+        let Self { spec, keyspace, proto, args, .. } = self;
+        let mut bytes = Vec::new();
         Reply::new(&mut bytes, proto).error(error);
         LongResult {
             visited: 0,
@@ -331,9 +336,11 @@ impl LongCommand {
     /// Runs the command.
     pub fn run(self) -> LongResult {
         let Self { spec, keyspace, proto, args, mut store, state, most, skew, .. } = self;
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let command = Queued { spec, keyspace, args: args.decode(&mut buffer) };
-        let (found, visited) = (Cell::new(Found::default()), &Cell::new(0));
+        let found = Cell::new(Found::default());
+        let visited = &Cell::new(0);
         let reply = &mut Reply::new(&mut bytes, proto).within(most);
         let outcome = match state {
             State::Read { log, clock, chance, bug } => {
@@ -344,7 +351,8 @@ impl LongCommand {
             State::Write { now, version, budget, room, bug } => {
                 let steps = usize::MAX;
                 let applying = Applying { now, version, steps, visited, bug };
-                let (store, budget) = (&mut store, &Budget::of_write(spec, budget, room));
+                let store = &mut store;
+                let budget = &Budget::of_write(spec, budget, room);
                 match command.write(store, (applying, budget), None, reply) {
                     Ok(()) => budget.settle(now, version, store),
                     Err(stop) => Refusal { spec, stop }.put(reply),

@@ -68,7 +68,8 @@ enum Stage {
 impl Detour {
     /// A turn begins, with these [`Limits`](crate::config::Limits).
     pub(super) fn begin_turn(&mut self, steps: usize, write_steps: usize) {
-        (self.most, self.undeclared) = (steps.max(FEW_ITEMS), steps);
+        self.most = steps.max(FEW_ITEMS);
+        self.undeclared = steps;
         self.swapped = write_steps.max(1);
     }
 
@@ -175,7 +176,8 @@ impl Detour {
         version: Version,
         reply: &mut Reply<'_>,
     ) -> Counted {
-        let (_task, before) = (effort::begin(|| command.task()), self.swapped);
+        let _task = effort::begin(|| command.task());
+        let before = self.swapped;
         if !swap.advance(store, version, &mut self.swapped) {
             self.stage = Stage::Swapping(swap);
             return Err(Stop::Long);
@@ -209,7 +211,8 @@ enum State {
 
 impl LongCall {
     fn new(command: &Queued<'_>, state: State, store: &Store, bound: Bound) -> Self {
-        let (Queued { spec, keyspace, .. }, args) = (*command, command.args.encoded());
+        let Queued { spec, keyspace, .. } = *command;
+        let args = command.args.encoded();
         let mut part = store.part(keys_of(spec, &command.args, keyspace));
         let (State::Read { clock: now, .. } | State::Write { now, .. }) = state;
         command.borrow_tables(store, now, &mut part);
@@ -218,7 +221,8 @@ impl LongCall {
 
     pub(crate) fn run(&mut self) {
         let Self { spec, keyspace, ref mut part, .. } = *self;
-        let (mut buffer, steps) = (ArgsBuffer::default(), usize::MAX);
+        let mut buffer = ArgsBuffer::default();
+        let steps = usize::MAX;
         let command = &Queued { spec, keyspace, args: buffer.decode(&self.args).expect(ENCODED) };
         let reply = &mut self.bound.resume(&mut self.reply);
         let counted = match self.state {
@@ -233,7 +237,8 @@ impl LongCall {
         };
         assert_ne!(counted, Err(Stop::Long), "it has no limit of steps");
         part.end_loan();
-        (self.bound, self.counted) = (reply.bound(), Some(counted));
+        self.bound = reply.bound();
+        self.counted = Some(counted);
     }
 
     fn end_read(self, lookups: &Cell<Found>, reply: &mut Reply<'_>) -> Counted {
@@ -274,7 +279,8 @@ fn count_read(
     (reading, skew): (Reading<'_>, i64),
     reply: &mut Reply<'_>,
 ) -> Counted {
-    let (before, mut steps) = (reading.found.get(), FEW_ITEMS);
+    let before = reading.found.get();
+    let mut steps = FEW_ITEMS;
     loop {
         match command.read(store, (Reading { steps, ..reading }, skew), reply) {
             Outcome::Done => break,

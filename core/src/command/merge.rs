@@ -135,13 +135,15 @@ fn counts(mut parts: Vec<Items<'_>>, reply: &mut Reply<'_>) -> Result<(), Malfor
     let names = parts.first().map_or(0, Items::len) / 2;
     let mut sums = Vec::with_capacity(names);
     for _ in 0..names {
-        let (mut name, mut sum) = (None, 0);
+        let mut name = None;
+        let mut sum = 0;
         for part in &mut parts {
             let (Some(Value::Bulk(of)), Some(Value::Integer(count))) = (part.next(), part.next())
             else {
                 return Err(Malformed);
             };
-            (name, sum) = (Some(of), sum + count);
+            name = Some(of);
+            sum = sum + count;
         }
         sums.push((name.ok_or(Malformed)?, sum));
     }

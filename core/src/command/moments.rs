@@ -92,7 +92,8 @@ fn shift(spec: &Spec, args: &Args<'_>, words: &mut [Cow<'_, [u8]>], skew: i64) {
         _ => return,
     };
     if let Some(number) = shifted(unit, &words[2], skew) {
-        (words[0], words[2]) = (Cow::Borrowed(name), Cow::Owned(number));
+        words[0] = Cow::Borrowed(name);
+        words[2] = Cow::Owned(number);
     }
 }
 
@@ -100,8 +101,8 @@ fn shift_options(options: &mut [Cow<'_, [u8]>], skew: i64) {
     for at in 1..options.len() {
         let unit = Unit::of_option(&options[at - 1]);
         if let Some(number) = unit.and_then(|unit| shifted(unit, &options[at], skew)) {
-            (options[at - 1], options[at]) =
-                (Cow::Borrowed(b"PXAT".as_slice()), Cow::Owned(number));
+            options[at - 1] = Cow::Borrowed(b"PXAT".as_slice());
+            options[at] = Cow::Owned(number);
         }
     }
 }
@@ -159,7 +160,8 @@ mod tests {
         for (sent, logged) in CASES {
             let mut encoded = [Vec::new(), Vec::new()];
             for (at, line) in [sent, logged].into_iter().enumerate() {
-                let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+                let mut buffer = ArgsBuffer::default();
+                let mut bytes = Vec::new();
                 let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
                 let args = buffer.compose(&mut bytes, &words);
                 args.put(&mut encoded[at]);

@@ -10,7 +10,8 @@ use crate::resp::ArgsBuffer;
 impl Collected {
     /// Shows the watched keys and those of the commands. Scripts may use further ones.
     pub(crate) fn with_named_keys(&self, look: impl FnOnce(&[Key<'_>])) {
-        let (bytes, mut buffer) = (self.clone().finish(), ArgsBuffer::default());
+        let bytes = self.clone().finish();
+        let mut buffer = ArgsBuffer::default();
         let parsed = buffer.decode(&bytes).and_then(|args| Transaction::parse(&args));
         let Transaction { watched, commands, .. } = parsed.expect("it was encoded here");
         let used = commands.iter().flat_map(|it| keys_of(it.spec, &it.args, it.keyspace));

@@ -54,7 +54,8 @@ impl Notes {
     /// not finished with its note, and gets it again in the next call.
     #[inline]
     pub(crate) fn drain(&mut self, most: usize, mut visit: impl FnMut(Note<'_>) -> bool) -> usize {
-        let (mut reader, mut count) = (Reader::new(&self.bytes[self.done..]), 0);
+        let mut reader = Reader::new(&self.bytes[self.done..]);
+        let mut count = 0;
         while let (Ok(&[tag, keyspace]), Ok(name)) = (reader.take(2), reader.short()) {
             let key = Key { keyspace: Keyspace(keyspace), name };
             if tag == ELEMENTS {
@@ -83,7 +84,8 @@ impl Notes {
             } else {
                 return count;
             }
-            (self.done, self.names_done) = (self.bytes.len() - reader.len(), 0);
+            self.done = self.bytes.len() - reader.len();
+            self.names_done = 0;
         }
         self.done = 0;
         for buffer in [&mut self.bytes, &mut self.names] {
@@ -128,7 +130,8 @@ impl Keys<'_> {
         edit: &mut dyn FnMut(&mut Edit<'_>),
     ) -> Edited {
         let notes = self.notes.as_mut().expect("the write runs with notes");
-        let (now, version) = (self.applying.now, self.applying.version);
+        let now = self.applying.now;
+        let version = self.applying.version;
         notes.names.clear();
         let mut run = |items: &mut Edit<'_>| items.with_names(&mut notes.names, edit);
         let mut edited = self.store.edit(key, kind, Some(now), version, &mut run);

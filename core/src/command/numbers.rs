@@ -146,7 +146,8 @@ fn add<'a>(name: &[u8], number: i64, mut keys: Keys<'_>, reply: &mut Reply<'_>) 
 
 /// INCRBYFLOAT key increment.
 fn incrbyfloat<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, summand) = (args.at(1), args.at(2));
+    let name = args.at(1);
+    let summand = args.at(2);
     let mut keys = apply.keys()?;
     let (old, deadline) = match keys.get(name) {
         None => (Some(&b"0"[..]), None),

@@ -512,12 +512,14 @@ impl<'a> Operation<'a> {
                 reader.end().map(|()| Self::Retention(cache_bytes))
             }
             SEAL => {
-                let (epoch, sealed) = (Epoch(reader.u64()?), reader.u8()? != 0);
+                let epoch = Epoch(reader.u64()?);
+                let sealed = reader.u8()? != 0;
                 reader.end()?;
                 Ok(Self::Seal { epoch, sealed })
             }
             CLOSE => {
-                let (epoch, keyspaces) = (Epoch(reader.u64()?), KeyspaceSet(reader.u16()?));
+                let epoch = Epoch(reader.u64()?);
+                let keyspaces = KeyspaceSet(reader.u16()?);
                 reader.end()?;
                 Ok(Self::Close { epoch, keyspaces })
             }

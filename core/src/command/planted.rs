@@ -28,10 +28,12 @@ fn id_from_wall_clock(op: &mut Vec<u8>, start: usize, wall: WallTime) {
     use crate::command::operation::{command_of, encode};
     use crate::resp::ArgsBuffer;
 
-    let (encoded, id) = (op[start..].to_vec(), alloc::format!("{}-*", wall.0));
+    let encoded = op[start..].to_vec();
+    let id = alloc::format!("{}-*", wall.0);
     let Some(command) = command_of(&encoded).filter(|it| it.spec.name == "xadd") else { return };
-    let (mut places, mut buffer, mut bytes) =
-        (ArgsBuffer::default(), ArgsBuffer::default(), Vec::new());
+    let mut places = ArgsBuffer::default();
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = command.args(&mut places).expect("it was just encoded");
     let words: Vec<&[u8]> =
         args.iter().map(|it| if it == b"*" { id.as_bytes() } else { it }).collect();
@@ -87,7 +89,9 @@ fn part_of_transaction(
     for queued in &transaction.commands[..count] {
         part.add(queued.keyspace, &queued.args);
     }
-    let (part, mut buffer, mut write) = (part.finish(), ArgsBuffer::default(), Vec::new());
+    let part = part.finish();
+    let mut buffer = ArgsBuffer::default();
+    let mut write = Vec::new();
     encode(command.spec, command.keyspace, &buffer.decode(&part).ok()?, &mut write);
     Some(write)
 }
@@ -115,7 +119,8 @@ fn span_from_wall_clock(op: &mut Vec<u8>, start: usize, wall: WallTime) {
         let end = parse_integer(number).and_then(|number| unit.end(number));
         end.expect("the arguments were checked").deadline(wall).0.to_string().into_bytes()
     };
-    let (mut spec, name) = (command.spec, command.spec.name);
+    let mut spec = command.spec;
+    let name = command.spec.name;
     match name {
         "expire" | "pexpire" => {
             let unit = if name == "expire" { Unit::Seconds } else { Unit::Millis };
@@ -140,6 +145,7 @@ fn span_from_wall_clock(op: &mut Vec<u8>, start: usize, wall: WallTime) {
         _ => {}
     }
     let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     encode(spec, command.keyspace, &buffer.compose(&mut bytes, &words), op);
 }

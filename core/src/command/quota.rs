@@ -82,7 +82,9 @@ impl Built {
     pub(crate) fn of(store: &Store) -> Self {
         let read = store.get(BUILT).and_then(|value| {
             let mut reader = Reader::new(value.text().ok()?.whole()?);
-            let (total, last, at) = (reader.u64().ok()?, reader.u64().ok()?, reader.u64().ok()?);
+            let total = reader.u64().ok()?;
+            let last = reader.u64().ok()?;
+            let at = reader.u64().ok()?;
             Some(Self { total, last, at: WallTime(at), version: value.version })
         });
         read.unwrap_or_default()

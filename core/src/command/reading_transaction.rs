@@ -80,7 +80,8 @@ impl Queued<'_> {
     /// error instead if they are too many, and is left out if nobody gets its reply.
     #[inline]
     pub(crate) fn runs_after(&self, answered: usize, reply: &mut Reply<'_>) -> bool {
-        let (reads, most) = (matches!(self.spec.run, Run::Read(_)), answers_most(reply.most()));
+        let reads = matches!(self.spec.run, Run::Read(_));
+        let most = answers_most(reply.most());
         if reads && (reply.is_spent() || answered > most) {
             reply.spend();
             answers_too_long(most, reply);

@@ -62,7 +62,8 @@ const EXPANDED_PER_ITEM: usize = 128;
 
 /// RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency].
 fn restore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, options) = (args.at(1), Options::parse(args)?);
+    let name = args.at(1);
+    let options = Options::parse(args)?;
     let mut keys = apply.keys()?;
     if !options.replaces && keys.get(name).is_some() {
         return Err(BUSY.into());
@@ -97,8 +98,10 @@ struct Options {
 impl Options {
     /// IDLETIME and FREQ are checked and have no effect, because times of use are not replicated.
     fn parse(args: &Args<'_>) -> Result<Self, &'static str> {
-        let (mut options, mut words) = (Self::default(), args.iter().skip(4));
-        let (mut has_idle_time, mut has_frequency) = (false, false);
+        let mut options = Self::default();
+        let mut words = args.iter().skip(4);
+        let mut has_idle_time = false;
+        let mut has_frequency = false;
         while let Some(word) = words.next() {
             let is = |option: &str| word.eq_ignore_ascii_case(option.as_bytes());
             let mut number = || integer(words.next().ok_or(texts::SYNTAX)?);
@@ -148,7 +151,9 @@ impl Restored {
             payload.read(&mut string)?;
             return Ok(Self::String(string.0));
         }
-        let (now, skew, mut done) = (keys.now(), Skew::of(keys.store), Ok(()));
+        let now = keys.now();
+        let skew = Skew::of(keys.store);
+        let mut done = Ok(());
         let (form, _) = payload.body()?;
         let collection = keys.store.collect(kind, |new| {
             done = match kind {
@@ -170,7 +175,8 @@ impl Restored {
     }
 
     fn store(self, name: &[u8], deadline: Option<WallTime>, keys: &mut Keys<'_>) {
-        let (key, version) = (keys.key(name), keys.applying.version);
+        let key = keys.key(name);
+        let version = keys.applying.version;
         if keys.store.has_event_setting() {
             keys.note_creation(key, true);
         }
@@ -258,7 +264,8 @@ impl Sink for Filling<'_, '_> {
     type Error = Malformed;
 
     fn take(&mut self, piece: Piece<'_>) -> Result<(), Malformed> {
-        let (before, item) = (self.new.items().len(), &mut self.item);
+        let before = self.new.items().len();
+        let item = &mut self.item;
         item.clear();
         match piece {
             Piece::Element(element) => self.new.push(element),

@@ -195,8 +195,8 @@ fn ack(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
 /// RING STATUS.
 fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     let Some((ring, silent)) = &caller.facts.ring else { return reply.error(NO_RING) };
-    let (settings, rows) =
-        (ring.settings(), || ring.partitioning().each_partition().map(|id| ring.row(id)));
+    let settings = ring.settings();
+    let rows = || ring.partitioning().each_partition().map(|id| ring.row(id));
     let heard = |nodes: &[NodeId]| nodes.iter().filter(|it| !silent.nodes.contains(it)).count();
     let numbers = [
         ("epoch", ring.epoch().0),

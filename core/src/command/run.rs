@@ -290,8 +290,10 @@ impl Keys<'_> {
         kind: Kind,
         edit: impl FnOnce(&mut Edit<'_>) -> R,
     ) -> Result<R, WrongType> {
-        let (key, Applying { now, version, .. }) = (self.key(name), self.applying);
-        let (mut edit, mut result) = (Some(edit), None);
+        let key = self.key(name);
+        let Applying { now, version, .. } = self.applying;
+        let mut edit = Some(edit);
+        let mut result = None;
         let mut run = |items: &mut Edit<'_>| result = edit.take().map(|edit| edit(items));
         let mut edited = match self.notes {
             None => self.store.edit(key, kind, Some(now), version, &mut run),

@@ -190,7 +190,9 @@ fn put_names(
     reading: Reading<'_>,
     reply: &mut Reply<'_>,
 ) -> Scanned {
-    let (start, mut count, mut overdue) = (reply.bytes_len(), 0, false);
+    let start = reply.bytes_len();
+    let mut count = 0;
+    let mut overdue = false;
     let next = store.scan(keyspace, cursor, options.count, &mut |name, value| {
         if !options.wants(name, value) {
             return;
@@ -214,7 +216,8 @@ fn put_names(
 /// SCAN cursor [MATCH pattern] [COUNT count] [TYPE type], in the only partition. With several, a
 /// replica uses [`scan`] instead, and names the next partition in the cursor.
 fn scan_store<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (cursor, options) = (scan_cursor(args.at(1))?, ScanOptions::parse(args)?);
+    let cursor = scan_cursor(args.at(1))?;
+    let options = ScanOptions::parse(args)?;
     let place = cursor & ((1 << PLACE_BITS) - 1);
     let View { store, keyspace, reading, .. } = *view;
     match put_step(store, keyspace, place, &options, reading, |next| next.unwrap_or(0), reply) {
@@ -268,7 +271,8 @@ pub(super) fn scan_items<'a>(
         only_names = kind == Kind::Hash && option.eq_ignore_ascii_case(b"NOVALUES");
         if only_names { Ok(1) } else { Err(refusal_of(option)) }
     })?;
-    let (mut count, mut overdue) = (0, false);
+    let mut count = 0;
+    let mut overdue = false;
     let mut visit = |item: &[u8], elements: &mut Reply<'_>| {
         if filter.pattern.is_some_and(|glob| !glob::matches(glob, name(item), false)) {
             return;
@@ -329,7 +333,8 @@ pub(super) fn work_of_scan(
     keyspace: Keyspace,
 ) -> usize {
     let Some((cursor, filter)) = step_of(spec, args) else { return 0 };
-    let (pattern, mut work) = (filter.pattern.map_or(0, <[u8]>::len), 0_usize);
+    let pattern = filter.pattern.map_or(0, <[u8]>::len);
+    let mut work = 0_usize;
     let mut visit = |name: &[u8]| {
         work = work.saturating_add(1 + pattern.saturating_mul(name.len()) / COMPARISONS_OF_AN_ITEM);
     };

@@ -91,7 +91,8 @@ type Combine = for<'s> fn(Vec<Option<Items<'s>>>) -> Vec<Item<'s>>;
 /// The names of the sets from position `first` on. Behind the first set, a name counts once: its
 /// repeats change no result, but would cost time and memory.
 fn sources<'a>(args: &Args<'a>, first: usize) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-    let (mut names, mut seen) = (args.iter().skip(first), BTreeSet::new());
+    let mut names = args.iter().skip(first);
+    let mut seen = BTreeSet::new();
     names.next().into_iter().chain(names.filter(move |name| seen.insert(*name)))
 }
 
@@ -201,7 +202,8 @@ fn sintercard<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Do
     if count > args.len() - 2 {
         return Err("ERR Number of keys can't be greater than number of args".into());
     }
-    let (mut limit, mut at) = (0, 2 + count);
+    let mut limit = 0;
+    let mut at = 2 + count;
     while let Some(option) = args.get(at) {
         let value = args.get(at + 1).filter(|_| option.eq_ignore_ascii_case(b"LIMIT"));
         limit = natural(value.ok_or(texts::SYNTAX)?).ok_or("ERR LIMIT can't be negative")?;

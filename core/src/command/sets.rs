@@ -167,7 +167,9 @@ fn smismember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Do
 
 /// SMOVE source destination member.
 fn smove<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (from, to, member) = (args.at(1), args.at(2), args.at(3));
+    let from = args.at(1);
+    let to = args.at(2);
+    let member = args.at(3);
     let mut keys = apply.keys()?;
     let Some(source) = keys.items(from, Kind::Set)? else {
         reply.integer(0);
@@ -189,7 +191,8 @@ fn spop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         Some(count) => Some(natural(count).ok_or(texts::NOT_POSITIVE)?),
         None => None,
     };
-    let (name, mut keys) = (args.at(1), apply.keys()?);
+    let name = args.at(1);
+    let mut keys = apply.keys()?;
     let set = keys.items(name, Kind::Set)?;
     keys.afford(set.map_or(0, Items::len).min(count.unwrap_or(1)))?;
     let pages = || set.map_or(0, Items::pages) as u64;
@@ -242,7 +245,8 @@ fn srandmember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> D
     if count == Some(i64::MIN) {
         return Err(texts::NOT_NEGATABLE.into());
     }
-    let (set, chance) = (view.look_items(args.at(1), Kind::Set)?, view.reading.chance);
+    let set = view.look_items(args.at(1), Kind::Set)?;
+    let chance = view.reading.chance;
     let number = usize::try_from(count.unwrap_or(1).unsigned_abs()).unwrap_or(usize::MAX);
     let all =
         if count.is_some_and(|count| count < 0) { usize::MAX } else { set.map_or(0, Items::len) };

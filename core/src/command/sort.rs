@@ -106,7 +106,10 @@ struct Options<'a> {
 
 impl<'a> Options<'a> {
     fn parse(args: &Args<'a>, may_store: bool) -> Result<Self, &'static str> {
-        let (descending, alpha, by, store) = (false, false, None, None);
+        let descending = false;
+        let alpha = false;
+        let by = None;
+        let store = None;
         let mut options = Self { descending, alpha, by, limit: (0, -1), gets: Vec::new(), store };
         let mut at = 2;
         while let Some(option) = args.get(at) {
@@ -184,7 +187,8 @@ impl<'a> Options<'a> {
     /// Replies with the values for the elements of a key.
     fn put(&self, name: &[u8], source: &dyn Source, reply: &mut Reply<'_>) -> Done<'static> {
         let elements = self.elements(name, source)?;
-        let (start, count) = (reply.bytes_len(), elements.len() * self.patterns().len());
+        let start = reply.bytes_len();
+        let count = elements.len() * self.patterns().len();
         reply.array(count);
         // Each value has at least a byte, and is refused without a look at the keys.
         reply.takes(count);
@@ -319,7 +323,8 @@ fn follow<'s>(
 /// The key that a pattern names for an element, and the field if it has one.
 fn form<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(Vec<u8>, Option<&'p [u8]>)> {
     let star = pattern.iter().position(|&byte| byte == b'*')?;
-    let (before, behind) = (&pattern[..star], &pattern[star + 1..]);
+    let before = &pattern[..star];
+    let behind = &pattern[star + 1..];
     let arrow = behind.windows(2).position(|pair| pair == b"->");
     let arrow = arrow.filter(|arrow| arrow + 2 < behind.len());
     let name = [before, element, &behind[..arrow.unwrap_or(behind.len())]].concat();
@@ -415,7 +420,8 @@ pub(super) fn stores_what_it_gets(args: &Args<'_>) -> bool {
 
 /// Where SORT names the key for its result.
 fn stored(args: &Args<'_>) -> Option<usize> {
-    let (mut at, mut stored) = (2, None);
+    let mut at = 2;
+    let mut stored = None;
     while let Some(option) = args.get(at) {
         let is = |name: &[u8]| option.eq_ignore_ascii_case(name);
         if is(b"STORE") && at + 1 < args.len() {

@@ -77,7 +77,8 @@ pub(crate) struct Spanning {
 impl Spanning {
     pub(crate) fn new(command: &Queued<'_>, proto: Proto, config: &EngineConfig) -> Self {
         assert!(may_span(command.spec), "other commands need all keys in one partition");
-        let (limits, args) = (&config.limits, command.args.encoded());
+        let limits = &config.limits;
+        let args = command.args.encoded();
         Self {
             spec: if command.spec.id == SORT { SORT_RO.spec() } else { command.spec },
             keyspace: command.keyspace,
@@ -100,14 +101,16 @@ impl Spanning {
 
     /// Goes on with the replies to its last stage, back to back. None of them is an error.
     pub(crate) fn advance(&mut self, replies: Vec<u8>, partitioning: &Partitioning) -> Stage {
-        let (encoded, mut buffer) = (core::mem::take(&mut self.args), ArgsBuffer::default());
+        let encoded = core::mem::take(&mut self.args);
+        let mut buffer = ArgsBuffer::default();
         let args = buffer.decode(&encoded).expect("it was encoded here");
         let next = match self.spec.id {
             MSETEX => self.set_all(&args, &replies, partitioning),
             SMOVE => self.move_member(&args, &replies),
             _ => self.fetch(&args, replies),
         };
-        (self.args, self.stages) = (encoded, self.stages + 1);
+        self.args = encoded;
+        self.stages = self.stages + 1;
         next
     }
 
@@ -116,9 +119,11 @@ impl Spanning {
         if let Err(error) = self.load() {
             return Some(error);
         }
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.decode(&self.args).expect("it was encoded here");
-        let (found, bug) = (&Cell::new(Found::default()), Bug::None);
+        let found = &Cell::new(Found::default());
+        let bug = Bug::None;
         let reading = Reading { log: NEVER_LATE, clock: NEVER_LATE, chance: 0, found, steps, bug };
         let reply = &mut Reply::new(&mut bytes, self.proto).within(self.most);
         let outcome = read(self.spec, self.keyspace, &args, reading, &self.copies, reply);
@@ -147,14 +152,17 @@ impl Spanning {
 
     /// Makes copies of the dumps. `Err` is the error to reply with.
     fn load(&mut self) -> Result<(), Vec<u8>> {
-        let (dumps, budget) =
-            (core::mem::take(&mut self.dumps), Budget::new(self.most, Grant::of_node(self.most)));
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let dumps = core::mem::take(&mut self.dumps);
+        let budget = Budget::new(self.most, Grant::of_node(self.most));
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         for (name, dump) in core::mem::take(&mut self.wanted).iter().zip(each_reply(&dumps)) {
             let Ok(Some((Value::Bulk(payload), _))) = decode(dump) else { continue };
             let args = buffer.compose(&mut bytes, &[b"RESTORE", name, b"0", payload]);
             let restore = Queued { spec: RESTORE.spec(), keyspace: self.keyspace, args };
-            let (version, steps, visited) = (Version(1), usize::MAX, &Cell::new(0));
+            let version = Version(1);
+            let steps = usize::MAX;
+            let visited = &Cell::new(0);
             let applying = Applying { now: NEVER_LATE, version, steps, visited, bug: Bug::None };
             let mut answer = Vec::new();
             let reply = &mut Reply::new(&mut answer, self.proto);
@@ -202,7 +210,9 @@ impl Spanning {
     /// SMOVE. It adds the member once more at the end, because a concurrent move in the opposite
     /// direction may have removed the first copy.
     fn move_member(&self, args: &Args<'_>, replies: &[u8]) -> Stage {
-        let (from, to, member) = (args.at(1), args.at(2), args.at(3));
+        let from = args.at(1);
+        let to = args.at(2);
+        let member = args.at(3);
         let ask = |all: &[&[&[u8]]]| Stage::Ask(all.iter().map(|words| encode(words)).collect());
         match self.stages {
             // The type of the destination matters only if the source exists.

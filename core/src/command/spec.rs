@@ -306,7 +306,9 @@ impl Argument {
     }
 
     const fn new(name: &'static str, kind: &'static str) -> Self {
-        let (token, key, arguments) = (None, None, &[]);
+        let token = None;
+        let key = None;
+        let arguments = &[];
         Self { name, kind, token, key, optional: false, multiple: false, arguments }
     }
 

@@ -29,7 +29,8 @@ pub(super) fn put_stream(
         }
     }
     for (name, group) in stream.groups() {
-        let (last_id, entries_read) = (group.last_id.into(), group.entries_read);
+        let last_id = group.last_id.into();
+        let entries_read = group.entries_read;
         writer.group(rdb::ConsumerGroup { name, last_id, entries_read });
         for it in stream.pending_of(group.nobody(), StreamId::MIN, StreamId::MAX) {
             writer.released(rdb::Pending {
@@ -51,7 +52,8 @@ pub(super) fn put_stream(
         }
     }
     let head = stream.head();
-    let (last_id, max_deleted_id) = (head.last_id.into(), head.max_deleted_id.into());
+    let last_id = head.last_id.into();
+    let max_deleted_id = head.max_deleted_id.into();
     writer.finish(StreamState { last_id, max_deleted_id, entries_added: head.entries_added }, out)
 }
 

@@ -258,7 +258,8 @@ fn getttl<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 
 /// MGET key [key ...].
 fn mget<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (mut values, mut ahead) = (Vec::with_capacity(args.len() - 1), args.iter().skip(1));
+    let mut values = Vec::with_capacity(args.len() - 1);
+    let mut ahead = args.iter().skip(1);
     for name in args.iter().skip(1) {
         if values.len().is_multiple_of(TOGETHER) {
             Prefetch::records(|| view.store.prefetch(view.key(ahead.next()?)));
@@ -324,7 +325,8 @@ fn msetex<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
 
 /// Like [`Keys::set`], but the event of the deadline comes before that of the value, as in Redis.
 fn set_after_deadline(name: &[u8], value: &[u8], deadline: WallTime, keys: &mut Keys<'_>) {
-    let (key, version) = (keys.key(name), keys.applying.version);
+    let key = keys.key(name);
+    let version = keys.applying.version;
     keys.touch(key);
     keys.note_creation(key, false);
     keys.note(EventClass::Generic, "expire", key);
@@ -488,7 +490,8 @@ fn set<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a>
         return set_if(args, apply, reply);
     }
     let mut keys = apply.keys()?;
-    let (name, value) = (args.at(1), args.at(2));
+    let name = args.at(1);
+    let value = args.at(2);
     let deadline = deadline_of_new(&keys, name);
     keys.set(name, value, deadline);
     reply.ok();
@@ -504,7 +507,9 @@ fn deadline_of_new(keys: &Keys<'_>, name: &[u8]) -> Option<WallTime> {
 /// SET with options.
 #[inline(never)]
 fn set_if<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, value, options) = (args.at(1), args.at(2), SetOptions::of_set(args)?);
+    let name = args.at(1);
+    let value = args.at(2);
+    let options = SetOptions::of_set(args)?;
     let mut keys = apply.keys()?;
     let old = keys.get(name);
     let mut refused = !options.allows(old.is_some());

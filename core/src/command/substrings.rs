@@ -86,7 +86,8 @@ pub(super) const ROWS: &[Spec] = &[
 
 /// APPEND key value.
 fn append<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, value) = (args.at(1), args.at(2));
+    let name = args.at(1);
+    let value = args.at(2);
     let mut keys = apply.keys()?;
     let old = length_and_deadline(&keys, name)?;
     let start = old.map_or(0, |(length, _)| length);
@@ -120,7 +121,8 @@ fn length_and_deadline(
 
 /// GETRANGE key start end, and SUBSTR. Both ends are included.
 fn getrange<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (start, end) = (integer(args.at(2))?, integer(args.at(3))?);
+    let start = integer(args.at(2))?;
+    let end = integer(args.at(3))?;
     let bytes = view.look_text(args.at(1))?.unwrap_or(Text::Whole(&[]));
     let (start, end) = range(bytes.len(), start, end);
     view.afford((end - start) / 64)?;
@@ -138,7 +140,8 @@ fn range(len: usize, start: i64, end: i64) -> (usize, usize) {
         return (0, 0);
     }
     let place = |at: i64| if at < 0 { (len + at).max(0) } else { at };
-    let (start, end) = (place(start), place(end).min(len - 1));
+    let start = place(start);
+    let end = place(end).min(len - 1);
     match (usize::try_from(start), usize::try_from(end)) {
         (Ok(start), Ok(end)) if start <= end => (start, end + 1),
         _ => (0, 0),
@@ -147,7 +150,8 @@ fn range(len: usize, start: i64, end: i64) -> (usize, usize) {
 
 /// SETRANGE key offset value.
 fn setrange<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, part) = (args.at(1), args.at(3));
+    let name = args.at(1);
+    let part = args.at(3);
     let offset = usize::try_from(integer(args.at(2))?).map_err(|_| texts::OFFSET)?;
     let mut keys = apply.keys()?;
     let old = length_and_deadline(&keys, name)?;
@@ -223,13 +227,15 @@ fn lcs<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> 
             Err(Stop::Error("ERR The specified keys must contain string values"))
         }
     };
-    let (one, other) = (text(1)?, text(2)?);
+    let one = text(1)?;
+    let other = text(2)?;
     let options = LcsOptions::parse(args)?;
     if (one.len() + 1).saturating_mul(other.len() + 1) > MOST_CELLS {
         return Err("ERR Insufficient memory, transient memory for LCS exceeds 64 MB".into());
     }
     view.afford(one.len() * other.len() / 16)?;
-    let (one, other) = (one.to_vec(), other.to_vec());
+    let one = one.to_vec();
+    let other = other.to_vec();
     let table = Table::new(&one, &other);
     if options.length {
         reply.integer(length(table.at(one.len(), other.len()) as usize));
@@ -269,11 +275,13 @@ impl<'a> Table<'a> {
 
     /// The places of the letters of the subsequence in both strings, the last letter first.
     fn matches(&self) -> impl Iterator<Item = (usize, usize)> {
-        let (mut one, mut other) = (self.one.len(), self.other.len());
+        let mut one = self.one.len();
+        let mut other = self.other.len();
         core::iter::from_fn(move || {
             while one > 0 && other > 0 {
                 if self.one[one - 1] == self.other[other - 1] {
-                    (one, other) = (one - 1, other - 1);
+                    one = one - 1;
+                    other = other - 1;
                     return Some((one, other));
                 }
                 if self.at(one - 1, other) > self.at(one, other - 1) {
@@ -293,7 +301,9 @@ impl<'a> Table<'a> {
         for (one, other) in self.matches() {
             match ranges.last_mut() {
                 Some((first, second, length)) if (*first, *second) == (one + 1, other + 1) => {
-                    (*first, *second, *length) = (one, other, *length + 1);
+                    *first = one;
+                    *second = other;
+                    *length = *length + 1;
                 }
                 _ => ranges.push((one, other, 1)),
             }

@@ -89,7 +89,8 @@ pub struct CommandId(u16);
 impl CommandId {
     /// The number of commands and subcommands.
     pub const COUNT: usize = {
-        let (mut count, mut family) = (0, 0);
+        let mut count = 0;
+        let mut family = 0;
         while family < FAMILIES.len() {
             count += FAMILIES[family].len();
             family += 1;
@@ -131,9 +132,12 @@ impl CommandId {
 static TABLE: [Spec; CommandId::COUNT] = {
     let mut table = [FAMILIES[0][0]; CommandId::COUNT];
     let mut taken = [0; FAMILIES.len()];
-    let (mut at, mut container, mut revised) = (0, 0, 0);
+    let mut at = 0;
+    let mut container = 0;
+    let mut revised = 0;
     while at < table.len() {
-        let (mut first, mut family) = (FAMILIES.len(), 0);
+        let mut first = FAMILIES.len();
+        let mut family = 0;
         while family < FAMILIES.len() {
             let rows = FAMILIES[family];
             let next = taken[family];
@@ -151,10 +155,12 @@ static TABLE: [Spec; CommandId::COUNT] = {
             at == 0 || is_before(table[at - 1].name, row.name),
             "the rows of a family are sorted by name, and every name is there once"
         );
-        let (id, code) = (CommandId(at as u16), code_of(row.name));
+        let id = CommandId(at as u16);
+        let code = code_of(row.name);
         table[at] = Spec { id, code, is_plain: row.looks_plain(), ..row };
         if let Some(revision) = &mut table[at].revision {
-            (revision.earlier, revised) = (revised, revised + 1);
+            revision.earlier = revised;
+            revised = revised + 1;
             table[at].code = !code;
         }
         if is_subcommand(row.name) {
@@ -170,7 +176,8 @@ static TABLE: [Spec; CommandId::COUNT] = {
 
 /// The number of commands with two editions.
 const REVISED: usize = {
-    let (mut count, mut at) = (0, 0);
+    let mut count = 0;
+    let mut at = 0;
     while at < TABLE.len() {
         count += TABLE[at].revision.is_some() as usize;
         at += 1;
@@ -180,7 +187,8 @@ const REVISED: usize = {
 
 /// Their earlier rows. These have the codes of their names, and the current rows the complements.
 static EARLIER: [Spec; REVISED] = {
-    let (mut rows, mut at) = ([TABLE[0]; REVISED], 0);
+    let mut rows = [TABLE[0]; REVISED];
+    let mut at = 0;
     while at < TABLE.len() {
         let row = TABLE[at];
         if let Some(revision) = row.revision {
@@ -203,7 +211,8 @@ const fn rank(letter: u8) -> u8 {
 
 /// Whether a name comes before another one. A `|` comes before any letter.
 const fn is_before(one: &str, other: &str) -> bool {
-    let (one, other) = (one.as_bytes(), other.as_bytes());
+    let one = one.as_bytes();
+    let other = other.as_bytes();
     let mut at = 0;
     while at < one.len() && at < other.len() {
         if one[at] != other[at] {
@@ -321,7 +330,8 @@ struct Indexed {
 static INDEX: [Indexed; PLACES] = {
     let empty = Packed { low: 0, high: 0, length: 0 };
     let mut index = [Indexed { packed: empty, exact: true, id: CommandId::FIRST }; PLACES];
-    let (mut at, mut count) = (0, 0);
+    let mut at = 0;
+    let mut count = 0;
     while at < TABLE.len() {
         let name = TABLE[at].name.as_bytes();
         if !is_subcommand(TABLE[at].name) {
@@ -363,7 +373,8 @@ pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
 /// would change a position. So other versions can read the log.
 pub(super) const fn code_of(name: &str) -> u32 {
     let name = name.as_bytes();
-    let (mut code, mut at) = (0x811C_9DC5_u32, 0);
+    let mut code = 0x811C_9DC5_u32;
+    let mut at = 0;
     while at < name.len() {
         code = (code ^ name[at] as u32).wrapping_mul(0x0100_0193);
         at += 1;

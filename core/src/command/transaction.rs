@@ -187,14 +187,16 @@ impl Collected {
 
     /// Gives each script one more argument: its envelope, which may depend on its place.
     pub(crate) fn add_envelopes(&mut self, envelope: impl Fn(usize, &Spec, &Args<'_>) -> Vec<u8>) {
-        let (bytes, mut buffer) = (core::mem::take(self).finish(), ArgsBuffer::default());
+        let bytes = core::mem::take(self).finish();
+        let mut buffer = ArgsBuffer::default();
         let args = buffer.decode(&bytes).expect("it was encoded here");
         let Transaction { watched, commands, protos, .. } =
             Transaction::parse(&args).expect("it is whole");
         for at in 1..=watched.len() {
             self.watch(args.at(2 * at), args.at(2 * at + 1));
         }
-        let (mut places, mut words) = (ArgsBuffer::default(), Vec::new());
+        let mut places = ArgsBuffer::default();
+        let mut words = Vec::new();
         for (place, Queued { spec, keyspace, args }) in commands.into_iter().enumerate() {
             self.is_switched = protos.is_switched(place);
             let last = spec.runs_script().then(|| envelope(place, spec, &args));
@@ -311,7 +313,9 @@ pub(crate) struct Queued<'a> {
 impl<'a> Transaction<'a> {
     pub(super) fn parse(args: &Args<'a>) -> Result<Self, Malformed> {
         let count = Reader::new(args.get(1).ok_or(Malformed)?).u32()?;
-        let (mut at, mut watched, mut commands) = (2, Vec::new(), Vec::new());
+        let mut at = 2;
+        let mut watched = Vec::new();
+        let mut commands = Vec::new();
         for _ in 0..count {
             let mut state = Reader::new(args.get(at).ok_or(Malformed)?);
             let keyspace = Keyspace(state.u8()?);
@@ -323,7 +327,8 @@ impl<'a> Transaction<'a> {
         let mut protos = Protos::default();
         while let Some(head) = args.get(at) {
             let mut head = Reader::new(head);
-            let (first, count) = (head.u8()?, head.u32()? as usize);
+            let first = head.u8()?;
+            let count = head.u32()? as usize;
             let end = (at + 1).checked_add(count).ok_or(Malformed)?;
             let args = args.part(at + 1, end).ok_or(Malformed)?;
             let spec = resolve(&args).map_err(|_| Malformed)?;
@@ -505,7 +510,8 @@ fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     };
     // A command may turn out to be too long or too large when others have changed their keys. So
     // the transaction works on copies, which share large values.
-    let (mut part, start) = (store.part(keys.iter().copied()), reply.bytes_len());
+    let mut part = store.part(keys.iter().copied());
+    let start = reply.bytes_len();
     let steps = if may_take_long { applying.steps } else { usize::MAX };
     let done = transaction.run(&mut part, Applying { steps, ..applying }, budget, reply);
     let done = if budget.has_refused() { Err(EXEC_OOM.into()) } else { done };

@@ -90,8 +90,10 @@ mod tests {
 
     /// Checks one command, or a transaction of several.
     fn check(lines: &[&str], wanted: &[Use<'_>]) {
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-        let (mut last, mut all) = (Vec::new(), Collected::default());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let mut last = Vec::new();
+        let mut all = Collected::default();
         for line in lines {
             let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             let args = buffer.compose(&mut bytes, &words);
@@ -99,7 +101,8 @@ mod tests {
             args.put(&mut last);
         }
         let bytes = if lines.len() == 1 { last } else { all.finish() };
-        let (args, mut found) = (buffer.decode(&bytes).expect("arguments"), Vec::new());
+        let args = buffer.decode(&bytes).expect("arguments");
+        let mut found = Vec::new();
         uses(resolve(&args).expect("a command"), Keyspace(0), &args, |one| found.push(one));
         assert_eq!(found, wanted, "{lines:?}");
     }

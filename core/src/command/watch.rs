@@ -51,7 +51,8 @@ pub(super) fn watch<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>)
     } else {
         Watched::Version(Version(0))
     };
-    let (mut seen, mut state) = (Vec::new(), Vec::new());
+    let mut seen = Vec::new();
+    let mut state = Vec::new();
     for name in args.iter().skip(1) {
         seen.push(view.peek(name)?.map_or(missing, |value| Watched::Version(value.version)));
     }

@@ -87,8 +87,10 @@ impl Accesses {
 
     /// The key with this [`access_hash`] is used now.
     pub(crate) fn note(&mut self, hash: u32, now: Instant, chance: &mut Chance) {
-        let ((at, tag), tick) = (self.place_of(hash), self.tick(now));
-        let (bucket, by_frequency) = (&mut self.buckets[at], self.by_frequency);
+        let (at, tag) = self.place_of(hash);
+        let tick = self.tick(now);
+        let bucket = &mut self.buckets[at];
+        let by_frequency = self.by_frequency;
         let (cell, count) = if let Some(cell) = bucket.iter_mut().find(|cell| cell.holds(tag)) {
             let count = cell.heat(tick).frequency;
             let odds = u64::from(count.saturating_sub(FIRST_COUNT)) * LOG_FACTOR + 1;

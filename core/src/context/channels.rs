@@ -19,7 +19,8 @@ impl Context<'_> {
     /// Sends a message in a channel to a node with subscribers. One large reply can swamp a link,
     /// so messages have some room of their own behind it. Beyond that, the subscribers are closed.
     pub(crate) fn publish(&mut self, node: NodeId, published: &Published<'_>) {
-        let (is_late, most_late) = (is_swamped(node, self), self.peer_bytes() / 2);
+        let is_late = is_swamped(node, self);
+        let most_late = self.peer_bytes() / 2;
         let Some(peer) = self.peers.peer_mut(node) else { return };
         peer.published += 1;
         let bytes = FRAME_BYTES + published.channel.len() + published.message.len();
@@ -63,7 +64,8 @@ impl Context<'_> {
         if published.term < listeners.heard || is_repeated || is_outdated {
             return false;
         }
-        (listeners.term, listeners.latest) = (listeners.term.max(published.term), place);
+        listeners.term = listeners.term.max(published.term);
+        listeners.latest = place;
         let before = core::mem::replace(&mut peer.received, published.number);
         if published.number <= before {
             // It was overtaken, or the count is from a late message of an earlier life.

@@ -25,12 +25,15 @@ impl Context<'_> {
             Origin::Engine(engine, ticket) => (engine, ticket),
             Origin::Peer { node, life, attempt, id } => {
                 assert!(self.forwards_local_writes(), "an older node could not read the answer");
-                let (fate, leader, bytes) = (Fate::Early, None, &index.0.to_le_bytes());
+                let fate = Fate::Early;
+                let leader = None;
+                let bytes = &index.0.to_le_bytes();
                 let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
                 return message::send(&mut self.out.sends, node.0, &Message::Answer(answer));
             }
         };
-        let (life, finding) = (self.life, Finding::Early { ticket, term, index });
+        let life = self.life;
+        let finding = Finding::Early { ticket, term, index };
         self.answer_query(self.config.node, &QueryReply { partition, engine, life, finding });
         self.answer_bytes(partition, origin, b"+OK\r\n");
     }

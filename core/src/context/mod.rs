@@ -314,7 +314,8 @@ impl Context<'_> {
         if !self.lines.is_busy() {
             return;
         }
-        let (limits, share) = (&self.config.limits, self.link_share());
+        let limits = &self.config.limits;
+        let share = self.link_share();
         self.lines.has_room = false;
         for peer in self.peers.peers() {
             let waits = self.peers.unsent(peer.node) + self.out.sends.len(peer.node.0);
@@ -323,7 +324,8 @@ impl Context<'_> {
             let is_shared = self.sessions.room.is_limited()
                 && self.out.sends.len(peer.node.0) >= limits.chunk_bytes;
             let room = if is_shared { room.max(2 * limits.chunk_bytes) } else { room };
-            let (piece, sends) = (limits.chunk_bytes, &mut self.out.sends);
+            let piece = limits.chunk_bytes;
+            let sends = &mut self.out.sends;
             let done = self.lines.send(peer.node, piece, room.min(2 * piece), sends);
             self.lines.has_room |= room > 2 * piece && self.lines.unsent(peer.node) > 0;
             free_apart(done, share, &mut self.out.work);
@@ -417,7 +419,9 @@ impl Context<'_> {
                 message::send(&mut self.out.handoffs, u32::from(engine.0), &message);
             }
             Origin::Peer { node, life, attempt, id } => {
-                let (fate, leader, term) = (Fate::Done, None, Term(0));
+                let fate = Fate::Done;
+                let leader = None;
+                let term = Term(0);
                 let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
                 self.send_any_length(node, &Message::Answer(answer), bytes.len());
             }
@@ -434,7 +438,9 @@ impl Context<'_> {
         Found { hits, misses }: Found,
     ) {
         if let Origin::Peer { node, life, attempt, id } = origin {
-            let (fate, leader, term) = (Fate::Done, None, Answer::term_of_lookups(hits, misses));
+            let fate = Fate::Done;
+            let leader = None;
+            let term = Answer::term_of_lookups(hits, misses);
             let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
             return self.send_any_length(node, &Message::Answer(answer), bytes.len());
         }
@@ -526,7 +532,9 @@ impl Context<'_> {
         if node == self.config.node {
             *self.outlived = later.max(*self.outlived);
         } else if let Origin::Peer { node, life, attempt, id } = origin {
-            let (fate, term, leader) = (Fate::Outlived, Term(0), None);
+            let fate = Fate::Outlived;
+            let term = Term(0);
+            let leader = None;
             let bytes = &later.0.to_le_bytes();
             let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
             message::send(&mut self.out.sends, node.0, &Message::Answer(answer));

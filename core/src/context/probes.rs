@@ -47,7 +47,8 @@ impl Probes {
     /// Returns the arguments of a probe if long commands have left, and the node has not replied
     /// since. The caller sends it.
     pub(crate) fn take_due(&mut self, sent: Unanswered, context: &Context<'_>) -> Option<Vec<u8>> {
-        let (now, silence) = (context.now.mono, context.config.timing.usual_silence());
+        let now = context.now.mono;
+        let silence = context.config.timing.usual_silence();
         if context.lines.unsent(sent.node) > 0 {
             self.note_sent(now);
         }
@@ -58,14 +59,17 @@ impl Probes {
         }
         let oldest = Some((sent.oldest, sent.node));
         if self.oldest != oldest {
-            (self.oldest, self.sent) = (oldest, 0);
+            self.oldest = oldest;
+            self.sent = 0;
         }
         if now.since(self.since).0 >> self.sent < silence.0.max(1) {
             return None;
         }
         self.sent += 1;
         // An eventual partition accepts only commands with keys.
-        let (mut buffer, mut bytes, mut args) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let mut args = Vec::new();
         buffer.compose(&mut bytes, &[b"EXISTS", b""]).put(&mut args);
         Some(args)
     }

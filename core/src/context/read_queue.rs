@@ -191,7 +191,8 @@ pub(crate) fn room_for_reply(request: &Request<'_>, found: usize, context: &Cont
 }
 
 fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> usize {
-    let (Request { spec, args, origin, .. }, room) = (request, &context.sessions.room);
+    let Request { spec, args, origin, .. } = request;
+    let room = &context.sessions.room;
     if !room.is_limited() {
         return usize::MAX;
     }
@@ -210,7 +211,8 @@ fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> us
 /// they leave this engine, or their client has read all earlier ones.
 #[cold]
 fn is_modest(origin: Origin, found: usize, context: &Context<'_>) -> bool {
-    let (sessions, room) = (&*context.sessions, &context.sessions.room);
+    let sessions = &*context.sessions;
+    let room = &context.sessions.room;
     let holds_little = |it: &Client| it.holding(&context.out.replies).total() <= room.small();
     let is_taken_soon = match origin {
         Origin::Client(it) => {
@@ -225,7 +227,8 @@ fn is_modest(origin: Origin, found: usize, context: &Context<'_>) -> bool {
 /// The size of a reply that a receiver may get now. Behind a reply that waits here, a large one
 /// would only take the room of that.
 pub(crate) fn room_for(origin: Origin, context: &Context<'_>) -> usize {
-    let (way, flows) = (Way::of(origin), &context.read_queue.flows);
+    let way = Way::of(origin);
+    let flows = &context.read_queue.flows;
     let waits =
         origin.ticket().is_some_and(|it| flows.contains_key(&(way, it.client, it.generation)));
     context.sessions.room.for_reply(if waits { 0 } else { window(way, context) })
@@ -262,7 +265,8 @@ pub(crate) fn awaits_room(
 
 /// The bytes of replies that a way takes now.
 fn window(way: Way, context: &Context<'_>) -> usize {
-    let (queue, out) = (&*context.read_queue, &*context.out);
+    let queue = &*context.read_queue;
+    let out = &*context.out;
     let unsent = match way {
         Way::Here => return usize::MAX,
         Way::Engine(to) => out.handoffs.len(to.0.into()) + queue.passed.get(&way).unwrap_or(&0),
@@ -281,7 +285,8 @@ fn window(way: Way, context: &Context<'_>) -> usize {
 #[inline]
 pub(crate) fn is_swamped(node: NodeId, context: &Context<'_>) -> bool {
     context.clogged(node) && {
-        let (room, limits) = (&context.sessions.room, &context.config.limits);
+        let room = &context.sessions.room;
+        let limits = &context.config.limits;
         let unsent = context.peers.unsent(node)
             + context.lines.unsent_answers(node)
             + context.out.sends.len(node.0);
@@ -296,7 +301,8 @@ pub(super) fn push(
     name: (PartitionId, u64),
     context: &mut Context<'_>,
 ) {
-    let (memory, (cost, is_bound)) = (command.own_memory(), command.reply_size());
+    let memory = command.own_memory();
+    let (cost, is_bound) = command.reply_size();
     let reply = is_bound.then_some(cost);
     add(Read { command, origin, name, place: 0, reply, cost, memory, is_twin: false }, context);
 }
@@ -309,7 +315,8 @@ pub(crate) fn push_twin(
     name: (PartitionId, u64),
     context: &mut Context<'_>,
 ) {
-    let (memory, reply) = (command.own_memory(), Some(cost));
+    let memory = command.own_memory();
+    let reply = Some(cost);
     add(Read { command, origin, name, place: 0, reply, cost, memory, is_twin: true }, context);
 }
 
@@ -439,7 +446,9 @@ fn is_wanted(read: &Read, context: &Context<'_>) -> bool {
 }
 
 fn has_room(read: &Read, held: Holding, context: &Context<'_>) -> bool {
-    let (queue, sessions, room) = (&context.read_queue, &context.sessions, &context.sessions.room);
+    let queue = &context.read_queue;
+    let sessions = &context.sessions;
+    let room = &context.sessions.room;
     let unknown = queue.unsized_reads.saturating_mul(context.config.limits.result_bytes);
     let frees_others = || match read.origin {
         Origin::Client(ticket) if sessions.is_first(ticket) && !room.is_full() => {
@@ -467,13 +476,18 @@ pub(crate) fn shed_outdated<'s>(
     store_of: impl Fn(PartitionId) -> Option<&'s Store>,
     context: &mut Context<'_>,
 ) {
-    let (most, limits) = (2 * context.sessions.room.portion(), &context.config.limits);
+    let most = 2 * context.sessions.room.portion();
+    let limits = &context.config.limits;
     let free = context.peers.rooms.storable.unwrap_or(0) / u64::from(context.config.engines);
     let most = [most, most.saturating_add(free as usize)];
-    let (mut counted, mut sums, mut refused) = (BTreeSet::new(), [0; 2], Vec::new());
+    let mut counted = BTreeSet::new();
+    let mut sums = [0; 2];
+    let mut refused = Vec::new();
     for (id, flow) in &context.read_queue.flows {
         for (at, read) in flow.reads.iter().enumerate() {
-            let (partition, kind, mut fits) = (read.name.0, usize::from(read.is_twin), true);
+            let partition = read.name.0;
+            let kind = usize::from(read.is_twin);
+            let mut fits = true;
             read.command.each_outdated(store_of(partition), |identity, bytes| {
                 // A collection shares the pages that a write has not changed.
                 let is_shared = read.is_twin && matches!(identity, Identity::Version(_));

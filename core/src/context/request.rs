@@ -106,7 +106,9 @@ impl Origin {
     /// The reply to a command as [`super::Context::answer_long`] takes it.
     pub(crate) fn prepare(self, partition: PartitionId, reply: Vec<u8>, found: Found) -> Vec<u8> {
         let Self::Peer { life, attempt, id, .. } = self else { return reply };
-        let (fate, leader, bytes) = (Fate::Done, None, &[]);
+        let fate = Fate::Done;
+        let leader = None;
+        let bytes = &[];
         let term = Answer::term_of_lookups(found.hits, found.misses);
         let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
         message::frame_answer(&answer, reply)

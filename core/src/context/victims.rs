@@ -65,14 +65,17 @@ impl Round {
 
     /// Notes a choice for a demand of `bytes`.
     fn note(&mut self, victims: &[Candidate<'_>], bytes: u64) {
-        let (mut freed, mut names) = (0, 0);
+        let mut freed = 0;
+        let mut names = 0;
         for victim in victims {
-            (freed, names) = (freed + victim.bytes as u64, names + victim.key.name.len());
+            freed = freed + victim.bytes as u64;
+            names = names + victim.key.name.len();
             let behind = &mut self.behind[usize::from(victim.key.keyspace.0)];
             *behind = (victim.expires_at.unwrap_or_default(), victim.next_hash).max(*behind);
         }
         let is_full = victims.len() as u64 >= MOST_KEYS || names >= MOST_NAME_BYTES;
-        (self.freed, self.goes_on) = (self.freed + freed, is_full && freed < bytes);
+        self.freed = self.freed + freed;
+        self.goes_on = is_full && freed < bytes;
     }
 }
 
@@ -90,7 +93,8 @@ impl Victims {
     ) {
         let Some(policy) = policies.filter(|it| it.needs_accesses()).max_by_key(|it| it.is_lfu())
         else {
-            (self.accesses, self.laps) = (None, None);
+            self.accesses = None;
+            self.laps = None;
             return;
         };
         let new = || Box::new(Accesses::new(context.config.secret, context.now.mono));
@@ -132,7 +136,8 @@ impl Victims {
         let spares = !room.awaits_eviction();
         // Chance rounds a demand for a part of a key. Otherwise a small partition would lose as
         // many keys as a large one. All partitions together still give about one key, or more.
-        let (key_bytes, all) = (own.div_ceil(count(store, room.policy)), room.used.evictable);
+        let key_bytes = own.div_ceil(count(store, room.policy));
+        let all = room.used.evictable;
         let least = share(key_bytes, own, all);
         if spares && context.chance.up_to(key_bytes - 1) >= bytes.max(least) {
             return Vec::new();
@@ -147,7 +152,8 @@ impl Victims {
         let [previous, present] = *self.laps.get_or_insert([lately, now]);
         self.asked += victims.iter().map(|victim| victim.bytes as u64).sum::<u64>();
         if self.asked >= own / LAP_PART {
-            (self.laps, self.asked) = (Some([present, now]), 0);
+            self.laps = Some([present, now]);
+            self.asked = 0;
         }
         if spares && policy.needs_accesses() {
             victims.retain(|victim| accesses.heat(victim.key, now).idle >= now.since(previous));
@@ -166,7 +172,8 @@ impl Victims {
         round: &Round,
         context: &mut Context<'_>,
     ) -> Vec<Candidate<'s>> {
-        let (keys, all) = (count(store, policy), count(store, Policy::AllKeysRandom));
+        let keys = count(store, policy);
+        let all = count(store, Policy::AllKeysRandom);
         let wanted = share(all, bytes, store.live_memory() as u64).clamp(1, MOST_KEYS);
         let sample = (wanted * CANDIDATES_PER_KEY).max(LEAST_CANDIDATES);
         let mut candidates = Vec::new();
@@ -202,10 +209,12 @@ impl Victims {
         if Flaw::WholeSampleEvicted.active(context.flaw) {
             return candidates;
         }
-        let (mut freed, mut names) = (0, 0);
+        let mut freed = 0;
+        let mut names = 0;
         let is_needed = |candidate: &Candidate<'_>| {
             let is_needed = freed < bytes && names < MOST_NAME_BYTES;
-            (freed, names) = (freed + candidate.bytes as u64, names + candidate.key.name.len());
+            freed = freed + candidate.bytes as u64;
+            names = names + candidate.key.name.len();
             is_needed
         };
         candidates.into_iter().take(wanted as usize).take_while(is_needed).collect()

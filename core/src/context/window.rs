@@ -112,8 +112,11 @@ mod tests {
     /// Sends pieces over a link for 9 s. Returns the share of the link that they have used, in
     /// percent, and their longest round trip, in milliseconds.
     fn send(round_trip: Span, bytes_a_ms: u64) -> (u64, u64) {
-        let (mut window, mut flying) = (Window::default(), VecDeque::new());
-        let (mut now, mut free_at, mut longest) = (Instant(0), Instant(0), Span(0));
+        let mut window = Window::default();
+        let mut flying = VecDeque::new();
+        let mut now = Instant(0);
+        let mut free_at = Instant(0);
+        let mut longest = Span(0);
         while now.0 < Span::millis(9_000).0 {
             let bytes = window.estimate(now).map_or(0, |estimate| estimate.bytes);
             while flying.is_empty() || flying.len() as u64 * PIECE < bytes {

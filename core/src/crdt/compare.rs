@@ -61,7 +61,8 @@ pub(super) fn ask(
     most_runs: usize,
     out: &mut Vec<u8>,
 ) {
-    let (at, end) = (span.start, span.end.range());
+    let at = span.start;
+    let end = span.end.range();
     assert!(at < span.end && span.end == Position::of_range(end), "a request names ranges");
     let mut filled = shelf.sums_from(at.range()).take_while(|(range, _)| *range < end);
     let sums: Vec<_> = filled.by_ref().take(SUMS).collect();
@@ -75,7 +76,8 @@ pub(super) fn ask(
     }
     // Records that lose on arrival leave many short runs. Without them, the source only sends
     // some records that are dropped here.
-    let (mut part, mut later) = (Seen::default(), 0);
+    let mut part = Seen::default();
+    let mut later = 0;
     for (first, last) in seen.runs() {
         later += usize::from(first.sequence > 1);
         if first.sequence == 1 || later <= most_runs {
@@ -95,7 +97,9 @@ struct Request {
 impl Request {
     fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
-        let (version, at, end) = (reader.u8()?, Position::take(&mut reader)?, reader.u16()?);
+        let version = reader.u8()?;
+        let at = Position::take(&mut reader)?;
+        let end = reader.u16()?;
         let sums = (0..reader.u8()?).map(|_| Ok((reader.u16()?, reader.u64()?)));
         let sums = sums.collect::<Result<Vec<_>, _>>()?;
         let seen = Seen::take(&mut reader)?;
@@ -110,7 +114,8 @@ impl Request {
 
     /// The ranges whose sums differ from those of a shelf, in order.
     fn differences(&self, shelf: &Shelf) -> impl Iterator<Item = u16> {
-        let (first, end) = (self.span.start.range(), self.span.end.range());
+        let first = self.span.start.range();
+        let end = self.span.end.range();
         let mut ours = shelf.sums_from(first).take_while(move |sum| sum.0 < end).peekable();
         let mut theirs = self.sums.iter().copied().peekable();
         core::iter::from_fn(move || {
@@ -127,7 +132,8 @@ impl Request {
 /// The piece that answers a request. It has about `most` bytes, and at least one cell.
 pub(super) fn answer(state: &State, request: &[u8], most: usize) -> Result<Rope, Malformed> {
     let request = Request::decode(request)?;
-    let (mut lists, mut end) = (Rope::default(), request.span.end);
+    let mut lists = Rope::default();
+    let mut end = request.span.end;
     for range in request.differences(&state.shelf) {
         let span = Position::within(&request.span, range);
         let reached = list(state, span.clone(), &request.seen, most, &mut lists);
@@ -157,8 +163,11 @@ fn list(
     let out = lists.tail();
     put_u16(out, span.start.range());
     put_u32(out, 0);
-    let (start, mut deltas, mut unknown) = (out.len(), Rope::default(), Rope::default());
-    let (shelf, mut covering) = (&state.shelf, None);
+    let start = out.len();
+    let mut deltas = Rope::default();
+    let mut unknown = Rope::default();
+    let shelf = &state.shelf;
+    let mut covering = None;
     let reached = shelf.walk(span, |cell, records| {
         unknown.clear();
         for record in records {
@@ -233,7 +242,8 @@ struct List<'a> {
 impl<'a> Piece<'a> {
     pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
-        let (version, mut lists) = (reader.u8()?, Vec::<List<'_>>::new());
+        let version = reader.u8()?;
+        let mut lists = Vec::<List<'_>>::new();
         let span = Position::take(&mut reader)?..Position::take(&mut reader)?;
         if version != VERSION || span.is_empty() {
             return Err(Malformed);
@@ -277,7 +287,9 @@ impl<'a> Piece<'a> {
     ) -> Taken {
         let start = entry.len();
         Entry::begin_repair(entry);
-        let (deltas, mut end, mut room) = (entry.len(), self.span.end, most_unlisted);
+        let deltas = entry.len();
+        let mut end = self.span.end;
+        let mut room = most_unlisted;
         let mut removed = 0;
         for list in &self.lists {
             let reached = list.find_removed(state, summary, &mut room, &mut removed, entry);

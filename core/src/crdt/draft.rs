@@ -210,8 +210,12 @@ impl Draft {
             cell.clear();
             cell.extend_from_slice(records.0);
         }
-        (self.secret, self.elements, self.top) = (secret, head.elements, head.top());
-        (self.changed, self.change, self.latest) = ([false; 2], Tally::default(), Stamp(0));
+        self.secret = secret;
+        self.elements = head.elements;
+        self.top = head.top();
+        self.changed = [false; 2];
+        self.change = Tally::default();
+        self.latest = Stamp(0);
     }
 
     #[inline]
@@ -260,7 +264,8 @@ impl Draft {
     /// Removes the records for which `goes` returns true.
     #[inline]
     pub(super) fn remove(&mut self, part: Part, mut goes: impl FnMut(Record<'_>) -> bool) {
-        let (cell, mut at) = (&mut self.cells[part as usize], 0);
+        let cell = &mut self.cells[part as usize];
+        let mut at = 0;
         while let Some(record) = Records(&cell[at..]).next() {
             let end = at + record.bytes().len();
             if !goes(record) {

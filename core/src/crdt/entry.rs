@@ -90,7 +90,9 @@ pub(crate) fn batch_stores(batch: &[u8]) -> Result<bool, Malformed> {
 }
 
 fn take_header(reader: &mut Reader<'_>) -> Result<(Dot, u64), Malformed> {
-    let (kind, first, last) = (reader.take(2)?, Dot::take(reader)?, reader.u64()?);
+    let kind = reader.take(2)?;
+    let first = Dot::take(reader)?;
+    let last = reader.u64()?;
     let is_sound = kind == [VERSION, BATCH] && (first.sequence..=Dot::MOST).contains(&last);
     if is_sound { Ok((first, last)) } else { Err(Malformed) }
 }
@@ -176,7 +178,8 @@ impl OpenBatch {
     pub(super) fn close(&mut self, most: usize, each: &mut dyn FnMut(Cow<'_, [u8]>)) -> (Dot, u64) {
         assert!(!self.is_empty(), "a batch has a delta");
         self.allow_cut();
-        let (run, mut start) = ((self.first, self.next - 1), 0);
+        let run = (self.first, self.next - 1);
+        let mut start = 0;
         for (at, &(end, last)) in self.cuts.iter().enumerate() {
             if self.cuts.get(at + 1).is_some_and(|next| next.0 - start <= most) {
                 continue;
@@ -192,7 +195,8 @@ impl OpenBatch {
             } else {
                 each(Cow::Borrowed(&self.bytes[start..end]));
             }
-            (start, self.first.sequence) = (end - HEADER, last + 1);
+            start = end - HEADER;
+            self.first.sequence = last + 1;
         }
         self.cuts.clear();
         self.bytes.truncate(HEADER);

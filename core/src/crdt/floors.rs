@@ -47,7 +47,8 @@ impl LostFloors {
     #[inline]
     pub(super) fn restore(writer: &mut Writer<'_>) {
         while let Some(((keyspace, name), string)) = writer.state.lost_floors.0.pop_first() {
-            let (key, state) = (Key { keyspace, name: &name }, &mut *writer.state);
+            let key = Key { keyspace, name: &name };
+            let state = &mut *writer.state;
             state.finish_purges_of(key);
             let floor = state.shelf.head(key).floor().max(state.shelf.floor(keyspace));
             if floor.is_none_or(|floor| floor.time < just_below(string.time))

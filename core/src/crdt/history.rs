@@ -37,7 +37,8 @@ impl History {
     pub(super) fn note_held(&mut self, dot: Dot) {
         if !self.seen.contains(dot) {
             let (low, high) = self.ahead.entry(dot.actor).or_insert((u64::MAX, 0));
-            (*low, *high) = (dot.sequence.min(*low), dot.sequence.max(*high));
+            *low = dot.sequence.min(*low);
+            *high = dot.sequence.max(*high);
         }
     }
 

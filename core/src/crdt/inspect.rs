@@ -103,7 +103,8 @@ impl RecordView {
             Cell::Key(key) => (key.keyspace, key.name.to_vec(), None),
             Cell::Element(key, name) => (key.keyspace, key.name.to_vec(), Some(name.to_vec())),
         };
-        let (kind, deadline) = (record.kind().unwrap_or(Kind::String), record.deadline());
+        let kind = record.kind().unwrap_or(Kind::String);
+        let deadline = record.deadline();
         let content = match record.form() {
             Form::Value => RecordContent::Value { kind, bytes: text(), deadline },
             Form::Slot => RecordContent::Slot { kind, amount: record.amount() },

@@ -79,7 +79,8 @@ impl LongWrite {
         progress: Progress,
         steps: usize,
     ) -> Box<Self> {
-        let (mut commands, mut header) = (VecDeque::new(), Vec::new());
+        let mut commands = VecDeque::new();
+        let mut header = Vec::new();
         let reply = &mut Reply::new(&mut header, proto);
         _ = write.unfold(reply, |&Queued { spec, keyspace, args }, place, reply| {
             if place >= progress.place {
@@ -122,7 +123,8 @@ impl Progress {
             self.budget = budget.save();
         }
         self.reply = reply.bound();
-        (self.place, self.answered) = (self.place + 1, self.answered + bytes.len());
+        self.place = self.place + 1;
+        self.answered = self.answered + bytes.len();
         Ok(bytes)
     }
 }
@@ -153,11 +155,13 @@ pub(super) fn items_in(command: &Queued<'_>) -> usize {
 
 impl WriteApart {
     pub(crate) fn run(&mut self) {
-        let (Self { now, version, bug, .. }, mut buffer) = (&*self, ArgsBuffer::default());
-        let (steps, visited) = (usize::MAX, &Cell::new(0));
+        let Self { now, version, bug, .. } = &*self;
+        let mut buffer = ArgsBuffer::default();
+        let steps = usize::MAX;
+        let visited = &Cell::new(0);
         let applying = Applying { now: *now, version: *version, steps, visited, bug: *bug };
-        let (command, target) =
-            (self.command.queued(&mut buffer), (&mut self.part, &mut self.notes));
+        let command = self.command.queued(&mut buffer);
+        let target = (&mut self.part, &mut self.notes);
         self.reply =
             self.progress.run((&command, self.command.proto), target, applying).expect(UNLIMITED);
     }
@@ -186,7 +190,8 @@ impl Crdt {
         let Some(mut write) = self.long_write.take_if(|_| is_awaited) else { return };
         assert!(write.is_apart && self.notes.is_empty(), "no command has run meanwhile");
         self.state.view.store.rejoin(&mut part, version, borrowed(&keys));
-        (write.progress, self.notes) = (progress, notes);
+        write.progress = progress;
+        self.notes = notes;
         self.end_command(write, &reply);
     }
 
@@ -218,7 +223,8 @@ impl Crdt {
 
     /// Runs the next command, or leaves it to another thread. Returns the visited items.
     fn run_next(&mut self, mut write: Box<LongWrite>, steps: usize) -> usize {
-        let (command, mut buffer) = (write.commands[0].clone(), ArgsBuffer::default());
+        let command = write.commands[0].clone();
+        let mut buffer = ArgsBuffer::default();
         let queued @ Queued { spec, keyspace, args } = command.queued(&mut buffer);
         let keys = || keys_of(spec, &args, keyspace);
         // To hand over many keys takes as long as to write them.
@@ -227,7 +233,8 @@ impl Crdt {
             effort::begin(
                 || if may_leave { Task::EventualWrite } else { Task::EventualTransaction },
             );
-        let (steps, visited) = (if may_leave { steps } else { usize::MAX }, &Cell::new(0));
+        let steps = if may_leave { steps } else { usize::MAX };
+        let visited = &Cell::new(0);
         let applying @ Applying { now, version, bug, .. } =
             self.begin_command(&queued, steps, visited);
         let target = (&mut self.state.view.store, &mut self.notes);
@@ -256,7 +263,8 @@ impl Crdt {
     fn end_command(&mut self, mut write: Box<LongWrite>, reply: &[u8]) {
         self.late_reply.extend_from_slice(reply);
         write.commands.pop_front();
-        (write.is_apart, write.work) = (false, None);
+        write.is_apart = false;
+        write.work = None;
         self.long_write = Some(write).filter(|write| !write.commands.is_empty());
     }
 }

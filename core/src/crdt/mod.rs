@@ -203,7 +203,9 @@ impl Crdt {
         let limits = &config.limits;
         let cut_every = (limits.entry_bytes.min(limits.chunk_bytes) / 16).max(1);
         let batch = OpenBatch::new(actor, state.history.seen().last_of(actor), cut_every);
-        let (notes, removed, freed_pages) = (Notes::default(), Vec::new(), limits.freed_pages);
+        let notes = Notes::default();
+        let removed = Vec::new();
+        let freed_pages = limits.freed_pages;
         let noted = Noted { merging: Merging::Nothing, now: WallTime(0), keyspaces: 0 };
         let last_eviction = Range::default();
         Self {
@@ -295,7 +297,8 @@ impl Crdt {
 
     /// Copies of all records, by keyspace, key, element and rank.
     pub fn records(&self) -> Vec<RecordView> {
-        let (shelf, mut all) = (&self.state.shelf, Vec::new());
+        let shelf = &self.state.shelf;
+        let mut all = Vec::new();
         inspect::each_record(shelf, |cell, record| {
             all.push(RecordView::of(cell, record, || shelf.text(cell, record).to_vec()));
         });
@@ -358,11 +361,15 @@ impl Crdt {
             EXEC => Task::EventualTransaction,
             _ => Task::EventualWrite,
         });
-        let (Writing { now, keyspaces, .. }, mut cells) = (at, 0);
+        let Writing { now, keyspaces, .. } = at;
+        let mut cells = 0;
         // Peers get the result and not the command, so the bound of this node holds.
         let mut budget = Budget::new(reply.most(), room);
-        (self.noted.now, self.noted.keyspaces) = (now, keyspaces);
-        let (mut place, mut start, mut items) = (0, None, 0);
+        self.noted.now = now;
+        self.noted.keyspaces = keyspaces;
+        let mut place = 0;
+        let mut start = None;
+        let mut items = 0;
         let done = write.unfold(reply, |command, next, reply| {
             place = next;
             start.get_or_insert(reply.bytes_len());

@@ -117,7 +117,8 @@ impl Orphans {
     /// Removes those among the next elements of large keys, into the open batch.
     pub(super) fn walk(&mut self, writer: &mut Writer<'_>) {
         let _task = effort::begin(|| Task::Orphans);
-        let (mut steps, mut dots) = (writer.state.steps, Vec::new());
+        let mut steps = writer.state.steps;
+        let mut dots = Vec::new();
         while let Some(walk) = self.walks.pop_if(|_| steps > 0) {
             let key = Key { keyspace: walk.keyspace, name: &walk.name };
             let elements = writer.state.shelf.elements_from(key, walk.cursor);
@@ -267,7 +268,8 @@ impl<'a> Search<'a> {
         let mut key = cell.key().filter(|key| cell == Cell::Key(*key) && self.takes_all());
         let records = key.map_or(0, |key| shelf.head(key).elements.tally.records);
         if let Some(Key { keyspace, name }) = key.take_if(|_| records > self.steps) {
-            let (name, spared) = (name.to_vec(), spared.cloned().unwrap_or_default());
+            let name = name.to_vec();
+            let spared = spared.cloned().unwrap_or_default();
             self.found.walks.push(Walk { keyspace, name, cursor: 0, ended_before, spared });
         } else {
             self.steps -= records;
@@ -295,7 +297,8 @@ impl<'a> Search<'a> {
         };
         let has_ended = Some(record.rank().time) < fate.ended_before;
         if may_go && has_ended && self.found.removed.insert(record.dot()) {
-            let (mut dot, mut string) = (Vec::new(), Vec::new());
+            let mut dot = Vec::new();
+            let mut string = Vec::new();
             record.dot().put(&mut dot);
             if record.is_string() {
                 record.put_apart(&mut string);

@@ -122,7 +122,8 @@ impl Shelf {
         if (start.key, start.element) == (0, 0) {
             visit(start, Cell::Keyspace(keyspace), self.cell(Cell::Keyspace(keyspace)))?;
         }
-        let (mut keys, mut walks) = (self.keys_from(keyspace, start.key).peekable(), Vec::new());
+        let mut keys = self.keys_from(keyspace, start.key).peekable();
+        let mut walks = Vec::new();
         while let Some(&(cursor, ..)) = keys.peek() {
             let first = start.max(Position { keyspace, key: cursor, element: 0 });
             // Nearly always, one key has this cursor. The elements of several are merged.

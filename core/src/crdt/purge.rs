@@ -109,7 +109,8 @@ impl State {
             return self.shelf.set_floor(keyspace, Some(new));
         }
         self.shelf.set_floor(keyspace, Some(new));
-        let (doom, extent) = (Doom::Below(new.rank()), Extent::Keyspace { done: BTreeSet::new() });
+        let doom = Doom::Below(new.rank());
+        let extent = Extent::Keyspace { done: BTreeSet::new() };
         self.advance(Purge { keyspace, doom, source, cursor: 0, extent }, self.steps);
     }
 
@@ -188,7 +189,8 @@ impl State {
             return steps;
         }
         if let Extent::Key { name, element, record } = extent {
-            let (key, element) = (Key { keyspace, name }, element.as_deref());
+            let key = Key { keyspace, name };
+            let element = element.as_deref();
             self.shelf.open(key, element, &mut self.draft);
             Records(record).for_each(|new| _ = self.place(key, part_of(element), new, source));
             self.close(key, element, source);
@@ -219,13 +221,15 @@ pub(super) fn first_names<'a>(
     walk: impl Iterator<Item = (u64, &'a [u8], usize)>,
     mut steps: usize,
 ) -> (Vec<Vec<u8>>, Option<u64>) {
-    let (mut names, mut last) = (Vec::new(), None);
+    let mut names = Vec::new();
+    let mut last = None;
     for (cursor, name, cost) in walk {
         if steps == 0 && last.is_some_and(|last| last != cursor) {
             return (names, Some(cursor));
         }
         names.push(name.to_vec());
-        (steps, last) = (steps.saturating_sub(cost), Some(cursor));
+        steps = steps.saturating_sub(cost);
+        last = Some(cursor);
     }
     (names, None)
 }

@@ -178,7 +178,9 @@ impl State {
         new: Record<'_>,
         source: Source,
     ) -> bool {
-        let (part, rank, bug) = (part_of(element), new.rank(), self.bug);
+        let part = part_of(element);
+        let rank = new.rank();
+        let bug = self.bug;
         let continues = |later: Record<'_>, earlier: Record<'_>| planted!(later.continues(earlier), bug, SlotsOfOneActorAddUp => false);
         let floor = self.draft.head().floor().max(self.shelf.floor(key.keyspace));
         if floor > Some(rank) || self.draft.records(part).any(|held| continues(held, new)) {

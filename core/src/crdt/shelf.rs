@@ -79,7 +79,9 @@ pub(super) fn head_in(value: Value<'_>) -> Option<&[u8]> {
 impl Shelf {
     pub(super) fn new(config: &EngineConfig) -> Self {
         let [heads, elements, long] = [(); 3].map(|()| new_store(config));
-        let (keyspaces, version, buffer) = (Default::default(), Version(1), Vec::new());
+        let keyspaces = Default::default();
+        let version = Version(1);
+        let buffer = Vec::new();
         Self { secret: config.secret, heads, elements, long, keyspaces, version, buffer }
     }
 
@@ -240,7 +242,8 @@ impl Shelf {
     /// nothing, unless it is above all records, and these are all in the head.
     #[inline]
     pub(super) fn replace_all(&mut self, key: Key<'_>, new: Record<'_>) -> bool {
-        let (head, rank) = (self.head(key), new.rank());
+        let head = self.head(key);
+        let rank = new.rank();
         if head.elements.tally.records > 0 || self.floor(key.keyspace) > Some(rank) {
             return false;
         }

@@ -63,7 +63,9 @@ impl<'a> Header<'a> {
         if reader.u8()? != VERSION {
             return Err(Malformed);
         }
-        let (records, digest, seen) = (reader.u64()?, reader.u64()?, Seen::take(&mut reader)?);
+        let records = reader.u64()?;
+        let digest = reader.u64()?;
+        let seen = Seen::take(&mut reader)?;
         Ok(Self { records, digest, seen, flushes: reader.rest() })
     }
 }

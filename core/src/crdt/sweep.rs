@@ -126,12 +126,14 @@ impl<'a> Sweeper<'a> {
             .first_due(self.old)
             .or_else(|| if is_crowded() { shelf.first_due(WallTime(u64::MAX)) } else { None });
         let Some(Due { keyspace, name, field, .. }) = due else { return false };
-        let (key, field) = (Key { keyspace, name: &name }, field.as_deref());
+        let key = Key { keyspace, name: &name };
+        let field = field.as_deref();
         let cell = Cell::of(key, field);
         let is_value = field.is_none() && shelf.head(key).kind().is_some();
         let oldest = leftovers(shelf.cell(cell), is_value).next();
         if let Some(oldest) = oldest.filter(|oldest| self.may_go(*oldest) || is_crowded()) {
-            let (dot, is_tombstone) = (oldest.dot(), oldest.form() == Form::Tombstone);
+            let dot = oldest.dot();
+            let is_tombstone = oldest.form() == Form::Tombstone;
             self.swept.early += u64::from(is_tombstone && !self.may_go(oldest));
             self.swept.tombstones += u64::from(is_tombstone);
             self.writer.remove(cell, |record| record.dot() == dot);

@@ -37,7 +37,8 @@ impl<'a> Shown<'a> {
             let kind = record.kind();
             match (record.form(), kind == Some(Kind::SortedSet)) {
                 (Form::Value, has_score) => {
-                    let (value, deadline) = (Some(record), record.deadline());
+                    let value = Some(record);
+                    let deadline = record.deadline();
                     let score = if has_score { record.score() } else { 0.0 };
                     shown = Self { kind, value, deadline, added: None, score };
                 }

@@ -103,7 +103,8 @@ impl Writer<'_> {
             self.remove(Cell::Element(key, &name), |_| true);
         }
         // A tombstone takes the place of a string, so that older writes still lose (R5).
-        let (cell, shelf) = (Cell::Key(key), &self.state.shelf);
+        let cell = Cell::Key(key);
+        let shelf = &self.state.shelf;
         let string = shelf.cell(cell).find(|it| it.is_string()).map(|it| it.rank().time);
         let flushed = shelf.floor(key.keyspace).map(|floor| floor.time);
         let time = string.filter(|_| string > flushed);
@@ -195,7 +196,8 @@ impl Writer<'_> {
     }
 
     fn set_deadline(&mut self, key: Key<'_>, element: Option<&[u8]>) {
-        let (cell, view) = (Cell::of(key, element), &self.state.view.store);
+        let cell = Cell::of(key, element);
+        let view = &self.state.view.store;
         let deadline = match (element, view.get(key), value_in(view, cell)) {
             (None, Some(value), _) => value.expires_at,
             (Some(_), _, Some(Content::Value(_, _, deadline))) => deadline,
@@ -258,7 +260,8 @@ impl Writer<'_> {
             }
             New::Other(time, content) => Some((time, content)),
         };
-        let (removed, mut effect) = (Dots(self.removed), Effect::default());
+        let removed = Dots(self.removed);
+        let mut effect = Effect::default();
         let record = self.batch.add(cell, removed, new).next();
         self.state.change(cell, removed, record, Source::Own, &mut effect);
         self.removed.clear();

@@ -44,7 +44,8 @@ impl Defrag {
 
     /// Takes a measurement, which may begin a round.
     pub(super) fn note(&mut self, heap: &Heap, now: Instant) {
-        let (is_short, unbooked) = (heap.room() == 0, heap.unbooked());
+        let is_short = heap.room() == 0;
+        let unbooked = heap.unbooked();
         if let Some(round) = &mut self.round {
             round.hurries = is_short;
         }
@@ -57,7 +58,8 @@ impl Defrag {
         let is_due = has_widened || is_short && now.since(self.ended_at) >= self.rest;
         if is_due && self.round.is_none() {
             self.rest = if has_widened { FIRST_REST } else { Span(self.rest.0.saturating_mul(2)) };
-            let (pass, passes_left) = (Pass::default(), Pass::A_ROUND);
+            let pass = Pass::default();
+            let passes_left = Pass::A_ROUND;
             self.round = Some(Round { pass, passes_left, step_at: now, hurries: is_short });
         }
         let earlier = self.least_unbooked.filter(|_| self.round.is_none());
@@ -73,7 +75,8 @@ impl Defrag {
             round.passes_left -= 1;
         }
         if round.passes_left == 0 {
-            (self.round, self.ended_at) = (None, now);
+            self.round = None;
+            self.ended_at = now;
         }
     }
 

@@ -35,7 +35,8 @@ impl Disk {
         let took = context.now.mono.since(self.syncs_since);
         context.peers.disk.waiting = Span(0);
         if !context.wal.awaits_report() {
-            (context.peers.disk.last_sync, self.synced_at) = (took, context.now.mono);
+            context.peers.disk.last_sync = took;
+            self.synced_at = context.now.mono;
         }
         Some(took)
     }

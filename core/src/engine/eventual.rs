@@ -50,7 +50,8 @@ impl Partitions {
         leftovers: &mut BTreeMap<PartitionId, RecoveredPartition>,
         context: &mut Context<'_>,
     ) {
-        let (ring, config) = (context.ring, context.config);
+        let ring = context.ring;
+        let config = context.config;
         let Some(partitioning) = ring.eventual_partitioning().filter(|_| is_founded(ring)) else {
             return;
         };

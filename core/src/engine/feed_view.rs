@@ -75,7 +75,9 @@ impl ReplicaView<'_> {
     }
 
     fn feed_of(&self, follower: &Progress) -> Option<Feed> {
-        let (raft, shared, node) = (self.replica.raft(), &self.engine.shared, follower.node);
+        let raft = self.replica.raft();
+        let shared = &self.engine.shared;
+        let node = follower.node;
         let standing = self.replica.feeds.standing(node).unwrap_or_default();
         let open = raft.log.bytes_after(raft.commit());
         let after =
@@ -91,7 +93,8 @@ impl ReplicaView<'_> {
         };
         let is_behind = source != FeedSource::Memory
             || left_bytes > shared.config.limits.in_flight_bytes as u64;
-        let (sent_bytes, lacks_disk_bytes) = (standing.taken_bytes, standing.lacks_disk_bytes);
+        let sent_bytes = standing.taken_bytes;
+        let lacks_disk_bytes = standing.lacks_disk_bytes;
         is_behind.then_some(Feed { node, source, sent_bytes, left_bytes, lacks_disk_bytes })
     }
 }

@@ -23,7 +23,8 @@ impl Engine {
     /// An estimate of the keys that the logs of this node demand, if it cannot hold them. No client
     /// can make room for committed entries, so the driver should stop the node.
     pub fn outgrown_by(&self) -> Option<usize> {
-        let (heap, books) = (self.shared.books.heap(), &self.shared.books);
+        let heap = self.shared.books.heap();
+        let books = &self.shared.books;
         let room = self.room().filter(|_| heap.is_critical())?;
         let share = books.budget().share(Holder::Snapshots);
         let share = share.saturating_mul(self.shared.config.engines.into());
@@ -45,7 +46,8 @@ impl Engine {
 
     /// The keys that this node will have, if its replicas become as large as those of its peers.
     fn keys_by_peers(&self) -> u64 {
-        let (ring, peers) = (&self.shared.ring, &self.shared.peers);
+        let ring = &self.shared.ring;
+        let peers = &self.shared.peers;
         let replicas = |node: NodeId| ring.rows().filter(|(id, _)| ring.holds(node, *id)).count();
         let own = replicas(self.shared.config.node) as u64;
         let estimate =

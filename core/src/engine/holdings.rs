@@ -31,9 +31,11 @@ impl Holdings {
     ) {
         *self = Self::default();
         for footprint in partitions.iter().filter_map(footprint_of) {
-            (self.sum, self.replicas) = (self.sum.plus(footprint), self.replicas + 1);
+            self.sum = self.sum.plus(footprint);
+            self.replicas = self.replicas + 1;
         }
-        let (books, Footprint { log, kept, received }) = (context.books, self.sum);
+        let books = context.books;
+        let Footprint { log, kept, received } = self.sum;
         let kept = kept + context.read_queue.borrowed();
         books.set(Holder::Log, log);
         let scripts =
@@ -58,7 +60,8 @@ impl Holdings {
         replicas: u64,
         context: &Context<'_>,
     ) -> Portion {
-        let (budget, free_log) = (context.books.budget(), context.books.room(Holder::Log));
+        let budget = context.books.budget();
+        let free_log = context.books.room(Holder::Log);
         let fair = budget.share(Holder::Log) / self.replicas.max(1);
         // A cache with a low limit has to load all keys before its leaders can evict any for it.
         let limit = room.hard_limit().max(budget.share(Holder::Keys) as u64);

@@ -142,7 +142,8 @@ fn answers(node: NodeId, context: &Context<'_>) -> bool {
 /// Reports the large items that this engine holds, whether or not any permit covers them.
 fn report(resting: usize, partitions: &Partitions, context: &mut Context<'_>) {
     let large = context.large_item();
-    let (now, config) = (context.now.mono, context.config);
+    let now = context.now.mono;
+    let config = context.config;
     let since = Instant(now.0.saturating_sub(config.timing.usual_silence().0));
     let in_logs = partitions.iter().map(|partition| unapplied(partition, context));
     let held = [

@@ -87,13 +87,14 @@ impl Loading<'_> {
         take(&mut restore);
         let after = restore.memory();
         let gauge = &mut self.loaded.gauge;
-        (gauge.keys, gauge.taken) =
-            ((gauge.keys + after).saturating_sub(before), gauge.taken + bytes);
+        gauge.keys = (gauge.keys + after).saturating_sub(before);
+        gauge.taken = gauge.taken + bytes;
         gauge.skipped = gauge.limit.is_some_and(|limit| gauge.keys > limit).then_some(0);
     }
 
     fn restore(&mut self, id: PartitionId) -> Restore<'_> {
-        let (config, ring) = (self.config, self.ring.expect("it takes the partition"));
+        let config = self.config;
+        let ring = self.ring.expect("it takes the partition");
         if ring.is_eventual(id) {
             let new = || eventual::Restore::new(config, true);
             Restore::Eventual(self.loaded.eventual.entry(id).or_insert_with(new))

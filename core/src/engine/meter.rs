@@ -80,7 +80,9 @@ struct Told {
 impl Default for Meter {
     fn default() -> Self {
         let (capacity, usage, is_stale, is_urgent, growth, told, event) = <_>::default();
-        let (next, most_growth, settles_at) = (Instant(u64::MAX), u64::MAX, Instant(0));
+        let next = Instant(u64::MAX);
+        let most_growth = u64::MAX;
+        let settles_at = Instant(0);
         Self {
             capacity,
             usage,
@@ -207,7 +209,8 @@ impl Engine {
         meter.is_spared = is_spared(partitions, context);
         let eventual = partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica());
         let evictors = Evictors::among(eventual, &room, context);
-        let (mut evicts, mut hurries) = (false, false);
+        let mut evicts = false;
+        let mut hurries = false;
         partitions.each(context, |partition, context| {
             if let Some(replica) = eventual_replica(partition) {
                 let is_due = !relief.is_cut_short() && evictors.include(replica);
@@ -238,7 +241,8 @@ impl Engine {
 
 /// Lets the copies of all engines stop at one limit.
 fn tell_under_way(context: &mut Context<'_>) {
-    let (config, bytes) = (context.config, context.wal.bytes_under_way());
+    let config = context.config;
+    let bytes = context.wal.bytes_under_way();
     if context.peers.rooms.under_way.is_news(bytes) {
         for engine in (0..config.engines).map(EngineId).filter(|other| *other != config.engine) {
             context.send_memo(engine, Memo::UnderWay(bytes));
@@ -302,8 +306,10 @@ impl Meter {
         if context.ring.migration() != Migration::None {
             capacity.policy = Policy::NoEviction;
         }
-        let (now, me) = (context.now.mono, context.config.node);
-        (self.usage, self.growth) = (usage_of(partitions, &capacity, context), 0);
+        let now = context.now.mono;
+        let me = context.config.node;
+        self.usage = usage_of(partitions, &capacity, context);
+        self.growth = 0;
         note_peak(partitions, context);
         if has_budget(context) {
             self.holdings.book(partitions, &mut self.usage, context);
@@ -357,7 +363,9 @@ impl Meter {
     /// Notes whether this node is full. At its limit, that may change with every deletion, so
     /// events keep a distance.
     fn note_fullness(&mut self, context: &mut Context<'_>) {
-        let (config, now, rooms) = (context.config, context.now.mono, &mut context.peers.rooms);
+        let config = context.config;
+        let now = context.now.mono;
+        let rooms = &mut context.peers.rooms;
         rooms.full = match rooms.lack(config.node, now, config.timing.patience) {
             Some(Lack::Full(resource)) => Some(resource),
             Some(Lack::ForNow(_)) => rooms.full,
@@ -371,7 +379,8 @@ impl Meter {
 
     /// Sends the room of this node to the nodes in contact that can read it.
     fn tell(&mut self, room: Occupancy, context: &mut Context<'_>) {
-        let (now, peers) = (context.now.mono, &*context.peers);
+        let now = context.now.mono;
+        let peers = &*context.peers;
         // Leaders derive quotas from the free memory.
         let step =
             peers.rooms.storable.map_or(u64::MAX, |free| (free / 8).max(GROWTH_BETWEEN_REPORTS));
@@ -404,14 +413,16 @@ fn is_news(room: &Occupancy, known: &Occupancy) -> bool {
 }
 
 fn usage_of(partitions: &Partitions, capacity: &Capacity, context: &Context<'_>) -> Usage {
-    let (mut sum, mut overhead) = (Usage { log: context.wal.bytes(), ..Usage::default() }, 0);
+    let mut sum = Usage { log: context.wal.bytes(), ..Usage::default() };
+    let mut overhead = 0;
     for partition in partitions.iter() {
         let eventual =
             || Some((partition.eventual.as_ref()?.replica()?.usage(capacity.policy, context), 0));
         let consensus = partition.replica.as_ref().map(|it| it.usage(capacity.policy, context));
         let (usage, more) = consensus.or_else(eventual).unwrap_or_default();
         let snapshots = context.wal.snapshot_bytes_of(partition.id);
-        (sum, overhead) = (sum.plus(Usage { snapshots, ..usage }), overhead + more);
+        sum = sum.plus(Usage { snapshots, ..usage });
+        overhead = overhead + more;
     }
     // Overhead first takes what the limit leaves of the process's share for keys.
     let unused =

@@ -15,8 +15,10 @@ impl Turn<'_> {
     pub fn prefetch(&mut self, client: ClientId, bytes: &[u8]) -> usize {
         let Engine { shared, partitions, ahead, .. } = &mut *self.engine;
         let Some(client) = shared.sessions.client(client) else { return bytes.len() };
-        let (keyspace, partitioning) = (client.connection.keyspace, shared.ring.partitioning());
-        let (near, mut covered) = (&bytes[..bytes.len().min(AHEAD)], 0);
+        let keyspace = client.connection.keyspace;
+        let partitioning = shared.ring.partitioning();
+        let near = &bytes[..bytes.len().min(AHEAD)];
+        let mut covered = 0;
         Prefetch::records(|| {
             let rest = &near[covered..];
             let Ok(Parsed::Command { used }) = parse(rest, ahead, AHEAD) else { return None };

@@ -80,7 +80,8 @@ impl Recovery {
         };
         let wal = WalRecovery::new(identity, config.limits.segment_bytes, listing, config.bug);
         let wal = if config.accept_loss { wal.salvaging() } else { wal };
-        let (placement, loaded) = (Arc::clone(placement), Loaded::default());
+        let placement = Arc::clone(placement);
+        let loaded = Loaded::default();
         let accept_loss = config.accept_loss;
         Self {
             config,
@@ -106,9 +107,11 @@ impl Recovery {
     /// Takes the configuration that [`EngineConfig`] has no field for.
     #[must_use]
     pub fn with_extra(mut self, extra: ExtraConfig) -> Self {
-        (self.wal.flaw, self.wal.synced_end) = (extra.flaw, extra.synced_end);
+        self.wal.flaw = extra.flaw;
+        self.wal.synced_end = extra.synced_end;
         if extra.salvages {
-            (self.config.accept_loss, self.salvages_all) = (true, true);
+            self.config.accept_loss = true;
+            self.salvages_all = true;
             self.wal = self.wal.salvaging();
         }
         Self { extra, ..self }
@@ -421,18 +424,21 @@ mod tests {
 
     #[test]
     fn an_empty_replica_does_not_take_a_target_for_its_voters() {
-        let (mut ring, id, me) = (ring_of_three(), PartitionId(1), NodeId(1));
+        let mut ring = ring_of_three();
+        let id = PartitionId(1);
+        let me = NodeId(1);
         let targets = [(id, [me].into())].into();
         ring.apply(&Change::Plan { epoch: Epoch(0), away: Vec::new(), targets }, Bug::None);
-        let (config, now) =
-            (EngineConfig::new(ClusterId(7), me), Now { mono: Instant(1), wall: WallTime(1) });
+        let config = EngineConfig::new(ClusterId(7), me);
+        let now = Now { mono: Instant(1), wall: WallTime(1) };
         let replica = Replica::recover(id, &config, &ring, &RecoveredPartition::default(), now);
         assert_eq!(replica.raft().config().voters.len(), 3);
     }
 
     #[test]
     fn an_empty_replica_that_may_vote_outlasts_an_old_ring() {
-        let (ring, id) = (ring_of_three().for_newcomer(), PartitionId(1));
+        let ring = ring_of_three().for_newcomer();
+        let id = PartitionId(1);
         for damaged in [false, true] {
             let partitions = [(id, RecoveredPartition { damaged, ..<_>::default() })].into();
             let mut found = Recovered { partitions, events: Vec::new(), damaged: true };

@@ -454,7 +454,8 @@ impl Turn<'_> {
     /// The node uses the connection for its own work, so it needs neither login nor permission.
     pub fn client_of_node(&mut self, client: ClientId) {
         if let Some(state) = self.engine.shared.sessions.client_mut(client) {
-            (state.connection.is_of_node, state.connection.authenticated) = (true, true);
+            state.connection.is_of_node = true;
+            state.connection.authenticated = true;
         }
     }
 

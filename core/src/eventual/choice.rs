@@ -27,7 +27,9 @@ pub(super) struct Choice {
 impl Choice {
     /// A node that may serve: in the own zone if possible, and a newcomer only as the last one.
     pub(super) fn node(&mut self, id: PartitionId, context: &mut Context<'_>) -> Option<NodeId> {
-        let (ring, me, now) = (context.ring, context.config.node, context.now.mono);
+        let ring = context.ring;
+        let me = context.config.node;
+        let now = context.now.mono;
         let row = ring.row(id);
         row.nodes().for_each(|node| context.need(node));
         let known_at = *self.known_at.get_or_insert(ring.epoch());
@@ -75,7 +77,8 @@ impl Choice {
     /// No node may serve now. Returns whether that has lasted long enough to go on without one. A
     /// new contact or a new replica needs a moment.
     pub(super) fn is_deserted(&mut self, id: PartitionId, context: &Context<'_>) -> bool {
-        let (now, peers) = (context.now.mono, &*context.peers);
+        let now = context.now.mono;
+        let peers = &*context.peers;
         let moment = Span(2 * context.config.timing.election_timeout.0);
         let is_gone = |node| !peers.connected(node) && peers.steady(node, now, moment);
         let mut others = context.ring.row(id).nodes().filter(|node| *node != context.config.node);

@@ -144,7 +144,8 @@ impl Comparison {
         log: &Log,
         context: &mut Context<'_>,
     ) {
-        let (now, config) = (context.now.mono, context.config);
+        let now = context.now.mono;
+        let config = context.config;
         let has_room = log.has_room(config.limits.snapshot_bytes);
         let resumes = self.awaits_disk && has_room;
         let is_due = |section: &Section| section.ask_at <= now || resumes && section.is_put_off;
@@ -168,10 +169,13 @@ impl Comparison {
             // The others ask anew once the window has room for them.
             self.sections[1..].iter_mut().for_each(|section| section.asked = None);
         }
-        let (comparison, source) = (self.number, self.offer.head.actor);
-        let (waits, mut bytes) = (!has_room || awaits_eviction, 0);
+        let comparison = self.number;
+        let source = self.offer.head.actor;
+        let waits = !has_room || awaits_eviction;
+        let mut bytes = 0;
         for section in self.sections.iter_mut().take(self.width).filter(|section| is_due(section)) {
-            (section.ask_at, section.is_put_off) = (self.window.resend_at(context), waits);
+            section.ask_at = self.window.resend_at(context);
+            section.is_put_off = waits;
             if !waits {
                 section.asked.get_or_insert(self.window.depart(now));
                 let mut ask = Vec::new();
@@ -229,7 +233,8 @@ impl Comparison {
     /// A section has got a piece of some `bytes`, which ends at `next`. The rest of it splits if
     /// the window has room for more sections.
     fn go_on(&mut self, place: usize, next: Position, bytes: usize, context: &mut Context<'_>) {
-        let (now, config) = (context.now.mono, context.config);
+        let now = context.now.mono;
+        let config = context.config;
         let Section { rest, asked, .. } = self.sections.remove(place);
         self.ranges += next.min(rest.end).ranges_since(rest.start) as u64;
         asked.inspect(|departure| self.window.arrive(*departure, bytes, now));
@@ -298,8 +303,10 @@ impl SentPieces {
         crdt: Option<&Crdt>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        let (now, config) = (context.now.mono, context.config);
-        let (most, unsent) = (config.limits.chunk_bytes, context.lines.unsent_answers(from));
+        let now = context.now.mono;
+        let config = context.config;
+        let most = config.limits.chunk_bytes;
+        let unsent = context.lines.unsent_answers(from);
         let is_source = |crdt: &&Crdt| planted!(crdt.actor() == source, config.bug, SourceRestartIgnored => true);
         let request = xxh3_64_with_seed(ask, comparison);
         let is_repeated = self.last.get(&from).is_some_and(|it| it.0 == request && now < it.1);

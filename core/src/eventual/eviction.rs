@@ -85,7 +85,8 @@ pub(super) struct Eviction {
 impl Eviction {
     /// What a replica uses in memory.
     pub(super) fn usage(&self, crdt: &Crdt, policy: Policy, now: WallTime) -> Usage {
-        let (data, view) = (crdt.live_memory() as u64, crdt.view());
+        let data = crdt.live_memory() as u64;
+        let view = crdt.view();
         let keys =
             victims::share(data, victims::evictable(view, policy), view.live_memory() as u64);
         // The size of the garbage is unknown. A token amount lets writes wait for its sweep.

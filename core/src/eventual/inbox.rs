@@ -97,7 +97,8 @@ impl Inbox {
 /// Tells other nodes that the replica here takes no more commands, by a refusal that belongs to no
 /// attempt. Otherwise a node that is idle now could send a write just as this one stops.
 pub(super) fn announce_stop(partition: PartitionId, context: &mut Context<'_>) {
-    let (ring, me) = (context.ring, context.config.node);
+    let ring = context.ring;
+    let me = context.config.node;
     if !context.begun || ring.level() < Level::RELEASE_0_4 {
         return;
     }

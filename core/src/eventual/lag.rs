@@ -21,7 +21,8 @@ use crate::time::{Instant, Span, WallTime};
 /// Whether a replica is about to learn of writes that it has missed.
 #[inline]
 pub(super) fn lags(peers: &RowPeers, rounds: &Rounds, context: &Context<'_>) -> bool {
-    let (now, timing) = (context.now.mono, &context.config.timing);
+    let now = context.now.mono;
+    let timing = &context.config.timing;
     let mut doubted = peers.iter().filter(|peer| !peer.is_current()).map(RowPeer::node);
     doubted.any(|node| rounds.has_summary_of(node) || may_send(node, context.peers, now, timing))
 }
@@ -86,7 +87,8 @@ impl Hold {
         view: &Store,
         context: &Context<'_>,
     ) -> bool {
-        let (now, mut meets_expired) = (context.now, false);
+        let now = context.now;
+        let mut meets_expired = false;
         if !writes(request.spec) || always_answers_ok(request.spec, &request.args) {
             return false;
         }

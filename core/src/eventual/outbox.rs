@@ -183,7 +183,8 @@ impl Outbox {
         context.sessions.room.take(args.len());
         let until = context.now.mono.plus(context.config.timing.patience);
         let is_harmless = level == Ack::Local && always_answers_ok(spec, &request.args);
-        let (is_in_doubt, is_done) = (false, false);
+        let is_in_doubt = false;
+        let is_done = false;
         let item = Item {
             origin,
             spec,
@@ -280,7 +281,8 @@ impl Outbox {
             self.attempt = Some(Attempt { node, life, place: 0, is_over: false });
             self.attempts += 1;
         }
-        let (budget, mut has_write) = (context.config.limits.forwarded_bytes, false);
+        let budget = context.config.limits.forwarded_bytes;
+        let mut has_write = false;
         let late_at = context.now.mono.plus(self.usual_silence(node, context));
         while !(self.is_alone && self.flying > 0)
             && self.answer_budget.fits(self.flying - self.paced.len(), 0, budget)
@@ -310,7 +312,8 @@ impl Outbox {
                 if self.flying == 0 {
                     self.quiet_since = context.now.mono;
                 }
-                (attempt.place, self.flying) = (attempt.place + 1, self.flying + 1);
+                attempt.place = attempt.place + 1;
+                self.flying = self.flying + 1;
                 self.late_at = self.late_at.max(late_at);
                 has_write |= writes(item.spec);
             }
@@ -353,11 +356,13 @@ impl Outbox {
         let item = self.items.get_mut(at).filter(|item| !item.is_done).filter(counts)?;
         let origin = item.origin;
         let length = if writes(item.spec) { length } else { context.paced_reply(length) };
-        (item.is_done, self.is_alone) = (true, false);
+        item.is_done = true;
+        self.is_alone = false;
         self.flying -= usize::from(is_flying);
         self.paced.remove(&answer.id);
         if at == 0 {
-            (self.quiet_since, self.quiet_rounds) = (context.now.mono, 0);
+            self.quiet_since = context.now.mono;
+            self.quiet_rounds = 0;
         }
         self.answer_budget.note(length.min(context.config.limits.forwarded_bytes / LEAST_FLYING));
         self.remove_done();
@@ -459,8 +464,10 @@ impl Outbox {
     pub(super) fn give_up_attempt(&mut self, id: PartitionId, context: &mut Context<'_>) {
         self.resume();
         // The keys that later writes of the attempt may have changed, and surely have.
-        let (mut perhaps, mut surely) = (Written::default(), Written::default());
-        let (mut lost, mut buffer) = (BTreeSet::new(), ArgsBuffer::default());
+        let mut perhaps = Written::default();
+        let mut surely = Written::default();
+        let mut lost = BTreeSet::new();
+        let mut buffer = ArgsBuffer::default();
         let until = context.now.mono.plus(context.config.timing.patience);
         // A repeated write holds all commands until `late_at`, which a backlog can put far ahead.
         let may_repeat = self.late_at <= until;
@@ -492,7 +499,9 @@ impl Outbox {
         if self.items.range(..self.sent).any(|item| item.is_in_doubt && !item.is_done) {
             self.held_until = self.late_at;
         }
-        (self.attempt, self.sent, self.flying) = (None, 0, 0);
+        self.attempt = None;
+        self.sent = 0;
+        self.flying = 0;
         // Reads keep their ids for now, because their late answers still count.
         self.turns_at = until;
         self.paced.clear();
@@ -508,7 +517,8 @@ impl Outbox {
     fn remove_first(&mut self) -> Option<Item> {
         let item = self.items.pop_front()?;
         self.bytes -= item.args.len();
-        (self.first, self.sent) = (self.first + 1, self.sent.saturating_sub(1));
+        self.first = self.first + 1;
+        self.sent = self.sent.saturating_sub(1);
         Some(item)
     }
 }

@@ -150,7 +150,8 @@ impl EventualPartition {
         if !self.outbox.watch(self.id, context) {
             return false;
         }
-        let (way, mut buffer) = (self.way(context), ArgsBuffer::default());
+        let way = self.way(context);
+        let mut buffer = ArgsBuffer::default();
         if matches!(way, Way::Here | Way::To(_)) {
             self.outbox.take_turns(context);
         }
@@ -228,7 +229,8 @@ impl EventualPartition {
         command: &Command<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        let (config, mut buffer) = (context.config, ArgsBuffer::default());
+        let config = context.config;
+        let mut buffer = ArgsBuffer::default();
         let takes = |replica: &&mut EventualReplica| replica.serves(config) && !self.is_retiring;
         let replica = self.replica.as_mut().filter(takes);
         if command.args.is_empty() {
@@ -395,7 +397,8 @@ impl EventualPartition {
 
     /// The step of a move that this node can report to the ring.
     pub(crate) fn report(&self, context: &Context<'_>) -> Option<Change> {
-        let (row, me) = (context.ring.row(self.id), context.config.node);
+        let row = context.ring.row(self.id);
+        let me = context.config.node;
         match &self.replica {
             None if !row.target.contains(&me) => Some(Change::Left(self.id, row.epoch, me)),
             Some(replica) if row.target.contains(&me) && replica.is_target_filled(context) => {
@@ -533,7 +536,8 @@ impl EventualPartition {
         let waiting = self.replica.iter().flat_map(EventualReplica::waiting);
         self.inbox.report_running(self.id, waiting.chain(self.long_reads.origins()), context);
         self.check_writer(context);
-        let (now, config) = (context.now.mono, context.config);
+        let now = context.now.mono;
+        let config = context.config;
         if waits_here && self.has_time(config) || !self.deferred.is_empty() {
             return Some(Instant(now.0 + 1));
         }

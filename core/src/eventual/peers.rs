@@ -65,7 +65,9 @@ pub(super) struct Merged {
 
 impl RowPeer {
     fn new(node: NodeId) -> Self {
-        let (said, merged, repeat_at) = (None, None, None);
+        let said = None;
+        let merged = None;
+        let repeat_at = None;
         Self {
             node,
             said,
@@ -115,7 +117,9 @@ impl RowPeer {
     }
 
     fn hasten(&mut self) {
-        (self.is_owed, self.repeat_at, self.repeats) = (true, None, 0);
+        self.is_owed = true;
+        self.repeat_at = None;
+        self.repeats = 0;
     }
 
     /// Whether the levels `majority` and `all` count it. A newcomer counts once it is filled.
@@ -196,7 +200,8 @@ impl RowPeers {
     /// Messages to or from a node may be lost. Returns whether the node is in the row.
     pub(super) fn doubt(&mut self, node: NodeId) -> bool {
         let Some(peer) = self.get_mut(node) else { return false };
-        (peer.said, peer.is_current) = (None, false);
+        peer.said = None;
+        peer.is_current = false;
         peer.hasten();
         true
     }
@@ -227,14 +232,17 @@ impl RowPeers {
 
     pub(super) fn note_merged(&mut self, from: NodeId, merged: Merged) {
         if let Some(peer) = self.get_mut(from) {
-            (peer.merged, peer.is_current) = (Some(merged), peer.said.is_some());
+            peer.merged = Some(merged);
+            peer.is_current = peer.said.is_some();
         }
     }
 
     /// A peer has the dots of the actor here on disk, up to `through`.
     pub(super) fn note_report(&mut self, from: NodeId, through: u64) {
         if let Some(peer) = self.get_mut(from).filter(|peer| peer.has < through) {
-            (peer.has, peer.repeat_at, peer.repeats) = (through, None, 0);
+            peer.has = through;
+            peer.repeat_at = None;
+            peer.repeats = 0;
         }
     }
 
@@ -248,13 +256,16 @@ impl RowPeers {
         is_long: bool,
         context: &Context<'_>,
     ) -> Option<NodeId> {
-        let (peer, now) = (&mut self.list[at], context.now.mono);
+        let peer = &mut self.list[at];
+        let now = context.now.mono;
         if !context.peers.connected(peer.node) {
-            (peer.repeat_at, peer.retry_at) = (None, None);
+            peer.repeat_at = None;
+            peer.retry_at = None;
             return None;
         }
         if peer.repeat_at.take_if(|at| *at <= now).is_some() && awaits {
-            (peer.is_owed, peer.repeats) = (true, (peer.repeats + 1).min(MOST_DOUBLINGS));
+            peer.is_owed = true;
+            peer.repeats = (peer.repeats + 1).min(MOST_DOUBLINGS);
         }
         let queues = is_long && context.lines.unsent_answers(peer.node) > 0;
         let is_due = peer.is_owed && !context.clogged(peer.node) && !queues;
@@ -263,7 +274,8 @@ impl RowPeers {
         if awaits || peer.is_owed {
             peer.repeat_at.get_or_insert(now.plus(Span(FIRST_REPEAT.0 << peer.repeats)));
         } else {
-            (peer.repeat_at, peer.repeats) = (None, 0);
+            peer.repeat_at = None;
+            peer.repeats = 0;
         }
         is_due.then_some(peer.node)
     }
@@ -329,7 +341,8 @@ impl RowPeers {
         let counted = self.list.iter().filter(move |peer| {
             if replaces { peer.counts_after_reversal(row) } else { peer.counts(row) }
         });
-        let (others, own) = (counted.clone().count(), usize::from(is_copy));
+        let others = counted.clone().count();
+        let own = usize::from(is_copy);
         let needed = match level {
             Ack::Local => 0,
             Ack::Majority => usize::midpoint(others, own) + 1 - own,

@@ -21,11 +21,13 @@ pub(super) fn read(
     context: &mut Context<'_>,
 ) -> Option<Box<LongCommand>> {
     let Request { origin, spec, keyspace, proto, ref args, .. } = *request;
-    let (found, mut now) = (Cell::new(Found::default()), context.now.wall);
+    let found = Cell::new(Found::default());
+    let mut now = context.now.wall;
     if Flaw::EventualClockCoarse.active(context.flaw) {
         now.0 -= now.0 % 1_000;
     }
-    let (steps, bug) = (context.config.limits.steps, context.config.bug);
+    let steps = context.config.limits.steps;
+    let bug = context.config.bug;
     let chance = context.chance.bits();
     let reading = Reading { log: now, clock: now, chance, found: &found, steps, bug };
     let mut bytes = core::mem::take(context.scratch);

@@ -42,7 +42,8 @@ impl Recovered {
     }
 
     fn empty(config: &EngineConfig, actor: Actor) -> Self {
-        let (crdt, snapshots) = (Crdt::new(config, actor), Snapshots::default());
+        let crdt = Crdt::new(config, actor);
+        let snapshots = Snapshots::default();
         Self { crdt, last: Index(0), is_filled: false, is_decoded: true, snapshots }
     }
 }
@@ -110,7 +111,8 @@ impl Restore {
             Ok(crdt) => self.read.crdt = crdt,
             Err(Malformed) => self.read.is_decoded = false,
         }
-        (self.read.last, self.read.snapshots) = (index, Snapshots::after(index));
+        self.read.last = index;
+        self.read.snapshots = Snapshots::after(index);
     }
 
     pub(crate) fn add_entry(&mut self, index: Index, entry: &[u8]) {
@@ -144,7 +146,8 @@ impl Restore {
             if planted!(true, config.bug, SalvageKeepsSeen => false) {
                 read.crdt.forget_seen();
             }
-            (read.is_filled, read.snapshots) = (false, Snapshots::salvage());
+            read.is_filled = false;
+            read.snapshots = Snapshots::salvage();
         } else if config.accept_loss && found.damaged && found.snapshot.is_some() {
             // Damage may have hit only the footer. An ordinary start would refuse that file too.
             read.snapshots = Snapshots::salvage();

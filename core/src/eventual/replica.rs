@@ -105,7 +105,8 @@ impl EventualReplica {
             (false, true) => EventualState::Filled,
             (false, false) => EventualState::Filling,
         };
-        let (digest, records) = (self.crdt.digest(), self.crdt.len());
+        let digest = self.crdt.digest();
+        let records = self.crdt.len();
         let tombstones = self.crdt.tombstones();
         EventualFacts { partition: self.id, state, digest, records, tombstones }
     }
@@ -322,9 +323,10 @@ impl EventualReplica {
     /// A summary is merged: tells its sender, and perhaps is filled by it.
     fn on_merged(&mut self, outcome: Outcome, context: &mut Context<'_>) {
         let Outcome { offer, is_whole, has_changed } = outcome;
-        let (from, SummaryHead { actor, last, wall, filled, leaving, .. }) =
-            (offer.from, offer.head);
-        let (row, bug) = (context.ring.row(self.id), context.config.bug);
+        let from = offer.from;
+        let SummaryHead { actor, last, wall, filled, leaving, .. } = offer.head;
+        let row = context.ring.row(self.id);
+        let bug = context.config.bug;
         let event = Event::Merged { partition: self.id, node: from, actor, last, whole: is_whole };
         context.out.events.push(event);
         let merged = Merged { wall, seen: offer.seen, log_bytes: self.log.bytes() };
@@ -498,7 +500,9 @@ impl EventualReplica {
 
     /// Sweeps, logs, sends and answers, each once.
     pub(super) fn finish(&mut self, context: &mut Context<'_>) {
-        let (id, config, written) = (self.id, context.config, self.visited.take());
+        let id = self.id;
+        let config = context.config;
+        let written = self.visited.take();
         if !lags(&self.peers, &self.rounds, context) {
             self.hold = Hold::default();
         }
@@ -566,7 +570,8 @@ impl EventualReplica {
 
     /// When it needs a turn even if nothing arrives.
     pub(super) fn deadline(&self, context: &Context<'_>) -> Instant {
-        let (now, config) = (context.now.mono, context.config);
+        let now = context.now.mono;
+        let config = context.config;
         if self.crdt.is_apart() {
             // Snapshots and rounds may be due, but wait for the write.
             return now.plus(config.timing.retry_pause());

@@ -72,7 +72,8 @@ impl Snapshots {
         assert!(!crdt.has_open_batch(), "a snapshot has whole entries only");
         let mut chunk = Vec::new();
         let is_last = if self.state == State::Wanted {
-            (self.state, self.newest) = (State::Making, last);
+            self.state = State::Making;
+            self.newest = last;
             context.wal.begin_snapshot(id, last, TERM, self.is_salvage);
             crdt.begin_snapshot(&mut chunk);
             false

@@ -79,7 +79,8 @@ impl Standing {
 
     /// A replica outside the target leaves once it is not needed. Returns whether that has changed.
     pub(super) fn follow(&mut self, peers: &RowPeers, context: &Context<'_>) -> bool {
-        let (row, me) = (context.ring.row(self.id), context.config.node);
+        let row = context.ring.row(self.id);
+        let me = context.config.node;
         let is_needed = || self.is_filled && row.has(me) && !peers.is_target_filled(row);
         let leaves = self.is_corrupt || !(row.target.contains(&me) || is_needed());
         core::mem::replace(&mut self.is_leaving, leaves) != leaves

@@ -97,8 +97,8 @@ impl Sweeper {
     /// Follows the members that are away, until they have handed their records over.
     #[inline]
     pub(super) fn follow_ring(&mut self, rounds: &Rounds, log_bytes: u64, context: &Context<'_>) {
-        let (Absentees { epoch, list, log_bytes: since }, ring) =
-            (&mut self.absentees, context.ring);
+        let Absentees { epoch, list, log_bytes: since } = &mut self.absentees;
+        let ring = context.ring;
         let now = context.now.mono;
         list.retain(|(node, due)| due.is_none_or(|at| now < at) || rounds.has_summary_of(*node));
         if core::mem::replace(epoch, ring.epoch()) == ring.epoch() {
@@ -127,10 +127,13 @@ impl Sweeper {
         context: &mut Context<'_>,
     ) -> bool {
         // Batches on their way may still extend a key, or meet a tombstone.
-        let (now, digest) = (context.now.wall, crdt.digest());
+        let now = context.now.wall;
+        let digest = crdt.digest();
         let settled =
             WallTime(now.0.saturating_sub(context.config.timing.resend_every.as_millis()));
-        let (grace, most_tombstones, steps) = (Span(0), u64::MAX, STEPS_BETWEEN_LOOKS);
+        let grace = Span(0);
+        let most_tombstones = u64::MAX;
+        let steps = STEPS_BETWEEN_LOOKS;
         let sweep = Sweep { now, settled, grace, seen_by_peers: &[], most_tombstones, steps };
         let keeps = Keeps { expired: lags(peers, rounds, context), flushes: true };
         let mut more = crdt.has_garbage(settled);
@@ -139,7 +142,8 @@ impl Sweeper {
             let swept = crdt.sweep_except(sweep, keeps);
             count(swept, context);
             let freed = before.saturating_sub(crdt.live_memory());
-            (relief.bytes, more) = (relief.bytes.saturating_sub(freed as u64), swept.more);
+            relief.bytes = relief.bytes.saturating_sub(freed as u64);
+            more = swept.more;
             relief.steps -= if more { steps } else { 0 };
         }
         let has_swept = crdt.digest() != digest;
@@ -173,8 +177,12 @@ impl Sweeper {
         if !is_due || !crdt.has_sweepable() || !is_first(id, context) {
             return;
         }
-        let (config, now, nothing) = (context.config, context.now.wall, Seen::default());
-        let (mut settled, mut seen_by_peers, mut is_early) = (now, Vec::new(), false);
+        let config = context.config;
+        let now = context.now.wall;
+        let nothing = Seen::default();
+        let mut settled = now;
+        let mut seen_by_peers = Vec::new();
+        let mut is_early = false;
         for peer in peers.iter() {
             let unsettled = log_bytes - peer.merged().map_or(0, |merged| merged.log_bytes);
             let is_too_much = unsettled > config.limits.unsettled_bytes

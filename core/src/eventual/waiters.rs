@@ -151,7 +151,9 @@ impl Waiters {
         batch: &BatchWrites,
         context: &mut Context<'_>,
     ) {
-        let (last, mut told, mut has_own) = (batch.last, Vec::new(), false);
+        let last = batch.last;
+        let mut told = Vec::new();
+        let mut has_own = false;
         for (origin, ..) in batch.writes.iter().rev() {
             let Origin::Peer { node, life, attempt, id } = *origin else {
                 has_own = true;

@@ -64,6 +64,7 @@ impl ExtraOutputs {
             self.events = Vec::new();
         }
         self.rdb_files.clear();
-        (self.read, self.flush) = (None, None);
+        self.read = None;
+        self.flush = None;
     }
 }

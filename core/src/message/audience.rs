@@ -27,7 +27,9 @@ impl<'a> AudienceReport<'a> {
     }
 
     pub(super) fn take(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
-        let (life, after, number) = (Life(reader.u64()?), reader.u64()?, reader.u64()?);
+        let life = Life(reader.u64()?);
+        let after = reader.u64()?;
+        let number = reader.u64()?;
         Ok(Self { life, after, number, update: reader.bytes()? })
     }
 }

@@ -130,7 +130,9 @@ impl BackupQuestion {
     }
 
     pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let (backup, node, shadow) = (reader.u64()?, take_leader(reader)?, reader.u64()?);
+        let backup = reader.u64()?;
+        let node = take_leader(reader)?;
+        let shadow = reader.u64()?;
         let step = match reader.u8()? {
             0 => BackupStep::Probe,
             1 => BackupStep::Hold,
@@ -173,15 +175,18 @@ impl<'a> BackupAnswer<'a> {
     }
 
     pub(super) fn take(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
-        let (backup, node) = (reader.u64()?, take_leader(reader)?.ok_or(Malformed)?);
+        let backup = reader.u64()?;
+        let node = take_leader(reader)?.ok_or(Malformed)?;
         let shadow = reader.u64()?;
         let outcome = match reader.u8()? {
             0 => BackupOutcome::Ready,
             1 => BackupOutcome::Held(reader.u64()?),
             2 => BackupOutcome::Released,
             3 => {
-                let (is_cut, is_last) = (flag(reader.u8()?)?, flag(reader.u8()?)?);
-                let (number, now) = (reader.u64()?, WallTime(reader.u64()?));
+                let is_cut = flag(reader.u8()?)?;
+                let is_last = flag(reader.u8()?)?;
+                let number = reader.u64()?;
+                let now = WallTime(reader.u64()?);
                 let skew = reader.u64()?.cast_signed();
                 let head = PageHead { number, now, skew, is_cut, is_last };
                 BackupOutcome::Page(head, reader.bytes()?)

@@ -180,16 +180,20 @@ fn take_handback<'a>(reader: &mut Reader<'a>) -> Result<Handback<'a>, Malformed>
 }
 
 fn take_subscribers<'a>(reader: &mut Reader<'a>) -> Result<SubscriberList<'a>, Malformed> {
-    let (partition, term) = (PartitionId(reader.u32()?), Term(reader.u64()?));
+    let partition = PartitionId(reader.u32()?);
+    let term = Term(reader.u64()?);
     Ok(SubscriberList { partition, term, number: reader.u64()?, sums: reader.bytes()? })
 }
 
 fn take_published<'a>(reader: &mut Reader<'a>) -> Result<Published<'a>, Malformed> {
-    let (partition, term) = (PartitionId(reader.u32()?), Term(reader.u64()?));
-    let (number, shard) = (reader.u64()?, flag(reader.u8()?)?);
+    let partition = PartitionId(reader.u32()?);
+    let term = Term(reader.u64()?);
+    let number = reader.u64()?;
+    let shard = flag(reader.u8()?)?;
     let event =
         EventPlace { term: Term(reader.u64()?), version: reader.u64()?, place: reader.u32()? };
-    let (channel, message) = (reader.bytes()?, reader.bytes()?);
+    let channel = reader.bytes()?;
+    let message = reader.bytes()?;
     Ok(Published { partition, term, number, shard, event, channel, message })
 }
 
@@ -202,7 +206,8 @@ pub(super) fn flag(byte: u8) -> Result<bool, Malformed> {
 }
 
 fn take_piece<'a>(reader: &mut Reader<'a>) -> Result<Piece<'a>, Malformed> {
-    let (number, from) = (reader.u64()?, reader.u64()?);
+    let number = reader.u64()?;
+    let from = reader.u64()?;
     Ok(Piece { number, from, last: flag(reader.u8()?)?, bytes: reader.bytes()? })
 }
 
@@ -334,7 +339,8 @@ fn take_disk_report(reader: &mut Reader<'_>) -> Result<DiskReport, Malformed> {
 }
 
 fn take_relay<'a>(reader: &mut Reader<'a>) -> Result<Relay<'a>, Malformed> {
-    let (from, to) = (NodeId(reader.u32()?), NodeId(reader.u32()?));
+    let from = NodeId(reader.u32()?);
+    let to = NodeId(reader.u32()?);
     Ok(Relay { from, to, life: Life(reader.u64()?), frame: reader.bytes()? })
 }
 
@@ -345,8 +351,10 @@ fn take_forward<'a>(
 ) -> Result<Forward<'a>, Malformed> {
     let partition = PartitionId(reader.u32()?);
     let term = Term(reader.u64()?);
-    let (life, attempt) = (Life(reader.u64()?), reader.u64()?);
-    let (place, id) = (reader.u64()?, reader.u64()?);
+    let life = Life(reader.u64()?);
+    let attempt = reader.u64()?;
+    let place = reader.u64()?;
+    let id = reader.u64()?;
     let write = if flag(reader.u8()?)? { Some(take_sequence(reader)?) } else { None };
     let local = flag(reader.u8()?)?;
     let proto = take_proto(reader)?;

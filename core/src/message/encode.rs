@@ -33,7 +33,8 @@ pub(super) fn begin(buffer: &mut Vec<u8>, kind: u8) -> usize {
 /// Closes a frame: its length and checksum are known now.
 pub(crate) fn finish(buffer: &mut [u8], start: usize) {
     let body = &buffer[start + HEADER..];
-    let (length, sum) = (body.len() as u32, check(body));
+    let length = body.len() as u32;
+    let sum = check(body);
     put_header(buffer, start, length, sum);
 }
 

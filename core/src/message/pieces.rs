@@ -189,7 +189,8 @@ impl Line {
         mut room: usize,
         sends: &mut Buffers,
     ) -> Vec<Vec<u8>> {
-        let (mut done, piece) = (Vec::new(), piece.max(1));
+        let mut done = Vec::new();
+        let piece = piece.max(1);
         if self.unsent > piece && room > piece {
             // Otherwise the buffer would be copied while it grows.
             sends.buffer(to).reserve(room.min(self.unsent) + piece + BESIDE);
@@ -198,7 +199,8 @@ impl Line {
             let head = frame.head.get(self.sent..).unwrap_or_default();
             let shared = head.is_empty().then(|| frame.payload.pop_front(piece));
             let bytes = shared.as_deref().unwrap_or(&head[..head.len().min(piece)]);
-            let (from, last) = (self.sent as u64, head.len() <= piece && frame.payload.is_empty());
+            let from = self.sent as u64;
+            let last = head.len() <= piece && frame.payload.is_empty();
             send(sends, to, &Message::Piece(Piece { number: self.number, from, last, bytes }));
             room = room.saturating_sub(bytes.len());
             self.unsent -= bytes.len();
@@ -206,7 +208,8 @@ impl Line {
             self.sent += bytes.len();
             if last {
                 done.extend(self.frames.pop_front().map(|frame| frame.head));
-                (self.number, self.sent) = (self.number + 1, 0);
+                self.number = self.number + 1;
+                self.sent = 0;
             }
         }
         done
@@ -488,7 +491,9 @@ mod tests {
 
     #[test]
     fn an_arriving_frame_outlasts_the_leaving_ones() {
-        let (mut lines, node, mut frame) = (Lines::default(), NodeId(1), Vec::new());
+        let mut lines = Lines::default();
+        let node = NodeId(1);
+        let mut frame = Vec::new();
         put(&mut frame, &Message::Leading(&[0; 24]));
         lines.push_frame(node, frame.clone());
         let first = Piece { number: 0, from: 0, last: false, bytes: &frame[..20] };

@@ -210,7 +210,8 @@ impl<'a> ChangedKeys<'a> {
 
     /// The version and the key of each change; `None` if they are not known or malformed.
     pub(crate) fn each(&self) -> Option<Vec<(u64, &'a [u8])>> {
-        let (mut reader, mut changes) = (Reader::new(self.keys?), Vec::new());
+        let mut reader = Reader::new(self.keys?);
+        let mut changes = Vec::new();
         while !reader.is_empty() {
             changes.push((reader.u64().ok()?, reader.bytes().ok()?));
         }
@@ -251,7 +252,8 @@ pub(super) fn put_query(buffer: &mut Vec<u8>, query: &Query<'_>) -> usize {
 }
 
 pub(super) fn take_query<'a>(reader: &mut Reader<'a>) -> Result<Query<'a>, Malformed> {
-    let (partition, engine) = (PartitionId(reader.u32()?), EngineId(reader.u8()?));
+    let partition = PartitionId(reader.u32()?);
+    let engine = EngineId(reader.u8()?);
     let life = Life(reader.u64()?);
     Ok(Query { partition, engine, life, question: take_question(reader)? })
 }
@@ -436,7 +438,8 @@ fn put_users(buffer: &mut Vec<u8>, list: UserList<'_>) {
 }
 
 pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply<'a>, Malformed> {
-    let (partition, engine) = (PartitionId(reader.u32()?), EngineId(reader.u8()?));
+    let partition = PartitionId(reader.u32()?);
+    let engine = EngineId(reader.u8()?);
     let life = Life(reader.u64()?);
     Ok(QueryReply { partition, engine, life, finding: take_finding(reader)? })
 }
@@ -451,8 +454,10 @@ fn take_finding<'a>(reader: &mut Reader<'a>) -> Result<Finding<'a>, Malformed> {
         1 => Finding::LastChange { asked: Instant(reader.u64()?), index: Index(reader.u64()?) },
         kind @ (2 | 10) => {
             let term = if kind == 10 { Some(Term(reader.u64()?)) } else { None };
-            let (as_of, digest) = (Index(reader.u64()?), reader.u128()?);
-            let (confirmed, has_users) = (flag(reader.u8()?)?, flag(reader.u8()?)?);
+            let as_of = Index(reader.u64()?);
+            let digest = reader.u128()?;
+            let confirmed = flag(reader.u8()?)?;
+            let has_users = flag(reader.u8()?)?;
             let users = Some(reader.bytes()?).filter(|_| has_users);
             Finding::Users(UserList { as_of, term, digest, confirmed, users })
         }
@@ -470,9 +475,12 @@ fn take_finding<'a>(reader: &mut Reader<'a>) -> Result<Finding<'a>, Malformed> {
         },
         6 => {
             let (asked, after) = take_place(reader)?;
-            let (term, last) = (Term(reader.u64()?), reader.u64()?);
-            let (has_keys, bytes) = (flag(reader.u8()?)?, reader.bytes()?);
-            let (keys, is_flush) = (has_keys.then_some(bytes), !has_keys && bytes == FLUSH);
+            let term = Term(reader.u64()?);
+            let last = reader.u64()?;
+            let has_keys = flag(reader.u8()?)?;
+            let bytes = reader.bytes()?;
+            let keys = has_keys.then_some(bytes);
+            let is_flush = !has_keys && bytes == FLUSH;
             Finding::Changes(ChangedKeys { asked, after, term, last, keys, is_flush })
         }
         7 => Finding::Forwarded {

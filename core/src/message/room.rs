@@ -63,7 +63,8 @@ pub(super) fn take_message(
 
 pub(super) fn take(reader: &mut Reader<'_>) -> Result<Occupancy, Malformed> {
     let policy = Policy::of_number(reader.u8()?)?;
-    let (memory, disk) = (reader.u64()?, reader.u64()?);
+    let memory = reader.u64()?;
+    let disk = reader.u64()?;
     let mut next = || reader.u64().ok().filter(|bytes| *bytes < MOST_USED).ok_or(Malformed);
     let used = Usage {
         memory: next()?,

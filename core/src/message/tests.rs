@@ -103,10 +103,15 @@ fn messages_between_engines_come_back() {
 fn messages_of_eventual_partitions_come_back() {
     use crate::dots::Actor;
     use crate::message::{Command, Eventual, Receipt, Summary, SummaryHead};
-    let (actor, last, life, level) = (Actor(7), Index(8), Life(9), crate::ring::Ack::All);
+    let actor = Actor(7);
+    let last = Index(8);
+    let life = Life(9);
+    let level = crate::ring::Ack::All;
     let head =
         SummaryHead { actor, last, digest: 1, wall: WallTime(2), filled: true, leaving: false };
-    let (proto, keyspace, args) = (Proto::Resp3, Keyspace(15), b"args".as_slice());
+    let proto = Proto::Resp3;
+    let keyspace = Keyspace(15);
+    let args = b"args".as_slice();
     let command = Command {
         receiver: Life(1),
         life,
@@ -178,7 +183,8 @@ fn memos_and_the_messages_of_tracking_are_decoded() {
     ] {
         check(&Message::Memo(memo));
     }
-    let (asked, term) = (Instant(3), TERM);
+    let asked = Instant(3);
+    let term = TERM;
     for (after, keys) in [(None, None), (Some(4), Some(b"keys".as_slice()))] {
         let question = Question::Changes { asked, after, wants_authors: true };
         check_reply(Finding::NotLeader { question, term, leader: None });
@@ -196,7 +202,11 @@ fn queries_and_their_answers_come_back() {
     let asked = Instant(77);
     let users = |known| Question::Users { known };
     let replicas = Question::Replicas { ticket: TICKET, wanted: -3, hold: Span(9) };
-    let (series, place, number, waited, keyspace) = (4, 3, 5, Span(6), Keyspace(8));
+    let series = 4;
+    let place = 3;
+    let number = 5;
+    let waited = Span(6);
+    let keyspace = Keyspace(8);
     let rank = super::Rank { partition: PARTITION, term: Term(2), since: asked };
     let elements =
         |rank| Question::Elements { series, place, number, waited, rank, keyspace, args: b"BLPOP" };
@@ -224,7 +234,9 @@ fn queries_and_their_answers_come_back() {
         }
     }
     check_reply(Finding::LastChange { asked, index: Index(6) });
-    let (backup, shadow, node) = (3, 4, NodeId(2));
+    let backup = 3;
+    let shadow = 4;
+    let node = NodeId(2);
     let ahead = BackupStep::ReadAhead(PageRange { received: 5, first: 7, last: 9 });
     for step in [BackupStep::Read(5), ahead] {
         let question = Question::Backup(BackupQuestion { backup, node: Some(node), shadow, step });
@@ -236,7 +248,8 @@ fn queries_and_their_answers_come_back() {
         check_reply(Finding::Backup(BackupAnswer { backup, node, shadow, outcome }));
     }
     check_reply(Finding::Replicas { ticket: TICKET, reached: 2 });
-    let (term, index) = (Term(3), Index(9));
+    let term = Term(3);
+    let index = Index(9);
     check_reply(Finding::Early { ticket: TICKET, term, index });
     check_reply(Finding::Kept { term, index, kept: Index(8) });
     check_reply(Finding::NotLeader {
@@ -249,7 +262,9 @@ fn queries_and_their_answers_come_back() {
     check_reply(Finding::Elements { series, place, number });
     check_reply(Finding::Received { series, sent: 7, received: 6, answered: 5 });
     for users in [None, Some(b"".as_slice()), Some(b"names and rules")] {
-        let (as_of, digest, confirmed) = (Index(8), 1 << 100, users.is_some());
+        let as_of = Index(8);
+        let digest = 1 << 100;
+        let confirmed = users.is_some();
         for term in [None, Some(Term(3))] {
             check_reply(Finding::Users(UserList { as_of, term, digest, confirmed, users }));
         }
@@ -257,7 +272,9 @@ fn queries_and_their_answers_come_back() {
 }
 
 fn check_reply(finding: Finding<'_>) {
-    let (partition, engine, life) = (PARTITION, EngineId(1), Life(3));
+    let partition = PARTITION;
+    let engine = EngineId(1);
+    let life = Life(3);
     check(&Message::QueryReply(QueryReply { partition, engine, life, finding }));
 }
 
@@ -340,8 +357,10 @@ fn pieces_of_a_snapshot_come_back() {
 #[test]
 fn a_long_message_comes_back_in_pieces_unless_one_is_lost() {
     check(&Message::Piece(Piece { number: 3, from: 9, last: true, bytes: b"piece" }));
-    let (mut here, mut there) = (Lines::default(), Lines::default());
-    let (a, b) = (NodeId(1), NodeId(2));
+    let mut here = Lines::default();
+    let mut there = Lines::default();
+    let a = NodeId(1);
+    let b = NodeId(2);
     let messages = [b"first".repeat(30), b"second".repeat(30), b"third".repeat(30)];
     for told in &messages {
         here.push(b, &Message::Leads { life: Life(1), pairs: told });

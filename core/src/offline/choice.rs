@@ -238,8 +238,10 @@ mod tests {
         let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
         let ring = Ring::fixed(&Placement::first(&sites, 1, 3));
         let survey = |&(_, (term, index), lost): &Sample| {
-            let (mut survey, mut extent) = (Survey::default(), Extent::default());
-            (extent.last, extent.lost_entries) = ((Term(term), Index(index)), lost);
+            let mut survey = Survey::default();
+            let mut extent = Extent::default();
+            extent.last = (Term(term), Index(index));
+            extent.lost_entries = lost;
             extent.config = (!voters.is_empty()).then(|| Config::of(&nodes(voters)));
             survey.copies.insert(PartitionId(1), extent);
             survey
@@ -276,7 +278,8 @@ mod tests {
 
     #[test]
     fn a_copy_with_gaps_is_taken_only_if_it_holds_more() {
-        let (damaged, others) = (Verdict::Damaged { entries: 5, chunks: 0 }, nodes(&[1, 3]));
+        let damaged = Verdict::Damaged { entries: 5, chunks: 0 };
+        let others = nodes(&[1, 3]);
         check(&[(1, (1, 90), 5), (2, (1, 10), 0)], &[], Some(1), &damaged);
         check(&[(1, (1, 90), 5), (2, (1, 89), 0)], &[], Some(2), &Verdict::MayLackWrites(others));
         check(&[(1, (1, 90), 5), (2, (1, 9), 0), (3, (1, 8), 0)], &[], Some(2), &Verdict::Complete);

@@ -48,7 +48,8 @@ const NAMES: &str = "\
 
 /// Translates the header of a snapshot: `stamp | configuration | answers`. It had no digest.
 pub fn header(bytes: &[u8]) -> Result<Vec<u8>, Malformed> {
-    let (mut reader, mut header) = (Reader::new(bytes), Vec::new());
+    let mut reader = Reader::new(bytes);
+    let mut header = Vec::new();
     put_u64(&mut header, reader.u64()?);
     put_u128(&mut header, 0);
     for _voters_outgoing_learners in 0..3 {
@@ -70,13 +71,15 @@ pub fn load_chunk(bytes: &[u8], store: &mut Store) -> Result<(), Malformed> {
     }
     while !reader.is_empty() {
         let keyspace = Keyspace(take_below(&mut reader, Keyspace::USERS.0 + 1)?);
-        let (has_deadline, version) = (take_below(&mut reader, 2)? == 1, Version(reader.u64()?));
+        let has_deadline = take_below(&mut reader, 2)? == 1;
+        let version = Version(reader.u64()?);
         let mut deadline = [0; 8];
         if has_deadline {
             deadline[..6].copy_from_slice(reader.take(6)?);
         }
         let deadline = has_deadline.then_some(WallTime(u64::from_le_bytes(deadline)));
-        let (name, mut value) = (reader.bytes()?, Cow::from(reader.bytes()?));
+        let name = reader.bytes()?;
+        let mut value = Cow::from(reader.bytes()?);
         if keyspace == Keyspace::USERS {
             value = todays_rules(&value).ok_or(Malformed)?.into();
         }
@@ -123,7 +126,8 @@ pub fn operation(bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Malformed> {
         return Ok(());
     }
     let words: Vec<&[u8]> = fields.words.iter().map(AsRef::as_ref).collect();
-    let (mut buffer, mut composed) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut composed = Vec::new();
     let args = buffer.compose(&mut composed, &words);
     let spec = command::resolve(&args).map_err(|_| Malformed)?.at(Level::FIRST);
     command::encode(spec, fields.keyspace, &args, out);
@@ -312,7 +316,8 @@ mod tests {
         }
         operation(&old, &mut new).expect("it is well formed");
         let words: Vec<&[u8]> = command.split_whitespace().map(str::as_bytes).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         if let Ok(spec) = command::resolve(&args) {
             assert!(command::check(spec, &args).is_ok(), "{command}");

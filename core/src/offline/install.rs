@@ -46,7 +46,8 @@ impl Installation {
         last: (Term, Index),
         perform: Perform<'_, E>,
     ) -> Result<(), E> {
-        let (term, index) = (last.0.max(Term(1)), last.1.max(Index(1)));
+        let term = last.0.max(Term(1));
+        let index = last.1.max(Index(1));
         self.wal.hard_state(id, term, None);
         self.wal.begin_snapshot(id, index, term, false);
         let mut chunk = begin_snapshot(store, (index, stamp), &Config::of(voters));

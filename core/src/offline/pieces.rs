@@ -34,7 +34,8 @@ impl Keys {
 /// Ends the locks of a store with a piece.
 pub(super) fn finish(store: &mut Store, piece: &[u8]) {
     let Locks { batch, at: now, version, .. } = store.locks().expect("the piece is for them");
-    let (version, visited) = (version.max(store.changes().last()), &Cell::new(0));
+    let version = version.max(store.changes().last());
+    let visited = &Cell::new(0);
     let applying = Applying { now, version, steps: usize::MAX, visited, bug: Bug::None };
     let applied = Step::Finish(batch, Piece(piece)).apply(applying, store, &mut Reply::nowhere());
     assert!(matches!(applied, Applied::Whole(_)), "there is no limit of steps");

@@ -156,7 +156,8 @@ impl Keys {
         };
         let mut next = Some(Position::default());
         while let Some(at) = next {
-            let (mut request, mut piece) = (Vec::new(), Vec::new());
+            let mut request = Vec::new();
+            let mut piece = Vec::new();
             ours.ask(&at, &mut request);
             theirs.piece(&request, PIECE_BYTES, &mut piece).expect("the request was just made");
             let taken = ours.take_piece(&at, &piece, theirs.seen(), &mut Vec::new());
@@ -311,7 +312,8 @@ impl Loader for Collector {
         };
         let has_digest = self.format == Format::Current;
         let (Partition { extent, builder, is_sound }, config) = self.partition(id, true);
-        (extent.snapshot, extent.last) = (index, (term, index));
+        extent.snapshot = index;
+        extent.last = (term, index);
         match builder {
             Some(Builder::Consensus(replay)) if has_digest && extent.lost_chunks == 0 => {
                 *is_sound &= replay.has_right_keys();

@@ -30,7 +30,8 @@ impl Buffers {
     pub fn whole(&self, id: u32) -> Cow<'_, [u8]> {
         let own = self.numbered.get(id as usize).map_or(&[][..], Vec::as_slice);
         let Some(parts) = self.shared.get(&id) else { return own.into() };
-        let (mut whole, mut from) = (Vec::new(), 0);
+        let mut whole = Vec::new();
+        let mut from = 0;
         for part in parts {
             whole.extend_from_slice(&own[from..part.at]);
             whole.extend_from_slice(&part.bytes);

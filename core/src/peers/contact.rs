@@ -164,8 +164,11 @@ impl Peers {
         edit(&mut peer.contact);
         if !peer.contact.is_open() && (peer.contact.is_needed(now) || peer.contact.asked) {
             // Its silence until now says nothing about the node or the link.
-            (peer.contact.since, peer.changed_at) = (Some(now), now);
-            (peer.near, peer.hears_directly, peer.linked_at) = (true, true, now);
+            peer.contact.since = Some(now);
+            peer.changed_at = now;
+            peer.near = true;
+            peer.hears_directly = true;
+            peer.linked_at = now;
             self.hasten(node);
         }
     }

@@ -141,7 +141,8 @@ mod tests {
     /// Whether the other node outpaces this one, which has waited for `own` ms. Its report is `age`
     /// ms old, and has the last sync and the one on its way.
     fn is_outpaced(own: u64, report: Option<[u64; 2]>, is_stalled: bool, age: u64) -> bool {
-        let (timing, at) = (Timing::default(), Instant(0));
+        let timing = Timing::default();
+        let at = Instant(0);
         let mut peers = Peers::new([OTHER].into_iter(), at);
         peers.hear(OTHER, None, at);
         peers.disk.waiting = Span::millis(own);

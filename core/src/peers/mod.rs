@@ -232,7 +232,8 @@ impl Peers {
             return false;
         };
         // If it is only the link, a relay soon proves that.
-        (peer.crashed, peer.near) = (true, false);
+        peer.crashed = true;
+        peer.near = false;
         self.links_changed = true;
         true
     }
@@ -245,7 +246,9 @@ impl Peers {
     /// A node was silent for too long, or has crashed.
     pub(crate) fn lose(&mut self, node: NodeId, now: Instant) {
         let peer = self.peer_mut(node).expect("a node is met before it is heard");
-        (peer.alive, peer.changed_at, peer.lags_since) = (false, now, None);
+        peer.alive = false;
+        peer.changed_at = now;
+        peer.lags_since = None;
         // After the end of a contact, silence says nothing about the node.
         if peer.contact.is_open() {
             self.rooms.forget(node);
@@ -344,7 +347,8 @@ impl Peers {
         peer.heard = Some(now);
         let again = !core::mem::replace(&mut peer.alive, true);
         if again {
-            (peer.changed_at, peer.crashed) = (now, false);
+            peer.changed_at = now;
+            peer.crashed = false;
         }
         let mut repaired = false;
         if relay.is_none() {
@@ -378,7 +382,8 @@ impl Peers {
     pub(crate) fn break_silent_links(&mut self, now: Instant, patience: Span) {
         for peer in self.nodes.iter_mut().filter(|peer| peer.near) {
             if now.since(peer.linked_at) >= patience {
-                (peer.near, self.links_changed) = (false, true);
+                peer.near = false;
+                self.links_changed = true;
             }
         }
     }
@@ -496,7 +501,8 @@ mod tests {
 
     #[test]
     fn an_early_time_counts_once_heartbeats_have_kept_to_it() {
-        let (node, timing) = (NodeId(2), Timing::default());
+        let node = NodeId(2);
+        let timing = Timing::default();
         let mut peers = Peers::new([node].into_iter(), Instant(0));
         let mut hear = |after: Span, lag: u64| {
             let wall = WallTime(NOW.wall.0 + after.as_millis());
@@ -512,7 +518,9 @@ mod tests {
 
     #[test]
     fn a_relay_has_working_links_with_both_ends() {
-        let (two, three, four) = (NodeId(2), NodeId(3), NodeId(4));
+        let two = NodeId(2);
+        let three = NodeId(3);
+        let four = NodeId(4);
         let mut peers = Peers::new((2..=4).map(NodeId), NOW.mono);
         let later = NOW.mono.plus(Span::millis(300));
         for node in [three, four] {

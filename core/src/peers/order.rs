@@ -39,7 +39,8 @@ mod tests {
 
     #[test]
     fn an_earlier_time_is_stale_until_a_timeout_or_a_restart() {
-        let (mut newest, timing) = (NewestHeartbeat::default(), Timing::default());
+        let mut newest = NewestHeartbeat::default();
+        let timing = Timing::default();
         let timeout = timing.election_timeout.0;
         let mut hear =
             |life, sent, now| newest.advance(Life(life), WallTime(sent), Instant(now), &timing);

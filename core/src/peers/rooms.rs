@@ -133,7 +133,8 @@ impl Rooms {
     pub(crate) fn note(&mut self, node: NodeId, room: Occupancy, now: Instant) {
         let lack = room.lack();
         let is_stuck = |before: &&Report| {
-            let (old, new) = (before.room.used, room.used);
+            let old = before.room.used;
+            let new = room.used;
             match lack.filter(|_| before.lack == lack) {
                 Some(Lack::ForNow(Resource::Memory)) => {
                     new.memory >= old.memory && new.pending >= before.least_pending
@@ -177,7 +178,8 @@ mod tests {
 
     #[test]
     fn writes_wait_while_a_node_works_off_its_entries() {
-        let (mut rooms, node) = (Rooms::default(), NodeId(2));
+        let mut rooms = Rooms::default();
+        let node = NodeId(2);
         let waits = [(0, 900), (20, 800), (25, 850), (30, 800)].map(|(at, pending)| {
             let used = Usage { memory: 50, pending, ..Usage::default() };
             let room = Occupancy { memory: 100, policy: Policy::NoEviction, disk: u64::MAX, used };
@@ -189,14 +191,17 @@ mod tests {
 
     #[test]
     fn writes_wait_for_eviction_only_while_it_makes_room() {
-        let (mut rooms, node, patience) = (Rooms::default(), NodeId(2), Span(10));
+        let mut rooms = Rooms::default();
+        let node = NodeId(2);
+        let patience = Span(10);
         let mut lack = |at, memory| {
             let used = Usage { memory, evictable: 50, ..Usage::default() };
             let room = Occupancy { memory: 100, policy: Policy::AllKeysLru, disk: u64::MAX, used };
             rooms.note(node, room, Instant(at));
             rooms.lack(node, Instant(at), patience)
         };
-        let (waits, refuses) = (Lack::ForNow(Resource::Memory), Lack::Full(Resource::Memory));
+        let waits = Lack::ForNow(Resource::Memory);
+        let refuses = Lack::Full(Resource::Memory);
         assert_eq!([lack(0, 90), lack(20, 130), lack(29, 120)], [None, Some(waits), Some(waits)]);
         assert_eq!([lack(38, 120), lack(39, 120)], [Some(waits), Some(refuses)]);
         assert_eq!([lack(40, 110), lack(41, 99)], [Some(waits), None]);

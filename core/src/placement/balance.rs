@@ -136,7 +136,8 @@ impl<'a> Flow<'a> {
                 rows_of[site].push(at);
             }
         }
-        let (mut quota, mut surplus) = (Vec::new(), Vec::new());
+        let mut quota = Vec::new();
+        let mut surplus = Vec::new();
         for (site, share) in problem.shares.iter().enumerate() {
             rows_of[site].sort_by_cached_key(|&row| scramble(site, row));
             let load = rows_of[site].len() as u32;
@@ -144,7 +145,9 @@ impl<'a> Flow<'a> {
             surplus.push(i64::from(load) - i64::from(quota[site]));
         }
         surplus.push(-surplus.iter().sum::<i64>());
-        let (price, level, cursor) = (vec![0; hub + 1], vec![0; hub + 1], vec![0; hub + 1]);
+        let price = vec![0; hub + 1];
+        let level = vec![0; hub + 1];
+        let cursor = vec![0; hub + 1];
         Self {
             problem,
             hub,

@@ -73,7 +73,8 @@ pub(crate) fn rehash(
     factor: usize,
     virtual_nodes: u32,
 ) -> Vec<Vec<NodeId>> {
-    let (sites, partitions) = (sorted_sites(sites, factor), table.len() as u32);
+    let sites = sorted_sites(sites, factor);
+    let partitions = table.len() as u32;
     let quota = quota::quotas(&sites, partitions, factor);
     let held = ring::assign(&sites, &quota, partitions, factor, virtual_nodes);
     let nodes = |row: &[usize]| row.iter().map(|&site| sites[site].node).collect();
@@ -101,7 +102,8 @@ fn choose_leaders(
         .zip(&allowed)
         .map(|(leader, row)| leader.into_iter().filter(|site| row.contains(site)).collect())
         .collect();
-    let (present, zone) = (&present, &vec![0; favoured.len()]);
+    let present = &present;
+    let zone = &vec![0; favoured.len()];
     let solve = |shares: &[Share]| {
         Problem { present, allowed: Some(&allowed), width: 1, shares, zone, zone_limit: &[1] }
             .solve()
@@ -116,7 +118,8 @@ fn choose_leaders(
 /// Divides the leaderships among the candidates, separately inside and outside the favoured zone.
 fn leader_shares(allowed: &[Vec<usize>], favoured: &[bool]) -> Vec<Share> {
     let mut may_lead = vec![0; favoured.len()];
-    let (mut partitions, mut candidates) = ([0; 2], [0; 2]);
+    let mut partitions = [0; 2];
+    let mut candidates = [0; 2];
     for row in allowed {
         let side = usize::from(favoured[row[0]]);
         partitions[side] += 1;

@@ -60,7 +60,8 @@ impl Colocation {
         prefixes.dedup();
         let text = prefixes.join(&b',');
         if text.len() > Self::MOST_BYTES {
-            let (len, most) = (text.len(), Self::MOST_BYTES);
+            let len = text.len();
+            let most = Self::MOST_BYTES;
             return Err(format!("colocate: the list has {len} bytes, and the limit is {most}"));
         }
         Ok(Self::of_sorted(&text))

@@ -27,7 +27,8 @@ pub(super) fn mix(rows: &mut [Vec<usize>], problem: &Problem<'_>) {
             continue;
         }
         for &(other_row, other_at) in &places {
-            let (site, other) = (rows[row][at], rows[other_row][other_at]);
+            let site = rows[row][at];
+            let other = rows[other_row][other_at];
             let both = 1 << row | 1 << other_row;
             let is_free = problem.zone[site] == problem.zone[other]
                 && rows_of[site] & rows_of[other] & both == 0
@@ -45,7 +46,8 @@ pub(super) fn mix(rows: &mut [Vec<usize>], problem: &Problem<'_>) {
                     .sum()
             };
             if is_free && overlap(both) < overlap(0) {
-                (rows[row][at], rows[other_row][other_at]) = (other, site);
+                rows[row][at] = other;
+                rows[other_row][other_at] = site;
                 rows_of[site] ^= both;
                 rows_of[other] ^= both;
             }

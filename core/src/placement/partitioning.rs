@@ -65,7 +65,8 @@ impl Partitioning {
     pub fn new(first: PartitionId, partitions: u32, whole: KeyspaceSet) -> Option<Self> {
         let fits = (1..=u32::from(SLOTS)).contains(&partitions)
             && (1..=PartitionId::MOST.0 + 1 - partitions).contains(&first.0);
-        let (whole, colocation) = (KeyspaceSet(whole.0 & !1), Colocation::NONE);
+        let whole = KeyspaceSet(whole.0 & !1);
+        let colocation = Colocation::NONE;
         fits.then_some(Self { first: first.0, partitions, whole, colocation })
     }
 
@@ -181,7 +182,8 @@ impl Partitioning {
     }
 
     pub(crate) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let (first, partitions) = (PartitionId(reader.u32()?), reader.u32()?);
+        let first = PartitionId(reader.u32()?);
+        let partitions = reader.u32()?;
         let whole = KeyspaceSet(reader.u16()?);
         let plain = Self::new(first, partitions, whole).ok_or(Malformed)?;
         match partitions {

@@ -36,7 +36,8 @@ fn check(sites: &[Site], partitions: u32, factor: usize) {
         let replicas: BTreeSet<_> = placement.replicas(partition).iter().collect();
         assert_eq!(replicas.len(), factor, "each replica is on another node");
     }
-    let (count, all) = (sites.len() as u32, partitions * factor as u32);
+    let count = sites.len() as u32;
+    let all = partitions * factor as u32;
     for (held, led) in loads(&placement, sites) {
         assert!(
             (all / count..=all.div_ceil(count)).contains(&held),

@@ -44,7 +44,8 @@ impl Raft {
         bytes: Vec<u8>,
         context: &mut Context<'_, J>,
     ) -> Index {
-        let (index, bytes) = (self.log.last().next(), Arc::new(bytes));
+        let index = self.log.last().next();
+        let bytes = Arc::new(bytes);
         let record = context.journal.shared_entry(self.partition, term, index, self.commit, &bytes);
         self.log.append_shared(term, record, bytes)
     }

@@ -76,7 +76,8 @@ impl Raft {
             return;
         }
         if ask {
-            let (partition, ask) = (self.partition, false);
+            let partition = self.partition;
+            let ask = false;
             message::send(context.sends, from.0, &Message::Blank { partition, ask });
         }
         if !self.is_unborn() {

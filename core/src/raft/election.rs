@@ -41,7 +41,9 @@ pub(crate) struct Electing {
 impl Electing {
     /// A leader is elected.
     pub(super) fn end(&mut self) {
-        (self.lost, self.voted_at, self.suspended) = (0, None, None);
+        self.lost = 0;
+        self.voted_at = None;
+        self.suspended = None;
         self.pre_vote = None;
     }
 }
@@ -325,7 +327,8 @@ impl Raft {
     fn resume_candidacy(&mut self) {
         if let Some((_, votes)) = self.electing.suspended.take_if(|(term, _)| *term == self.term) {
             assert_eq!(self.vote, Some(self.me), "it has stood in this term");
-            (self.role, self.electing.votes) = (Role::Candidate, votes);
+            self.role = Role::Candidate;
+            self.electing.votes = votes;
             self.electing.damaged_votes.clear();
         }
     }

@@ -142,7 +142,8 @@ impl Raft {
 
     /// Whether an unclean election has come after all entries that are committed here.
     fn has_missed_a_generation(&self) -> bool {
-        let (now, committed) = (self.term.generation(), || self.log.term(self.commit));
+        let now = self.term.generation();
+        let committed = || self.log.term(self.commit);
         now > 0 && committed().is_some_and(|term| term.generation() < now)
     }
 
@@ -154,7 +155,8 @@ impl Raft {
         context: &mut Context<'_, J>,
     ) {
         if self.overruled_in.replace(self.term) != Some(self.term) {
-            let (partition, commit) = (self.partition, self.commit);
+            let partition = self.partition;
+            let commit = self.commit;
             context.events.push(Event::Overruled { partition, leader: to, commit });
         }
         self.send_refusal(to, (append.previous, Index(0)), true, context);
@@ -234,7 +236,8 @@ impl Raft {
             self.foreign_at = context.now;
         }
         // Entries behind these stay: the append may be a late one.
-        let (bug, overlaps) = (context.config.bug, !append.entries.is_empty());
+        let bug = context.config.bug;
+        let overlaps = !append.entries.is_empty();
         if planted!(false, bug, TruncateOnOverlap => overlaps && index < self.log.last()) {
             self.log.truncate(index);
             self.durable = self.durable.min(index);
@@ -343,7 +346,8 @@ impl Raft {
     /// Whether a snapshot of this term's leader should replace the log. That is needless if its
     /// last entry is committed here. If the log holds that entry, it is committed from now on.
     pub(crate) fn snapshot_is_news(&mut self, index: Index, term: Term, bug: Bug) -> bool {
-        let (overruled, held) = (self.overruled(), self.log.term(index));
+        let overruled = self.overruled();
+        let held = self.log.term(index);
         if planted!(overruled, bug, SnapshotDropsNewer => overruled || held.is_some()) {
             return true;
         }

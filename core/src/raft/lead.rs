@@ -161,7 +161,8 @@ impl Raft {
         if !follower.hears(reply.life, damaged, last, context.config.bug) {
             return;
         }
-        let (before, round) = ((follower.matched, follower.commit), follower.round);
+        let before = (follower.matched, follower.commit);
+        let round = follower.round;
         follower.matched = follower.matched.max(reply.matched);
         follower.commit = follower.commit.max(reply.commit);
         if !damaged {
@@ -208,7 +209,8 @@ impl Raft {
         }
         if refusal.overruled {
             let follower = &mut leading.progress[at];
-            (follower.state, follower.matched) = (State::Snapshot, Index(0));
+            follower.state = State::Snapshot;
+            follower.matched = Index(0);
         }
         leading.matched[at].1 = leading.progress[at].counted();
         let follower = &mut leading.progress[at];
@@ -233,7 +235,8 @@ impl Raft {
             follower.waiting = contradicts;
             follower.moved_at = context.now;
             if contradicts && !core::mem::replace(&mut follower.contradicts, true) {
-                let (partition, index) = (self.partition, refusal.refused);
+                let partition = self.partition;
+                let index = refusal.refused;
                 context.events.push(Event::Contradicted { partition, node: from, index });
             }
         }
@@ -242,7 +245,8 @@ impl Raft {
     /// Steps down without a later term, and tells the others.
     pub(crate) fn resign<J: Journal>(&mut self, why: StepDown, context: &mut Context<'_, J>) {
         assert_eq!(self.role, Role::Leader, "only a leader can resign");
-        let (partition, term) = (self.partition, self.term);
+        let partition = self.partition;
+        let term = self.term;
         for node in self.config().members() {
             if node != self.me {
                 message::send(context.sends, node.0, &Message::Resigned { partition, term });

@@ -51,7 +51,8 @@ impl Raft {
 
     /// The configuration that gives leases another length, if it may be proposed now.
     pub(crate) fn with_lease(&self, lease: Span, config: &EngineConfig) -> Option<Config> {
-        let (present, lease) = (self.config(), Self::lease_bound(lease, config));
+        let present = self.config();
+        let lease = Self::lease_bound(lease, config);
         let is_due =
             present.lease != lease && !present.is_joint() && self.may_reconfigure(Bug::None);
         is_due.then(|| Config { lease, ..present.clone() })

@@ -162,7 +162,8 @@ impl Log {
         let index = self.append(term, record, &[]);
         let entry = self.entries.back_mut().expect("it was just added");
         entry.end += bytes.len() as u64;
-        (entry.length, entry.shared) = (bytes.len() as u32, Some(bytes));
+        entry.length = bytes.len() as u32;
+        entry.shared = Some(bytes);
         index
     }
 

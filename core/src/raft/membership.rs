@@ -33,7 +33,8 @@ impl Raft {
         (target, epoch): (&[NodeId], Epoch),
         context: &mut Context<'_, J>,
     ) -> Option<Config> {
-        let (config, bug) = (self.config(), context.config.bug);
+        let config = self.config();
+        let bug = context.config.bug;
         if !self.may_reconfigure(bug) {
             return None;
         }
@@ -123,7 +124,9 @@ impl Raft {
 
     /// Makes the followers those of a configuration that this leader has just appended.
     pub(super) fn update_followers<J>(&mut self, context: &mut Context<'_, J>) {
-        let (partition, term, members) = (self.partition, self.term, self.config().members());
+        let partition = self.partition;
+        let term = self.term;
+        let members = self.config().members();
         let leading = self.leading.as_mut().expect("only a leader appends configurations");
         for gone in leading.progress.extract_if(.., |it| !members.contains(&it.node)) {
             message::send(context.sends, gone.node.0, &Message::Resigned { partition, term });

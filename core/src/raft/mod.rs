@@ -331,16 +331,19 @@ impl Raft {
         assert!(term >= self.term, "terms never go back");
         let led = self.role == Role::Leader;
         if led {
-            let (partition, term) = (self.partition, self.term);
+            let partition = self.partition;
+            let term = self.term;
             context.events.push(Event::SteppedDown { partition, term, why });
         }
         self.doubt_if_passed_over(term);
-        let (later, bug) = (term > self.term, context.config.bug);
+        let later = term > self.term;
+        let bug = context.config.bug;
         if later {
             self.note_handover(context);
         }
         if planted!(later, bug, StepDownClearsVote => later || self.role != Role::Follower) {
-            (self.term, self.vote) = (term, vote);
+            self.term = term;
+            self.vote = vote;
             if vote.is_some() && planted!(TermBeforeUncleanVote, bug) {
                 context.journal.hard_state(self.partition, term, None);
             }

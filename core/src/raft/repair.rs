@@ -53,7 +53,8 @@ impl Raft {
     /// Whether this damaged replica has the leader's log, whose end is not committed, and has not
     /// been told of a repair. Then the other voters are too few to commit.
     pub(crate) fn awaits_majority(&self) -> bool {
-        let (last, following) = (self.log.last(), &self.following);
+        let last = self.log.last();
+        let following = &self.following;
         self.damaged && following.heal == Index(0) && following.agreed == last && self.commit < last
     }
 
@@ -84,9 +85,12 @@ impl Raft {
             return;
         }
         let repair = AppendEntries { heal: follower.heal, reply: false, ..header };
-        let (repair, mut frame) = (Message::AppendEntries(repair), Vec::new());
+        let repair = Message::AppendEntries(repair);
+        let mut frame = Vec::new();
         message::put(&mut frame, &repair);
-        let (from, to, life) = (self.me, follower.node, follower.life);
+        let from = self.me;
+        let to = follower.node;
+        let life = follower.life;
         let sealed = Message::Relay(Relay { from, to, life, frame: &frame });
         let sent = planted!(sealed, context.config.bug, RepairOutlivesLife => repair);
         message::send(context.sends, to.0, &sent);
@@ -134,7 +138,8 @@ impl Raft {
     /// The record of the repair is on disk.
     pub(crate) fn repaired<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         if self.damaged && self.following.repair_asked {
-            (self.damaged, self.healed) = (false, true);
+            self.damaged = false;
+            self.healed = true;
             if self.is_blank() {
                 context.events.push(Event::Born { partition: self.partition });
                 self.begin(context);

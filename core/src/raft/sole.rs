@@ -21,7 +21,8 @@ impl Raft {
         if !is_due || !self.is_sole_voter() || ring.is_fixed() || ring.members().len() == 1 {
             return;
         }
-        let (peers, timing) = (context.peers.peers(), &context.config.timing);
+        let peers = context.peers.peers();
+        let timing = &context.config.timing;
         // Either a change to this one voter is not reported yet, or the row has another leader.
         let row = ring.row(self.partition);
         let is_in_doubt = row.epoch > self.config().epoch && row.voters() != [self.me];
@@ -45,7 +46,8 @@ impl Raft {
     }
 
     fn is_sole_voter(&self) -> bool {
-        let (config, has_log) = (self.config(), self.log.last() > Index(0));
+        let config = self.config();
+        let has_log = self.log.last() > Index(0);
         has_log && !self.damaged && config.voters == [self.me] && !config.is_joint()
     }
 }

@@ -80,7 +80,8 @@ impl Raft {
             let (first, rest) = entries.split_at(entries.iter().take_while(fits).count());
             let mut append = self.header(follower, follower.next.previous(), round, context.now);
             // A follower that has these entries already would not reply by itself.
-            (append.previous_term, append.reply) = (previous_term, append.reply || rest.is_empty());
+            append.previous_term = previous_term;
+            append.reply = append.reply || rest.is_empty();
             let buffer = context.sends.buffer(node.0);
             let start = message::begin_append(buffer, &append);
             for &(term, entry) in first {
@@ -88,7 +89,8 @@ impl Raft {
                 previous_term = term;
             }
             message::finish(buffer, start);
-            (follower.next, entries) = (Index(follower.next.0 + first.len() as u64), rest);
+            follower.next = Index(follower.next.0 + first.len() as u64);
+            entries = rest;
         }
         assert!(follower.next.previous() <= self.commit, "only committed entries come from files");
         if follower.next > self.log.before() {

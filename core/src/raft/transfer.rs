@@ -104,7 +104,9 @@ impl Raft {
             // `TimeoutNow` may arrive late: until then, this leader must not read by a lease.
             let until = transfer.until.max(context.now.plus(transfer_timeout(context)));
             leading.transfer = Some(Transfer { ordered: true, until, ..transfer });
-            let (partition, term, last) = (self.partition, self.term, self.log.last());
+            let partition = self.partition;
+            let term = self.term;
+            let last = self.log.last();
             message::send(
                 context.sends,
                 transfer.to.0,

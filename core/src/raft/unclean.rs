@@ -85,7 +85,8 @@ impl Unclean {
     }
 
     fn is_unanimous(&self, bug: Bug) -> bool {
-        let (votes, all) = (self.votes.len(), self.electorate.len());
+        let votes = self.votes.len();
+        let all = self.electorate.len();
         planted!(votes == all, bug, UncleanByMajority => 2 * votes >= all)
     }
 }
@@ -117,7 +118,8 @@ impl Raft {
     /// disk was given up as lost, and another one has made promises in its name.
     pub(super) fn doubt_if_passed_over(&mut self, term: Term) {
         if term.generation() > self.term.max(self.unclean.joined).generation() && !self.damaged {
-            (self.damaged, self.healed) = (true, false);
+            self.damaged = true;
+            self.healed = false;
             self.following = super::follow::Following::default();
         }
     }
@@ -153,7 +155,8 @@ impl Raft {
         if !is_ring_sure || waits || self.installing || context.peers.stalled {
             return;
         }
-        let (row, is_empty) = (ring.row(self.partition), self.log.last() == Index(0));
+        let row = ring.row(self.partition);
+        let is_empty = self.log.last() == Index(0);
         if self.is_salvaged() && row.voters() != [self.me] {
             return;
         }
@@ -282,7 +285,8 @@ impl Raft {
         if !self.unclean.is_unanimous(context.config.bug) {
             return;
         }
-        let (term, stage) = (self.unclean.term, core::mem::take(&mut self.unclean.stage));
+        let term = self.unclean.term;
+        let stage = core::mem::take(&mut self.unclean.stage);
         if self.leader.is_some() || self.installing {
             return;
         }
@@ -320,7 +324,8 @@ impl Raft {
             if !self.is_salvaged() {
                 context.journal.repaired(self.partition);
             }
-            (self.damaged, self.healed) = (false, true);
+            self.damaged = false;
+            self.healed = true;
         }
         self.electing = super::election::Electing::default();
         self.lead(context);

@@ -25,7 +25,8 @@ pub fn put_libraries<'a>(out: &mut Vec<u8>, codes: impl Iterator<Item = &'a [u8]
 /// The code of each library in a payload. Compressed ones may have `most` bytes together.
 pub fn libraries(payload: &[u8], most: usize) -> Result<Vec<Vec<u8>>, Malformed> {
     let mut source = Source::new(Payload::open(payload)?.value);
-    let (mut codes, left) = (Vec::new(), &mut Allowance(most));
+    let mut codes = Vec::new();
+    let left = &mut Allowance(most);
     while let Ok(mark) = source.byte() {
         let code = source.string(left)?;
         ensure(mark == LIBRARY && code.starts_with(b"#!"))?;

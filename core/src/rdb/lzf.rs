@@ -28,7 +28,8 @@ enum Step<'a> {
 impl<'a> Compressed<'a> {
     /// Checks that the bytes expand to exactly `len` bytes. This needs no memory.
     pub(super) fn check(bytes: &'a [u8], len: usize) -> Result<Self, Malformed> {
-        let (mut reader, mut expanded) = (Reader::new(bytes), 0);
+        let mut reader = Reader::new(bytes);
+        let mut expanded = 0;
         while !reader.is_empty() {
             expanded += match Step::take(&mut reader)? {
                 Step::Literal(bytes) => bytes.len(),
@@ -39,13 +40,15 @@ impl<'a> Compressed<'a> {
     }
 
     pub(super) fn expand(self) -> Vec<u8> {
-        let (mut reader, mut out) = (Reader::new(self.bytes), Vec::with_capacity(self.len));
+        let mut reader = Reader::new(self.bytes);
+        let mut out = Vec::with_capacity(self.len);
         while let Ok(step) = Step::take(&mut reader) {
             match step {
                 Step::Literal(bytes) => out.extend_from_slice(bytes),
                 Step::Repeat { distance, len } => {
                     // A repeat may overlap its own result.
-                    let (from, end) = (out.len() - distance, out.len() + len);
+                    let from = out.len() - distance;
+                    let end = out.len() + len;
                     while out.len() < end {
                         out.extend_from_within(from..out.len().min(from + end - out.len()));
                     }

@@ -56,7 +56,8 @@ impl<'a> Packed<'a> {
     /// `width u32 | count u32 | integers`.
     pub(super) fn intset(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
-        let (width, count) = (reader.u32()? as usize, reader.u32()? as usize);
+        let width = reader.u32()? as usize;
+        let count = reader.u32()? as usize;
         ensure(matches!(width, 2 | 4 | 8))?;
         Self { reader, encoding: Encoding::Intset { width } }.checked(Some(count))
     }
@@ -69,7 +70,8 @@ impl<'a> Packed<'a> {
     }
 
     fn checked(self, count: Option<usize>) -> Result<Self, Malformed> {
-        let (mut rest, mut found) = (self, 0);
+        let mut rest = self;
+        let mut found = 0;
         while !rest.is_empty() {
             rest.entry()?;
             found += 1;

@@ -66,7 +66,8 @@ impl<'a> Source<'a> {
             let number = signed(self.bytes(1 << (encoding & 3))?);
             return Ok(Cow::Owned(Word::of_integer(number).to_vec()));
         }
-        let (stored, len) = (self.length()?, self.length()?);
+        let stored = self.length()?;
+        let len = self.length()?;
         let len = usize::try_from(len).map_err(|_| Malformed)?;
         let compressed = Compressed::check(self.bytes(stored)?, len)?;
         sink.allow(len)?;

@@ -39,7 +39,8 @@ impl Sink for Described {
 
 /// The pieces of the body that a function writes, and its form.
 fn written(put: impl FnOnce(&mut Vec<u8>) -> Form) -> (Vec<String>, u8) {
-    let (mut payload, mut sink) = (Vec::new(), Described::default());
+    let mut payload = Vec::new();
+    let mut sink = Described::default();
     put_payload(&mut payload, put);
     Payload::open(&payload).and_then(|it| it.read(&mut sink)).expect("it was written here");
     (sink.pieces, payload[0])
@@ -85,7 +86,8 @@ fn lengths_that_lie_are_refused_before_anything_expands() {
         (Form::HashZipmap, &[b"\x08\x01\xFE\xFF\xFF\xFF\x7Fa\xFF"]),
     ];
     for (form, parts) in cases {
-        let (body, mut sink) = (parts.concat(), Described::default());
+        let body = parts.concat();
+        let mut sink = Described::default();
         assert_eq!(Source::new(&body).value(form, &mut sink), Err(Malformed), "{body:02x?}");
         assert_eq!(sink.allowed, 0, "{body:02x?}");
     }
@@ -96,7 +98,8 @@ fn lengths_that_lie_are_refused_before_anything_expands() {
 
 #[test]
 fn entries_of_a_stream_survive_in_several_nodes() {
-    let (mut writer, mut wanted) = (StreamWriter::default(), Vec::new());
+    let mut writer = StreamWriter::default();
+    let mut wanted = Vec::new();
     let mut last_id = StreamId::default();
     for (at, size) in (0..250_u64).zip([0, 63, 64, 4095, 4096, 16_378].into_iter().cycle()) {
         let (name, size) = if at < 30 { (b'a' + at as u8 % 2, size) } else { (b'a', 1) };
@@ -118,8 +121,8 @@ fn a_stream_gets_the_oldest_form_that_holds_its_consumers() {
     for (active_at, form) in
         [(Some(9), Form::Stream2), (Some(8), Form::Stream3), (None, Form::Stream3)]
     {
-        let (mut writer, consumer) =
-            (StreamWriter::default(), Consumer { name: b"c", seen_at: 9, active_at });
+        let mut writer = StreamWriter::default();
+        let consumer = Consumer { name: b"c", seen_at: 9, active_at };
         writer.group(group);
         writer.consumer(consumer, vec![pending]);
         let wanted = [

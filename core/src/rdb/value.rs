@@ -82,7 +82,8 @@ impl Source<'_> {
         {
             expires_at = deadline(earliest.saturating_add(distance).max(1))?;
         }
-        let (name, value) = (self.string(sink)?, self.string(sink)?);
+        let name = self.string(sink)?;
+        let value = self.string(sink)?;
         if form == Form::Hash2 {
             let millis = self.millis()?.cast_signed();
             expires_at = (millis != -1).then(|| millis.max(1).cast_unsigned());

@@ -131,8 +131,9 @@ impl Replica {
         cold_path();
         let words = command::shift_moments(request.spec, &request.args, skew)?;
         let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
-        let (mut buffer, mut bytes, mut operation) =
-            (ArgsBuffer::default(), Vec::new(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let mut operation = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         let Ok(spec) = command::resolve(&args) else { unreachable!("it has the same arguments") };
         encode_write(spec, request.keyspace, &args, &mut operation, context);
@@ -225,7 +226,8 @@ impl Replica {
     #[cold]
     fn log_offset(&mut self, context: &mut Context<'_>) {
         assert!(self.may_log_offset(), "no offset changes under locks or a seal");
-        let (last, now) = (self.noting.last, self.clock(context));
+        let last = self.noting.last;
+        let now = self.clock(context);
         let offset = Offset {
             node: context.config.node,
             millis: self.new_millis(last, context).or(last.map(|it| it.millis)).unwrap_or(0),
@@ -234,7 +236,8 @@ impl Replica {
         self.propose_whole(context);
         self.push_operation(|entry| command::encode_offset(offset, entry));
         self.propose_whole(context);
-        (self.noting.proposed, self.noting.last) = (self.raft.log.last(), Some(offset));
+        self.noting.proposed = self.raft.log.last();
+        self.noting.last = Some(offset);
     }
 
     /// The level that the cluster needs before this leader can note its offset.

@@ -338,7 +338,8 @@ impl Replica {
         }
         if append.term == self.raft.term() && self.raft.is_led_by(from) {
             let age = if Flaw::IdleTimeLost.active(context.flaw) { Span(0) } else { append.age };
-            let (stamp, end) = (self.last_stamp(), self.raft.log.last());
+            let stamp = self.last_stamp();
+            let end = self.raft.log.last();
             let is_overtaken =
                 stamp == self.log_clock.last() && end > append.previous.max(append.commit);
             if append.commit <= end && !is_overtaken {
@@ -405,7 +406,8 @@ impl Replica {
         self.serve_blocked(context);
         self.report_running(context);
         self.serve_queries(context);
-        let (now, timing) = (context.now.mono, &context.config.timing);
+        let now = context.now.mono;
+        let timing = &context.config.timing;
         if self.raft.leads() {
             self.lag.hear(self.raft.term(), self.raft.commit(), now, timing);
             self.follow_ring(context);

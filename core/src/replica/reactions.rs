@@ -12,7 +12,8 @@ use crate::wal::Durable;
 impl Replica {
     /// A node has been silent for too long.
     pub(crate) fn peer_lost(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
-        let (lost, led) = (self.raft.leader() == Some(node), self.raft.leads());
+        let lost = self.raft.leader() == Some(node);
+        let led = self.raft.leads();
         if lost {
             self.raft.leader_lost(&mut context.raft());
         }

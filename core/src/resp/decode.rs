@@ -120,7 +120,8 @@ impl Extent {
     pub fn advance(&mut self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
         while self.values as u64 <= self.announced {
             let Some((head, next)) = head(bytes, self.at)? else { return Ok(None) };
-            (self.at, self.values) = (next, self.values + 1);
+            self.at = next;
+            self.values = self.values + 1;
             if let Head::Aggregate(_, count) = head {
                 self.announced = self.announced.saturating_add(count);
             }

@@ -222,7 +222,9 @@ fn short_length(bytes: &[u8], at: usize, kind: u8) -> Option<(usize, usize)> {
     let word = u64::from_le_bytes(*bytes.get(at..)?.first_chunk()?);
     let kind = u64::from(kind);
     let digit = |place: u32| (word >> (8 * place)) as u8 ^ b'0';
-    let (a, b, c) = (digit(1), digit(2), digit(3));
+    let a = digit(1);
+    let b = digit(2);
+    let c = digit(3);
     let number = |digit: u8| usize::from(digit);
     if word & 0xFFFF_00FF == CR_LF << 16 | kind {
         return (a <= 9).then_some((number(a), at + 4));

@@ -110,7 +110,9 @@ impl<'a> Reply<'a> {
     /// Discards the answer.
     #[inline]
     pub fn nowhere() -> Self {
-        let (most, end, stop) = (usize::MAX, usize::MAX, usize::MAX);
+        let most = usize::MAX;
+        let end = usize::MAX;
+        let stop = usize::MAX;
         Self { out: None, proto: Proto::Resp2, most, end, stop, outgrown: None }
     }
 
@@ -141,7 +143,8 @@ impl<'a> Reply<'a> {
     /// `write` must change nothing: the error says that the command has failed.
     #[inline(always)]
     pub fn bounded<R: Default>(&mut self, write: impl FnOnce(&mut Self) -> R) -> R {
-        let (start, stop) = (self.bytes_len(), core::mem::replace(&mut self.stop, self.end));
+        let start = self.bytes_len();
+        let stop = core::mem::replace(&mut self.stop, self.end);
         let result = write(self);
         self.stop = stop;
         if self.is_full() {
@@ -156,7 +159,8 @@ impl<'a> Reply<'a> {
         let out = self.outgrown.take().expect("the answer has outgrown the bound");
         out.truncate(start);
         out.shrink_to(2 * start);
-        (self.out, self.end) = (Some(out), 0);
+        self.out = Some(out);
+        self.end = 0;
         let most = Size(self.most);
         self.error_format(format_args!("ERR the answer would have more than {most}"));
     }
@@ -192,7 +196,8 @@ impl<'a> Reply<'a> {
     /// Collects elements whose number is not known beforehand, for [`Reply::raw`]. They count
     /// towards the bound.
     pub fn aside<R>(&mut self, write: impl FnOnce(&mut Reply<'_>) -> R) -> (Vec<u8>, R) {
-        let (mut bytes, stop) = (Vec::new(), self.stop.saturating_sub(self.bytes_len()));
+        let mut bytes = Vec::new();
+        let stop = self.stop.saturating_sub(self.bytes_len());
         let mut aside = Reply { stop, ..Reply::new(&mut bytes, self.proto) };
         let result = write(&mut aside);
         if aside.is_full() {

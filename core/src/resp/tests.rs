@@ -22,7 +22,9 @@ struct Stream {
 fn stream(bytes: &[u8], cuts: &mut dyn FnMut() -> usize, most: usize) -> Stream {
     let mut args = ArgsBuffer::default();
     let mut found = Stream { commands: Vec::new(), error: None, rest: 0 };
-    let (mut from, mut to, mut wanted) = (0, 0, 0);
+    let mut from = 0;
+    let mut to = 0;
+    let mut wanted = 0;
     while to < bytes.len() {
         to = (to + cuts().max(1)).min(bytes.len());
         // At the end of the stream, the rest is parsed once more.

@@ -81,10 +81,13 @@ impl Ring {
         let mut busy: Vec<_> = sums.into_iter().filter(|it| it.1 >= MANY_CROSSINGS).collect();
         busy.sort_by_key(|(_, count)| Reverse(*count));
         // The command replaces the list, so one command has to name all prefixes.
-        let (mut list, mut named, mut total) = (self.colocation, Vec::new(), 0_u64);
+        let mut list = self.colocation;
+        let mut named = Vec::new();
+        let mut total = 0_u64;
         for (prefix, count) in busy {
             if let Some(longer) = list.covering(prefix).filter(|_| named.len() < MOST_ADVISED) {
-                (list, total) = (longer, total.saturating_add(count));
+                list = longer;
+                total = total.saturating_add(count);
                 named.push(format!("`{prefix}`"));
             }
         }

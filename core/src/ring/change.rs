@@ -281,7 +281,8 @@ impl Ring {
     }
 
     fn note_voters(&mut self, id: PartitionId, source: &[NodeId], reached: bool) {
-        let (target, epoch) = (self.row(id).target.to_vec(), self.row(id).epoch);
+        let target = self.row(id).target.to_vec();
+        let epoch = self.row(id).epoch;
         self.replace_row(id, Row { epoch, reached, source, ..Row::new(&target) });
     }
 
@@ -297,7 +298,8 @@ impl Ring {
     fn aim(&mut self, id: PartitionId, target: &[NodeId], bug: Bug) {
         let row = self.row(id);
         let mut moved = 0;
-        let (mut source, mut abandoned) = (row.source.to_vec(), row.abandoned.to_vec());
+        let mut source = row.source.to_vec();
+        let mut abandoned = row.abandoned.to_vec();
         let Row { target: before, mut epoch, mut reached, .. } = row;
         if !same_nodes(before, target) {
             if id != PartitionId::RING {
@@ -309,7 +311,8 @@ impl Ring {
                 abandoned.extend(before);
             }
             abandoned.retain(|node| !target.contains(node) && !source.contains(node));
-            (epoch, reached) = (self.epoch, false);
+            epoch = self.epoch;
+            reached = false;
         }
         self.moved += moved;
         self.replace_row(

@@ -155,7 +155,8 @@ impl Ring {
         require(ring.rows.all_nodes().iter().chain(ring.eventual.rows.all_nodes()).all(known))?;
         require(reader.is_empty() && ring.epoch.0.max(ring.moved) < u64::MAX / 2)?;
         require(ring.members.is_sorted_by(|one, next| one.0.node < next.0.node))?;
-        let (old, new) = (ring.partitioning, ring.reshard.map(|reshard| reshard.to));
+        let old = ring.partitioning;
+        let new = ring.reshard.map(|reshard| reshard.to);
         let follows = |it: Reshard| it.to.first() >= old.end() && it.since <= ring.epoch;
         require(ring.reshard.is_none_or(follows) && new.unwrap_or(old).end() <= ring.unused)?;
         let rows = 1 + old.partitions() + new.map_or(0, |new| new.partitions());
@@ -413,13 +414,15 @@ fn take_eventual(reader: &mut Reader<'_>) -> Result<Eventual, Malformed> {
     if keyspaces.is_empty() {
         return Ok(Eventual::default());
     }
-    let (partitioning, rows) = (Partitioning::take(reader)?, Rows::take(reader)?);
+    let partitioning = Partitioning::take(reader)?;
+    let rows = Rows::take(reader)?;
     require(rows.len() == partitioning.partitions() as usize)?;
     Ok(Eventual { keyspaces, partitioning: Some(partitioning), rows })
 }
 
 fn take_closing(reader: &mut Reader<'_>) -> Result<Closing, Malformed> {
-    let (keyspace, since) = (Keyspace(reader.u8()?), Epoch(reader.u64()?));
+    let keyspace = Keyspace(reader.u8()?);
+    let since = Epoch(reader.u64()?);
     require(keyspace.0 < KEYSPACES)?;
     Ok(Closing { keyspace, since, failure: take_failure(reader)? })
 }
@@ -430,8 +433,10 @@ fn take_failure(reader: &mut Reader<'_>) -> Result<Option<Failure>, Malformed> {
 }
 
 fn take_reshard(reader: &mut Reader<'_>) -> Result<Reshard, Malformed> {
-    let (to, phase) = (Partitioning::take(reader)?, take_one_of(reader, &Phase::ALL)?);
-    let (since, failures) = (Epoch(reader.u64()?), reader.u8()?);
+    let to = Partitioning::take(reader)?;
+    let phase = take_one_of(reader, &Phase::ALL)?;
+    let since = Epoch(reader.u64()?);
+    let failures = reader.u8()?;
     require(failures <= MOST_DOUBLINGS).map(|()| Reshard { to, phase, since, failures })
 }
 
@@ -451,8 +456,10 @@ fn take_list<T>(
 }
 
 fn take_settings(reader: &mut Reader<'_>) -> Result<Settings, Malformed> {
-    let (factor, partitions) = (usize::from(reader.u8()?), reader.u32()?);
-    let (grace_s, move_mb) = (reader.u32()?, reader.u32()?);
+    let factor = usize::from(reader.u8()?);
+    let partitions = reader.u32()?;
+    let grace_s = reader.u32()?;
+    let move_mb = reader.u32()?;
     let leaders_zone = take_option(reader, take_zone)?;
     require(factor <= MOST_COPIES && move_mb > 0 && partitions <= SLOTS.into())?;
     let partitions = (partitions > 0).then_some(partitions);
@@ -465,7 +472,9 @@ fn take_settings(reader: &mut Reader<'_>) -> Result<Settings, Malformed> {
 }
 
 fn take_member(reader: &mut Reader<'_>) -> Result<Member, Malformed> {
-    let (node, zone, weight) = (take_node(reader)?, take_zone(reader)?, reader.u32()?);
+    let node = take_node(reader)?;
+    let zone = take_zone(reader)?;
+    let weight = reader.u32()?;
     require((1..=WEIGHT_MAX).contains(&weight))?;
     Ok(Member { node, zone, weight, role: take_one_of(reader, &NodeRole::ALL)? })
 }

@@ -44,7 +44,8 @@ impl Ring {
             let most = PartitionId::MOST.0;
             return Err(format!("a cluster can create only {most} partitions in its life"));
         }
-        (self.colocation, self.given_up) = (list, None);
+        self.colocation = list;
+        self.given_up = None;
         self.epoch.0 += 1;
         Ok(())
     }

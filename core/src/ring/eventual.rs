@@ -104,7 +104,8 @@ impl Ring {
                 let row = Row { epoch: self.epoch, reached: true, ..Row::new(row.target) };
                 self.eventual.rows.push(row);
             }
-            (self.eventual.partitioning, self.unused) = (Some(partitioning), partitioning.end());
+            self.eventual.partitioning = Some(partitioning);
+            self.unused = partitioning.end();
         }
         self.eventual.keyspaces = self.eventual.keyspaces.with(keyspace);
         self.settings.ack[usize::from(keyspace.0)] = Ack::Local;

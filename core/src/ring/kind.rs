@@ -87,8 +87,8 @@ impl Ring {
     /// last attempt has succeeded, so they have.
     #[inline]
     pub fn wanted_closed(&self) -> Option<(Epoch, KeyspaceSet)> {
-        let (Closing { keyspace, since, failure }, eventual) =
-            (self.closing?, self.eventual_keyspaces());
+        let Closing { keyspace, since, failure } = self.closing?;
+        let eventual = self.eventual_keyspaces();
         Some((since, if failure.is_none() { eventual.with(keyspace) } else { eventual }))
     }
 

@@ -107,7 +107,8 @@ impl Ring {
 
     /// That plan, unless the next one would undo it: zones and the balance of leaders come first.
     pub(crate) fn grant_leader(&self, id: PartitionId, node: NodeId) -> Option<Change> {
-        let (plan, mut after) = (self.wish_for_leader(id, node)?, self.clone());
+        let plan = self.wish_for_leader(id, node)?;
+        let mut after = self.clone();
         after.apply(&plan, Bug::None);
         let rows: Vec<_> = self.partitioning.each_partition().map(|id| after.row(id)).collect();
         let fair = self.fair_table(&rows, self.consensus_factor(), Bug::None);
@@ -145,7 +146,8 @@ impl Ring {
     /// What an operator should know, one sentence each.
     pub fn notes(&self, silent: &Silent) -> Vec<String> {
         let mut notes = Vec::new();
-        let (factor, stores) = (self.factor(), self.stores().count());
+        let factor = self.factor();
+        let stores = self.stores().count();
         if self.has_too_many_missing(silent) {
             notes.push("more than a third of the nodes is silent, so none is replaced".into());
         } else if stores == factor && self.stores().any(|it| silent.nodes.contains(&it.node)) {
@@ -167,7 +169,8 @@ impl Ring {
         notes.extend(self.given_up.map(super::reshard::GivenUp::note));
         let wanted = self.wanted_partitions();
         if let Some(reshard) = self.reshard {
-            let (count, phase) = (reshard.to.partitions(), reshard.phase.name());
+            let count = reshard.to.partitions();
+            let phase = reshard.phase.name();
             notes.push(format!("the keys move to {count} new partitions: {phase}"));
             if reshard.failures > 0 {
                 notes.push("the switch took too long, and is tried again".into());

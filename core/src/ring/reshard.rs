@@ -138,7 +138,8 @@ impl Ring {
     /// only its share. So `auto` keeps the partitions for as long as each node can lead one.
     pub fn wanted_partitions(&self) -> u32 {
         self.settings.partitions.unwrap_or_else(|| {
-            let (present, stores) = (self.partitioning.partitions(), self.stores().count() as u32);
+            let present = self.partitioning.partitions();
+            let stores = self.stores().count() as u32;
             let ample =
                 (stores * LEAST_LED).next_power_of_two().clamp(LEAST_PARTITIONS, SLOTS.into());
             let begun = self
@@ -174,7 +175,8 @@ impl Ring {
 
     /// Takes a step that the ring [allows](Self::allows).
     pub(super) fn take_step(&mut self, step: &Step) {
-        let (since, old) = (self.epoch, self.partitioning.partitions() as usize);
+        let since = self.epoch;
+        let old = self.partitioning.partitions() as usize;
         self.reshard = match (step, self.reshard) {
             (Step::Begin(table), _) => {
                 let to = self.next_partitioning(table.len() as u32).expect("the step is allowed");

@@ -111,10 +111,12 @@ impl Rows {
     pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let count = reader.u32()? as usize;
         let encoded = reader.take(count.checked_mul(Head::BYTES).ok_or(Malformed)?)?;
-        let (mut heads, mut start) = (Vec::with_capacity(count), 0);
+        let mut heads = Vec::with_capacity(count);
+        let mut start = 0;
         for bytes in encoded.as_chunks::<{ Head::BYTES }>().0 {
             let reader = &mut Reader::new(bytes);
-            let (epoch, reached) = (Epoch(reader.u64()?), reader.u8()?);
+            let epoch = Epoch(reader.u64()?);
+            let reached = reader.u8()?;
             let lengths = [reader.u16()?, reader.u16()?, reader.u16()?];
             let head = Head { epoch, reached: reached == 1, start, lengths };
             start = head.nodes().end.try_into().ok().filter(|_| reached <= 1).ok_or(Malformed)?;
@@ -162,7 +164,8 @@ impl Rows {
     }
 
     fn add_nodes(&mut self, row: Row<'_>) -> Head {
-        let (start, lists) = (self.nodes.len() as u32, [row.target, row.source, row.abandoned]);
+        let start = self.nodes.len() as u32;
+        let lists = [row.target, row.source, row.abandoned];
         self.nodes.extend(lists.into_iter().flatten());
         let lengths = lists.map(|nodes| nodes.len() as u16);
         Head { epoch: row.epoch, reached: row.reached, start, lengths }

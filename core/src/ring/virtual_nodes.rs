@@ -36,7 +36,8 @@ impl VirtualNodes {
 
     /// Decodes the setting of the ring of an epoch.
     pub(super) fn take(reader: &mut Reader<'_>, epoch: Epoch) -> Result<Self, Malformed> {
-        let (count, since) = (reader.u16()?, Epoch(reader.u64()?));
+        let count = reader.u16()?;
+        let since = Epoch(reader.u64()?);
         let fits = (1..=MOST).contains(&count) && since <= epoch;
         fits.then_some(Self { count, since }).ok_or(Malformed)
     }

@@ -79,7 +79,8 @@ impl Client {
             (false, 0) => buffers.buffer(number),
             (false, _) => &mut self.stash,
         };
-        let (start, slot) = (out.len(), &mut self.slots[at]);
+        let start = out.len();
+        let slot = &mut self.slots[at];
         write(out);
         if continues && command.is_some() {
             self.joined.admit(kind, out, start);

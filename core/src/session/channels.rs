@@ -215,7 +215,8 @@ impl Sessions {
             self.channels.delivered += bytes.len();
         } else {
             extra.events.push(client.eviction(&out.replies));
-            (client.killed, client.messages) = (true, <_>::default());
+            client.killed = true;
+            client.messages = <_>::default();
             client.hang_up(out);
             self.channels.evicted += 1;
         }
@@ -231,7 +232,8 @@ impl Sessions {
         (out, extra): (&mut Outputs, &mut ExtraOutputs),
     ) {
         let Published { shard, channel, message, .. } = *published;
-        let (is_shared, mut shared) = (self.channels.shared.takes([channel, message]), None);
+        let is_shared = self.channels.shared.takes([channel, message]);
+        let mut shared = None;
         let skips_cluster_mode =
             self.channels.scope == PubSubScope::Own && published.is_event_of_other_node();
         for (pattern, clients) in self.channels.clients.matching(shard, channel) {

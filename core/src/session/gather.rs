@@ -37,8 +37,11 @@ pub(crate) struct Gather {
 
 impl Gather {
     pub(crate) fn new(merge: MergeRule, proto: Proto, parts: usize, order: Vec<u16>) -> Self {
-        let (missing, parts) = (parts, vec![0..0; parts]);
-        let (bytes, repeats, most) = (Vec::new(), Vec::new(), usize::MAX);
+        let missing = parts;
+        let parts = vec![0..0; parts];
+        let bytes = Vec::new();
+        let repeats = Vec::new();
+        let most = usize::MAX;
         Self {
             merge,
             proto,
@@ -57,20 +60,23 @@ impl Gather {
     /// Bounds the answer to a read. The partitions get each key once, and `repeats` has for each
     /// key of the command its number among those.
     pub(crate) fn bound(&mut self, most: usize, repeats: Vec<u32>) {
-        (self.most, self.repeats) = (most, repeats);
+        self.most = most;
+        self.repeats = repeats;
     }
 
     /// Leaves the answers unmerged, for the engine. Together they have at most `most` bytes.
     pub(crate) fn keep_apart(&mut self, most: usize) {
         assert!(self.is_caught, "a client gets one answer to a command");
-        (self.most, self.is_apart) = (most, true);
+        self.most = most;
+        self.is_apart = true;
     }
 
     /// Divides a part that has no answer yet. `shares` has a number from 0 on for each of its keys.
     /// Returns the part of each share.
     pub(crate) fn divide(&mut self, part: u16, shares: &[u16]) -> Vec<u16> {
         assert_eq!(self.parts[usize::from(part)], 0..0, "an answered part is not asked again");
-        let (first_new, added) = (self.parts.len(), shares.iter().copied().max().unwrap_or(0));
+        let first_new = self.parts.len();
+        let added = shares.iter().copied().max().unwrap_or(0);
         let new = (0..added).map(|at| first_new as u16 + at);
         let parts: Vec<u16> = core::iter::once(part).chain(new).collect();
         self.parts.resize(first_new + usize::from(added), 0..0);

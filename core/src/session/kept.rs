@@ -53,7 +53,9 @@ pub(crate) struct Route {
 
 impl Route {
     pub(crate) fn to(partition: PartitionId) -> Self {
-        let (as_read, may_move, may_leave) = (false, false, false);
+        let as_read = false;
+        let may_move = false;
+        let may_leave = false;
         Self { partition, as_read, may_move, may_leave, awaits_locks: false, is_gone: false }
     }
 }
@@ -295,9 +297,10 @@ impl Sessions {
         let State::HandedBack(kept, retry) = state else { unreachable!("it was just seen") };
         client.keeping.handed_back -= 1;
         client.keeping.bytes -= kept.memory();
-        let (generation, sequence) = (client.generation, client.first + at as u64);
-        let (ticket, parked) =
-            (Ticket { client: id, generation, sequence, part: 0 }, client.parked());
+        let generation = client.generation;
+        let sequence = client.first + at as u64;
+        let ticket = Ticket { client: id, generation, sequence, part: 0 };
+        let parked = client.parked();
         if client.keeping.handed_back == 0 {
             self.resending.remove(&id);
         }

@@ -351,8 +351,11 @@ impl Sessions {
     /// which the client does not see.
     pub(crate) fn step_back(&mut self, ticket: Ticket) -> Ticket {
         let slot = self.slot(ticket).expect("it was just opened");
-        let (mute, kind, command) = (slot.mute, slot.kind, slot.command.take());
-        (slot.mute, slot.kind) = (true, Kind::Other);
+        let mute = slot.mute;
+        let kind = slot.kind;
+        let command = slot.command.take();
+        slot.mute = true;
+        slot.kind = Kind::Other;
         let request = Some(slot.request);
         let counting = core::mem::replace(&mut slot.counting, Counting::Uncounted);
         let ticket = self.open_slot(ticket.client, request, mute, kind, command);
@@ -461,7 +464,8 @@ impl Sessions {
             }
             // Without the answer of a leader, a client would not know what it is subscribed to.
             client.closing |= gather.lacks_leader();
-            let (spare, counts) = (self.room.spare(), (&mut self.tally, &mut self.room));
+            let spare = self.room.spare();
+            let counts = (&mut self.tally, &mut self.room);
             client.put(at, buffers, &mut self.lost, counts, |out| gather.merge(bug, spare, out));
         } else {
             client.put(at, buffers, &mut self.lost, (&mut self.tally, &mut self.room), write);

@@ -137,7 +137,8 @@ impl Sessions {
             Some((Ticket { part: 0, ..ticket }, reason)),
             "only its owner resumes a command"
         );
-        (client.connection.blocked, client.parking.is_behind) = (false, false);
+        client.connection.blocked = false;
+        client.parking.is_behind = false;
         if !client.parking.rest.is_empty() {
             self.resumed.insert(ticket.client);
         }

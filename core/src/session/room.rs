@@ -49,7 +49,8 @@ impl Default for ClientShare {
 impl ClientShare {
     /// A share that may be exceeded by one `item`.
     pub(crate) fn new(share: usize, item: usize, used: usize) -> Self {
-        let (tight, small) = (share / 4 * 3, (share / 128).clamp(TINY_BYTES, 16 << 10));
+        let tight = share / 4 * 3;
+        let small = (share / 128).clamp(TINY_BYTES, 16 << 10);
         Self { share, tight, open: tight, used, lasting: 0, small, item }
     }
 
@@ -131,7 +132,8 @@ impl ClientShare {
 
     /// Leaves room only for modest clients, however little is used.
     pub(crate) fn keep_for_modest(&mut self) {
-        (self.tight, self.open) = (0, 0);
+        self.tight = 0;
+        self.open = 0;
     }
 
     /// Whether a new read may build a reply of this size, whatever else it competes with.

@@ -66,7 +66,8 @@ impl Sessions {
         let Some(client) = self.client_mut(id) else { return };
         let sent = &mut client.sent;
         sent.total += bytes.len() as u64;
-        let (first, last) = (core::mem::replace(&mut sent.handed_over, sent.count) + 1, sent.count);
+        let first = core::mem::replace(&mut sent.handed_over, sent.count) + 1;
+        let last = sent.count;
         if first > last || !is_logging || client.slots.is_empty() && !sent.has_slow {
             return;
         }
@@ -174,7 +175,8 @@ fn next_command<'a>(bytes: &'a [u8], buffer: &'a mut ArgsBuffer) -> Option<(Args
 /// Some commands as the slow log shows them.
 #[cold]
 fn shortened(mut bytes: &[u8], count: usize) -> Vec<u8> {
-    let (mut buffer, mut short) = (ArgsBuffer::default(), Vec::with_capacity(count * SHORT_BYTES));
+    let mut buffer = ArgsBuffer::default();
+    let mut short = Vec::with_capacity(count * SHORT_BYTES);
     while let Some((args, used)) = next_command(bytes, &mut buffer) {
         put_shortened(&args, &mut Reply::new(&mut short, Proto::Resp2));
         bytes = &bytes[used..];

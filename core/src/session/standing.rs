@@ -41,7 +41,9 @@ impl Client {
 
     /// Closes the client at once, even if it reads nothing. No further command of it runs.
     pub(crate) fn kill(&mut self, closes: &mut Vec<ClientId>) {
-        (self.closing, self.killed, self.messages) = (true, true, <_>::default());
+        self.closing = true;
+        self.killed = true;
+        self.messages = <_>::default();
         closes.push(ClientId(self.number));
     }
 }
@@ -72,7 +74,8 @@ impl Sessions {
 
     /// Ends a pause. The next turn takes the commands that it has held back.
     pub(crate) fn unpause(&mut self) {
-        (self.pause, self.urgent) = (Pause::default(), true);
+        self.pause = Pause::default();
+        self.urgent = true;
         for (_, client) in self.iter_mut() {
             client.connection.paused_until = Instant::default();
         }

@@ -70,7 +70,8 @@ impl Unconfirmed {
     pub(crate) fn take_due(&mut self, now: Instant) -> Vec<(PartitionId, Term, Index)> {
         let due = self.0.iter_mut().filter(|(_, writes)| writes.ask_at <= now);
         due.map(|(&(id, term), writes)| {
-            (writes.ask_at, writes.is_asked) = (now.plus(ASK_EVERY), true);
+            writes.ask_at = now.plus(ASK_EVERY);
+            writes.is_asked = true;
             let last = writes.last.values().map(|(_, index)| *index).max();
             (id, term, last.expect("a term without writes is removed"))
         })

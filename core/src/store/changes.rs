@@ -224,7 +224,8 @@ impl Changes {
         expires_at: Option<WallTime>,
         version: Version,
     ) {
-        let (kind, value) = (ChangeKind::Edited, Text::Whole(collection.name().as_bytes()));
+        let kind = ChangeKind::Edited;
+        let value = Text::Whole(collection.name().as_bytes());
         self.put(Change { version, kind, key, value: None, expires_at }, Some(value));
     }
 
@@ -314,7 +315,8 @@ impl Changes {
             let (mut last, mut end) = chunk.marks.last().copied().unwrap_or_default();
             let mut records = Records(Reader::new(&chunk.records[end..]), &chunk.blocks);
             while let Some(change) = records.next().filter(|it| it.version < version) {
-                (last, end) = (change.version, chunk.records.len() - records.0.len());
+                last = change.version;
+                end = chunk.records.len() - records.0.len();
             }
             chunk.records.truncate(end);
             chunk.last = last;
@@ -342,7 +344,8 @@ impl Changes {
         while self.memory() > bytes
             && let Some(oldest) = self.chunks.pop_front()
         {
-            (self.before, records) = (oldest.last, oldest.records);
+            self.before = oldest.last;
+            records = oldest.records;
         }
         records
     }
@@ -377,7 +380,8 @@ fn take<'a>(reader: &mut Reader<'a>, blocks: &'a [Arc<Block>]) -> Result<Change<
     let kind = *KINDS.get(usize::from(reader.u8()?)).ok_or(Malformed)?;
     let keyspace = Keyspace(reader.u8()?);
     let deadline = reader.u64()?;
-    let (key_len, value_len) = (reader.u32()?, reader.u32()?);
+    let key_len = reader.u32()?;
+    let value_len = reader.u32()?;
     let key = Key { keyspace, name: reader.take(key_len as usize)? };
     let value = match value_len {
         NO_VALUE => None,
@@ -394,7 +398,8 @@ mod tests {
 
     fn set<'a>(version: u64, name: &'a [u8], value: &'a [u8]) -> Change<'a> {
         let key = Key { keyspace: Keyspace(3), name };
-        let (kind, value) = (ChangeKind::Set, Some(value));
+        let kind = ChangeKind::Set;
+        let value = Some(value);
         Change { version: Version(version), kind, key, value, expires_at: Some(WallTime(7)) }
     }
 
@@ -465,7 +470,8 @@ mod tests {
 
     #[test]
     fn a_node_with_little_memory_has_a_shorter_history_of_the_same_changes() {
-        let (mut changes, value) = (Changes::begin(1 << 20, Version(0)), [b'v'; 1_000]);
+        let mut changes = Changes::begin(1 << 20, Version(0));
+        let value = [b'v'; 1_000];
         changes.limit(4_096);
         for number in 1..=20 {
             note(&mut changes, set(number, b"k", &value));

@@ -129,7 +129,8 @@ fn check_directory(table: &Table) {
 
 fn check_entries(table: &Table) {
     let mut deadlines = [BTreeSet::new(), BTreeSet::new()];
-    let (mut by_kind, mut expiring) = ([0; Kind::ALL.len()], 0);
+    let mut by_kind = [0; Kind::ALL.len()];
+    let mut expiring = 0;
     for segment in table.directory.segments.iter() {
         segment.check();
         for slot in segment.slots().iter() {

@@ -38,7 +38,8 @@ impl Pass {
     /// Goes on for about `bytes`. Returns whether the pass is complete; then the next one begins.
     pub(crate) fn step(&mut self, bytes: usize, visit: impl FnOnce(&mut Self)) -> bool {
         assert!(bytes > 0 && self.depth == 0, "a step makes progress from the outermost list");
-        (self.budget, self.is_paused) = (bytes, false);
+        self.budget = bytes;
+        self.is_paused = false;
         visit(self);
         if !self.is_paused {
             self.path.clear();
@@ -142,7 +143,8 @@ mod tests {
 
     /// Completes a pass in the smallest steps, and returns their number.
     fn defragment(store: &mut Store, mut partner: Option<&mut Store>) -> usize {
-        let (mut pass, mut steps) = (Pass::default(), 1);
+        let mut pass = Pass::default();
+        let mut steps = 1;
         while !pass.step(1, |pass| store.defragment(partner.as_deref_mut(), pass)) {
             steps += 1;
         }
@@ -189,7 +191,8 @@ mod tests {
 
     #[test]
     fn shared_blocks_move_only_together() {
-        let (mut store, mut partner) = (Store::new(7), Store::new(7));
+        let mut store = Store::new(7);
+        let mut partner = Store::new(7);
         partner.set(LONG, &vec![1; 100_000], None, Version(1));
         store.share(LONG, &partner, None, Version(1));
         let old = addresses(&store, LONG);

@@ -184,7 +184,8 @@ impl Store {
         if !classes.has(class) || key.keyspace.0 >= KEYSPACES {
             return;
         }
-        let (keyspace, name) = (key.keyspace, key.name.to_vec());
+        let keyspace = key.keyspace;
+        let name = key.name.to_vec();
         self.events.push(KeyEvent { keyspace, name, event, version, place: 0, classes });
     }
 

@@ -82,7 +82,8 @@ const SHORT: usize = 128;
 
 /// The hash of three parts, as if they were contiguous.
 fn hash_joined(seed: u64, parts: [&[u8]; 3]) -> u128 {
-    let (mut joined, mut len) = ([0; SHORT], 0);
+    let mut joined = [0; SHORT];
+    let mut len = 0;
     for part in parts {
         let Some(place) = joined.get_mut(len..len + part.len()) else {
             let mut state = Xxh3::with_seed(seed);

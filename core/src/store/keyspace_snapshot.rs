@@ -260,7 +260,8 @@ impl Saved {
         let is_plain_block = |body: &&Body| body.only_block().is_some() && !body.has_trees();
         let block = segment.large_body(offset).filter(is_plain_block);
         let value = block.map_or_else(|| content.to_body(), Body::clone);
-        let (len, place) = (key.len() + value.stream_len(), Place::default());
+        let len = key.len() + value.stream_len();
+        let place = Place::default();
         let key = key.into();
         let large = LargeEntry { deadline, version, key, value, len, written: None, place };
         self.large.push_back(large);
@@ -455,14 +456,16 @@ pub(super) fn take_entry<'a>(reader: &mut Reader<'a>) -> Result<SnapshotItem<'a>
     if flags & IS_LARGE != 0 {
         let key_len = reader.u32()? as usize;
         let remaining = usize::try_from(reader.u64()?).map_err(|_| Malformed)?;
-        let (key, value) = (Vec::new(), Partial::new(kind, has_trees));
+        let key = Vec::new();
+        let value = Partial::new(kind, has_trees);
         if key_len > remaining {
             return Err(Malformed);
         }
         let partial = PartialEntry { keyspace, deadline, version, key_len, remaining, key, value };
         return Ok(SnapshotItem::LargeEntry(partial));
     }
-    let (key, value) = (reader.bytes()?, reader.bytes()?);
+    let key = reader.bytes()?;
+    let value = reader.bytes()?;
     if kind != Kind::String {
         verify(kind, value)?;
     }

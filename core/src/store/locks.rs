@@ -83,7 +83,8 @@ impl Store {
     fn read_locks(&self) -> Option<Locks<'_>> {
         let value = self.get(LOCKS)?;
         let mut reader = Reader::new(value.text().ok()?.whole()?);
-        let (batch, at) = (BatchId::take(&mut reader).ok()?, WallTime(reader.u64().ok()?));
+        let batch = BatchId::take(&mut reader).ok()?;
+        let at = WallTime(reader.u64().ok()?);
         Some(Locks { batch, at, version: value.version, keys: LockSet(reader.rest()) })
     }
 

@@ -336,7 +336,8 @@ impl Store {
 
     /// A new collection, in no key yet. `fill` adds its items.
     pub fn collect(&self, kind: Kind, fill: impl FnOnce(&mut Edit<'_>)) -> Collection {
-        let (mut new, mut waste) = (Collection::new(kind), Waste::default());
+        let mut new = Collection::new(kind);
+        let mut waste = Waste::default();
         fill(&mut Edit::new(&mut new, self.tables[0].layout, &mut waste));
         new
     }
@@ -432,7 +433,9 @@ impl Store {
         let deadline = Deadline::new(expires_at);
         let exists = self.table_mut(key.keyspace).set_deadline(key.name, deadline, version);
         if exists {
-            let (kind, value, expires_at) = (ChangeKind::Expiry, None, deadline.time());
+            let kind = ChangeKind::Expiry;
+            let value = None;
+            let expires_at = deadline.time();
             self.changes.note(Change { version, kind, key, value, expires_at });
         }
         exists
@@ -502,7 +505,9 @@ impl Store {
     /// order is total and the same on every replica: by deadline, then hash, keyspace and name.
     /// The fields of a hash that have ended go together.
     pub fn expire(&mut self, now: WallTime, most: u32, version: Version) -> u32 {
-        let (mut left, mut removed, mut name) = (most as usize, 0, Vec::new());
+        let mut left = most as usize;
+        let mut removed = 0;
+        let mut name = Vec::new();
         while left > 0 {
             let tables = self.tables.iter().enumerate();
             let firsts = tables.filter_map(|(at, table)| table.first_deadline().map(|it| (it, at)));
@@ -519,7 +524,8 @@ impl Store {
                 self.trace_removal(key, version);
                 self.table_mut(key.keyspace).remove(&name);
                 self.changes.note(removal(key, ChangeKind::Expired, version));
-                (left, removed) = (left - 1, removed + 1);
+                left = left - 1;
+                removed = removed + 1;
             } else {
                 self.edit(key, Kind::Hash, None, version, &mut |hash| {
                     left -= hash.expire(now, left);

@@ -54,9 +54,12 @@ impl Offset {
 
     /// Takes all remaining bytes.
     pub(crate) fn take(mut reader: Reader<'_>) -> Result<Self, Malformed> {
-        let (node, millis, mut median) = (NodeId(reader.u32()?), take_millis(&mut reader)?, None);
+        let node = NodeId(reader.u32()?);
+        let millis = take_millis(&mut reader)?;
+        let mut median = None;
         if !reader.is_empty() {
-            let (skew, until) = (take_millis(&mut reader)?, take_millis(&mut reader)?);
+            let skew = take_millis(&mut reader)?;
+            let until = take_millis(&mut reader)?;
             let slews_until = WallTime(until.try_into().map_err(|_| Malformed)?);
             median = Some(Median { skew, slews_until });
         }

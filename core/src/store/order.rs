@@ -68,7 +68,8 @@ impl Store {
 
     /// An upper estimate of the keys and fields that have ended at `now`, up to `most`.
     pub(crate) fn overdue(&self, now: WallTime, most: usize) -> usize {
-        let (now, mut count) = (Deadline::new(Some(now)), 0);
+        let now = Deadline::new(Some(now));
+        let mut count = 0;
         for table in &self.tables {
             count += table.overdue_keys(now, most.saturating_sub(count));
             for (number, fields) in table.overdue_hashes(now).enumerate() {

@@ -67,7 +67,8 @@ impl Store {
         let borrowed = part.borrowed.get_or_insert_with(empty);
         if let Some(table) = self.table(keyspace).filter(|_| borrowed.len(keyspace) == 0) {
             let copy = borrowed.table_mut(keyspace);
-            (copy.directory, copy.len) = (table.directory.clone(), table.len);
+            copy.directory = table.directory.clone();
+            copy.len = table.len;
         }
     }
 
@@ -221,7 +222,8 @@ mod tests {
 
     #[test]
     fn a_rollback_undoes_a_removal_in_a_part_like_one_in_place() {
-        let (key, version) = (Key { keyspace: Keyspace(0), name: b"key" }, Version(3));
+        let key = Key { keyspace: Keyspace(0), name: b"key" };
+        let version = Version(3);
         for rollback in [Rollback::Exact, Rollback::Rewrite] {
             let [in_place, apart] = [false, true].map(|is_apart| {
                 let mut store = Store::new(7);

@@ -54,7 +54,8 @@ impl Store {
         if !fits {
             return Err(old);
         }
-        let (expires_at, comparison) = (value.expires_at, Comparison::default());
+        let expires_at = value.expires_at;
+        let comparison = Comparison::default();
         Ok(Patch { old: old.0, new, expires_at, offset: 0, comparison })
     }
 
@@ -141,12 +142,14 @@ mod tests {
         fn catch_up(&mut self, most: usize) -> Option<usize> {
             let old = core::mem::replace(&mut self.baseline, self.source.baseline(KEY));
             let patch = old.and_then(|old| self.source.patch_since(KEY, old).ok());
-            let (mut records, mut cost) = (Vec::new(), None);
+            let mut records = Vec::new();
+            let mut cost = None;
             if let Some(mut patch) = patch {
                 let mut is_done = false;
                 while !is_done {
                     let (more, is_last) = patch.export(KEY, most, &mut records);
-                    (cost, is_done) = (Some(cost.unwrap_or(0) + more), is_last);
+                    cost = Some(cost.unwrap_or(0) + more);
+                    is_done = is_last;
                 }
             } else {
                 self.source.export(KEY, 0, usize::MAX, &mut records);
@@ -166,8 +169,10 @@ mod tests {
     }
 
     fn change(edit: &mut Edit<'_>, names: u64, chance: &mut Chance) {
-        let (name, number) = (chance.up_to(names).to_le_bytes(), chance.up_to(9));
-        let (len, mut item) = (edit.items().len(), Vec::new());
+        let name = chance.up_to(names).to_le_bytes();
+        let number = chance.up_to(9);
+        let len = edit.items().len();
+        let mut item = Vec::new();
         let rank = [0, len, chance.up_to(len as u64) as usize][chance.up_to(2) as usize];
         match (edit.items().kind(), number) {
             (Kind::List, 0) => edit.remove_at(rank..len.min(rank + 3)),
@@ -189,7 +194,8 @@ mod tests {
     #[test]
     fn patches_keep_a_copy_of_a_collection_equal() {
         for kind in [Kind::List, Kind::Set, Kind::Hash, Kind::SortedSet] {
-            let (mut pair, mut patched) = (Pair::new(96), 0);
+            let mut pair = Pair::new(96);
+            let mut patched = 0;
             for round in 0..200 {
                 let times = [0, 1, 5, 60][pair.chance.up_to(3) as usize];
                 if round % 50 == 49 {
@@ -211,7 +217,8 @@ mod tests {
         pair.source.set(KEY, &vec![0; 50_000], None, Version(0));
         assert_eq!(pair.catch_up(1), None);
         for round in 0..60 {
-            let (at, len) = (pair.chance.up_to(50_000 + 2_000 * round), pair.chance.up_to(20_000));
+            let at = pair.chance.up_to(50_000 + 2_000 * round);
+            let len = pair.chance.up_to(20_000);
             let deadline = (round % 2 == 0).then_some(WallTime(round + 1));
             pair.source.splice(
                 KEY,

@@ -74,7 +74,8 @@ impl Store {
     /// have traced removals since then.
     pub(crate) fn is_written_after(&self, key: Key<'_>, since: Version) -> bool {
         let has_newer = |key: Key<'_>| self.get(key).is_some_and(|value| value.version > since);
-        let (address, since) = (Address::of(key), since.0.to_be_bytes());
+        let address = Address::of(key);
+        let since = since.0.to_be_bytes();
         let newer = self.traces(address).iter().filter(|trace| trace[..8] > since[..]);
         has_newer(key)
             || has_newer(hidden(&flush_mark(key.keyspace)))
@@ -137,7 +138,8 @@ impl Store {
         let mut new = Trace::default();
         new[..8].copy_from_slice(&last.0.to_be_bytes());
         new[8..].copy_from_slice(&address.fingerprint);
-        let (mut traces, mut others) = ([Trace::default(); BUCKET_TRACES + 1], 0_usize);
+        let mut traces = [Trace::default(); BUCKET_TRACES + 1];
+        let mut others = 0_usize;
         for trace in self.traces(address).iter().take(BUCKET_TRACES) {
             if trace.ends_with(&address.fingerprint) {
                 new = new.max(*trace);

@@ -14,11 +14,13 @@ pub(crate) fn retime(
     shift: i64,
     deadline: impl Fn(WallTime) -> WallTime,
 ) -> Result<Vec<u8>, Malformed> {
-    let (mut reader, mut out) = (Reader::new(records), Vec::with_capacity(records.len()));
+    let mut reader = Reader::new(records);
+    let mut out = Vec::with_capacity(records.len());
     let mut moved = Vec::new();
     while !reader.is_empty() {
         let Parsed { key, part, kind, expires_at, body } = Parsed::take(&mut reader)?;
-        let (record, mut items) = (Record::begin(key, part, kind, &mut out), Reader::new(body));
+        let record = Record::begin(key, part, kind, &mut out);
+        let mut items = Reader::new(body);
         while !items.is_empty() && (kind == Kind::Hash || kind == Kind::Stream && shift != 0) {
             let mark = if part == Part::Patch { Some(items.u8()?) } else { None };
             let item = items.short()?;

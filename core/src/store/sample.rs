@@ -58,7 +58,8 @@ impl Store {
         let Some(table) = self.table(sampling.keyspace).filter(|table| table.len > 0) else {
             return sample;
         };
-        let (mut segments, mut entries) = (Vec::new(), 0);
+        let mut segments = Vec::new();
+        let mut entries = 0;
         let mut next = Some(from_prefix_number(cursor));
         while let Some(hash) = next.filter(|_| entries < STEP_ENTRIES) {
             let segment = table.directory.segment(hash).expect("the table has keys");

@@ -98,7 +98,8 @@ impl Store {
 /// The slots of a segment from a hash on. Equal hashes lie in the order of their arrival, which
 /// differs between replicas. A script could store that order, so they come by their names.
 fn in_order(segment: &Segment, from: u64) -> impl Iterator<Item = Slot> {
-    let (mut slots, mut equals) = (segment.slots().starting_at(from).peekable(), Vec::new());
+    let mut slots = segment.slots().starting_at(from).peekable();
+    let mut equals = Vec::new();
     core::iter::from_fn(move || {
         if equals.is_empty() {
             let slot = slots.next()?;
@@ -121,7 +122,8 @@ mod tests {
 
     #[test]
     fn keys_with_equal_hashes_come_in_the_order_of_their_names() {
-        let (keyspace, mut store) = (Keyspace(0), Store::new(42));
+        let keyspace = Keyspace(0);
+        let mut store = Store::new(42);
         store.tables.iter_mut().for_each(|table| table.hasher.mask = 0);
         for name in [b"b", b"c", b"a"] {
             store.set(Key { keyspace, name }, b"v", None, Version(1));

@@ -120,7 +120,8 @@ impl Segment {
     #[inline(always)]
     pub(super) fn entry(&self, offset: usize) -> Entry<'_> {
         let header = self.header(offset);
-        let (deadline, version) = (header.deadline, header.version);
+        let deadline = header.deadline;
+        let version = header.version;
         if header.large {
             let body = self.large.get(self.large_index(offset));
             return Entry { key: &body.key, content: body.value.content(), deadline, version };
@@ -272,7 +273,8 @@ impl Segment {
             (editing.changed(), editing.items().is_empty())
         };
         if header.large {
-            let (mut changed, mut empty) = (false, false);
+            let mut changed = false;
+            let mut empty = false;
             self.large.edit(self.large_index(slot.offset), |body| match body {
                 Body::Items(items) => (changed, empty) = run(items, waste),
                 Body::Text(_) => unreachable!("a string is no collection"),
@@ -330,7 +332,8 @@ impl Segment {
         let Entry { key, content: Content::Text(text), .. } = self.entry(slot.offset) else {
             unreachable!("only a string can be overwritten in part")
         };
-        let (key, mut value) = (key.to_vec(), text.to_blocks());
+        let key = key.to_vec();
+        let mut value = text.to_blocks();
         value.splice(at, bytes);
         let content = Content::Text(value.text());
         self.overwrite(slot, Entry { key: &key, content, deadline, version }, waste)
@@ -466,8 +469,10 @@ impl Segment {
         }
         let start = offset + HEADER + header.key_len as usize;
         self.arena[start..start + value.len()].copy_from_slice(value);
-        let (kind, value_len) = (entry.content.kind(), value.len() as u16);
-        let (deadline, version) = (entry.deadline, entry.version);
+        let kind = entry.content.kind();
+        let value_len = value.len() as u16;
+        let deadline = entry.deadline;
+        let version = entry.version;
         self.put_header(offset, Header { kind, room, value_len, version, deadline, ..header });
     }
 
@@ -481,7 +486,8 @@ impl Segment {
             Header { large: true, kind, room: 0, value_len: 0, version, deadline, key_len };
         if let Some(value) = self.inline(entry) {
             self.reserve(HEADER + key.len() + value.len() + slack);
-            let (room, value_len) = ((value.len() + slack) as u16, value.len() as u16);
+            let room = (value.len() + slack) as u16;
+            let value_len = value.len() as u16;
             let header = Header { large: false, room, value_len, ..header };
             let offset = self.arena.len();
             self.arena.extend_from_slice(&header.to_bytes());
@@ -510,7 +516,8 @@ impl Segment {
     /// Builds a segment of the entries whose hash `belongs` to it. Large entries are moved, not
     /// copied.
     fn split_off(&mut self, first: u64, depth: u8, belongs: impl Fn(u64) -> bool) -> Self {
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         for slot in self.slots.iter().filter(|slot| belongs(slot.hash)) {
             count += 1;
             bytes += self.header(slot.offset).size();

@@ -155,12 +155,14 @@ mod tests {
 
     #[test]
     fn a_reader_never_holds_two_large_values() {
-        let (mut store, mut part) = (Store::new(7), Store::new(0));
+        let mut store = Store::new(7);
+        let mut part = Store::new(0);
         for name in 0..20 {
             store.set(key(&[name]), &[name].repeat(100_000), None, Version(1));
         }
         store.begin_shadow(1, Version(1), KEYSPACES);
-        let (mut end, mut keys) = (ChunkEnd::Whole, 0);
+        let mut end = ChunkEnd::Whole;
+        let mut keys = 0;
         while end != ChunkEnd::Last {
             let mut chunk = Vec::new();
             end = store.shadow_chunk(1, &mut chunk, 7_000);

@@ -156,7 +156,8 @@ impl Store {
         ends: Option<WallTime>,
         version: Version,
     ) {
-        let (content, deadline) = (Content::Text(Text::Whole(text)), Deadline::new(ends));
+        let content = Content::Text(Text::Whole(text));
+        let deadline = Deadline::new(ends);
         self.table_mut(key.keyspace).set(Entry { key: key.name, content, deadline, version });
     }
 

@@ -251,7 +251,8 @@ impl Table {
                 if new.items().is_empty() {
                     return Edited::Unchanged;
                 }
-                let (content, deadline) = (Content::Items(new.items()), Deadline::NEVER);
+                let content = Content::Items(new.items());
+                let deadline = Deadline::NEVER;
                 self.insert(hash, Entry { key, content, deadline, version });
                 return Edited::Changed { new: true, expires_at: None };
             }
@@ -265,7 +266,8 @@ impl Table {
         }
         let expires_at = value.expires_at;
         self.snapshots.iter_mut().for_each(KeyspaceSnapshot::mark);
-        let (mut changed, mut empty) = (false, false);
+        let mut changed = false;
+        let mut empty = false;
         self.change(place, |segment, slot, waste| {
             let offset;
             (offset, changed, empty) = segment.edit_items(slot, version, layout, waste, edit);
@@ -533,7 +535,9 @@ impl Table {
         let mut at = self.directory.position(hash)?;
         let empty = Some(&self.directory.segments[at]).filter(|it| it.len() == 0)?;
         let previous = self.directory.segment(empty.first.checked_sub(1)?)?;
-        let (depth, len, bytes) = (previous.depth, previous.len(), previous.live_bytes());
+        let depth = previous.depth;
+        let len = previous.len();
+        let bytes = previous.live_bytes();
         while self.directory.segments[at].depth < depth && self.directory.may_split(at) {
             self.split(at);
             at = self.directory.position(hash)?;
@@ -573,7 +577,8 @@ impl Table {
         self.len_expiring += u64::from(new[KEYS] != Deadline::NEVER);
         self.len_expiring -= u64::from(old[KEYS] != Deadline::NEVER);
         for of in [KEYS, FIELDS] {
-            let (old, new) = ((old[of], hash), (new[of], hash));
+            let old = (old[of], hash);
+            let new = (new[of], hash);
             if old == new {
                 continue;
             }

@@ -109,7 +109,8 @@ fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
             let entry = model.get_mut(&place);
             let exists = entry.is_some();
             if let Some(entry) = entry {
-                (entry.1, entry.2) = (expires, version);
+                entry.1 = expires;
+                entry.2 = version;
             }
             for store in stores.iter_mut() {
                 assert_eq!(store.set_expiry(key(keyspace, &name), expires, version), exists);
@@ -122,7 +123,8 @@ fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
             if let Some(entry) = entry {
                 entry.0.resize(entry.0.len().max(at + bytes.len()), 0);
                 entry.0[at..at + bytes.len()].copy_from_slice(&bytes);
-                (entry.1, entry.2) = (expires, version);
+                entry.1 = expires;
+                entry.2 = version;
             }
             for store in stores.iter_mut() {
                 let found = store.splice(key(keyspace, &name), at, &bytes, expires, version);
@@ -171,7 +173,8 @@ fn a_snapshot_contains_the_state_at_its_beginning() {
             for step in 1..=120 {
                 change(&mut chance, round * 100_000 + step, &mut stores, &mut model);
             }
-            let (digest, moment) = (stores[0].digest(), model.clone());
+            let digest = stores[0].digest();
+            let moment = model.clone();
             stores[0].begin_snapshot(Version(round * 100_000 + 120));
             let mut chunks = vec![Vec::new()];
             let mut step = 500;
@@ -209,7 +212,8 @@ fn replicas_with_different_segments_expire_the_same_keys() {
                 stores[1] = loaded(masked_store(4, mask), &chunks, 2 * step);
             }
             if step % 20 == 10 {
-                let (now, most) = (WallTime(chance.up_to(20)), chance.between(1, 4) as u32);
+                let now = WallTime(chance.up_to(20));
+                let most = chance.between(1, 4) as u32;
                 let expire = |store: &mut Store| store.expire(now, most, Version(2 * step + 1));
                 let removed: Vec<u32> = stores.iter_mut().map(expire).collect();
                 assert_eq!(removed, [removed[0]; 3]);
@@ -288,7 +292,8 @@ fn a_scan_returns_every_key_that_exists_throughout() {
         store.set(key(space, number.to_string().as_bytes()), b"stays", None, Version(1));
     }
     let mut seen = BTreeMap::new();
-    let (mut cursor, mut calls) = (Some(0), 0);
+    let mut cursor = Some(0);
+    let mut calls = 0;
     while let Some(at) = cursor {
         assert!(at < 1 << 48, "a cursor fits 48 bits");
         calls += 1;
@@ -348,7 +353,8 @@ fn verified(store: &mut Store, mut meanwhile: impl FnMut(&mut Store)) -> bool {
 fn verification_finds_corrupted_keys() {
     for (seed, mask) in [(1, u64::MAX), (2, 0x7 << 61), (3, 0)] {
         let mut chance = chance(seed);
-        let (mut stores, mut model) = ([masked_store(8, mask)], Model::new());
+        let mut stores = [masked_store(8, mask)];
+        let mut model = Model::new();
         for version in 0..4_000 {
             change(&mut chance, version, &mut stores, &mut model);
             assert_ne!(stores[0].verify(&mut 300), Some(false), "no key was corrupted");
@@ -356,7 +362,8 @@ fn verification_finds_corrupted_keys() {
         let [mut store] = stores;
         let filled = model.iter().filter(|(_, (value, ..))| !value.is_empty());
         for (version, ((keyspace, name), (value, ..))) in (4_000..).zip(filled) {
-            let (keyspace, is_long) = (*keyspace, name.len() + value.len() > INLINE_MOST);
+            let keyspace = *keyspace;
+            let is_long = name.len() + value.len() > INLINE_MOST;
             assert!(store.spoil(key(keyspace, name), false));
             store.restart_verifying();
             assert!(!verified(&mut store, |_| ()), "a key was corrupted");

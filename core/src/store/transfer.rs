@@ -67,7 +67,8 @@ impl Record {
 
     /// Returns the length of the record.
     pub(super) fn end(self, expires_at: Option<WallTime>, out: &mut [u8]) -> usize {
-        let (length_at, deadline) = (self.body_at - 4, Deadline::new(expires_at).to_bytes());
+        let length_at = self.body_at - 4;
+        let deadline = Deadline::new(expires_at).to_bytes();
         patch_u32(out, length_at, (out.len() - self.body_at) as u32);
         out[length_at - deadline.len()..length_at].copy_from_slice(&deadline);
         out.len() - self.start
@@ -103,7 +104,8 @@ fn is_local(key: Key<'_>) -> bool {
 impl Store {
     /// Appends a record of about the cost `most`, with the bytes or items of a key from `from` on.
     pub fn export(&self, key: Key<'_>, from: usize, most: usize, out: &mut Vec<u8>) -> Exported {
-        let (value, part) = (self.get(key), if from == 0 { Part::First } else { Part::Later });
+        let value = self.get(key);
+        let part = if from == 0 { Part::First } else { Part::Later };
         let kind = value.map_or(Kind::Set, |value| value.content.kind());
         let mut most = most;
         if let Some(blocks) = value.and_then(|value| value.text().ok()?.sparse()) {
@@ -115,7 +117,8 @@ impl Store {
             most = most.min(Text::WHOLE_MOST - from % Text::WHOLE_MOST);
         }
         let record = Record::begin(key, part, kind, out);
-        let (body_at, mut count) = (out.len(), 0);
+        let body_at = out.len();
+        let mut count = 0;
         let (end, len) = match value.map(|value| value.content) {
             None => (0, 0),
             Some(Content::Text(text)) => {
@@ -151,7 +154,8 @@ impl Store {
 
     /// Applies records, up to the first malformed one. Returns the number of keys and items.
     pub fn import(&mut self, records: &[u8], version: Version) -> Result<usize, Malformed> {
-        let (mut reader, mut count) = (Reader::new(records), 0);
+        let mut reader = Reader::new(records);
+        let mut count = 0;
         while !reader.is_empty() {
             let Parsed { key, part, kind, expires_at: deadline, body } = Parsed::take(&mut reader)?;
             let first = part != Part::Later;
@@ -188,7 +192,8 @@ impl Store {
         body: &[u8],
         version: Version,
     ) -> Result<usize, Malformed> {
-        let (mut reader, mut items) = (Reader::new(body), Vec::new());
+        let mut reader = Reader::new(body);
+        let mut items = Vec::new();
         while !reader.is_empty() {
             // Users and settings are strings.
             let fits = |item: &&[u8]| is_item(kind, item) && key.keyspace < Keyspace::USERS;

@@ -151,7 +151,8 @@ impl Table {
     /// the next hash.
     fn verify_from(&mut self, from: u64, budget: &mut usize) -> Option<u64> {
         let Self { directory, hasher, verified, .. } = self;
-        let (mut next, mut last) = (Some(from), None);
+        let mut next = Some(from);
+        let mut last = None;
         while let Some(from) = next {
             let segment = directory.segment(from)?;
             for slot in segment.slots().starting_at(from) {

@@ -38,7 +38,8 @@ impl Swim {
         let dead = self.view.pick(&mut self.peers, 1, |member| dead(member.liveness));
         for node in live.into_iter().chain(dead) {
             let member = self.view.member(node).expect("picked nodes are members");
-            let (to, liveness) = (member.address, member.liveness);
+            let to = member.address;
+            let liveness = member.liveness;
             let subject = if liveness == Liveness::Alive { own } else { node };
             self.send(to, Some(subject), &Message::Digest { digest: self.view.digest() }, out);
         }

@@ -215,7 +215,8 @@ fn take_message(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
 }
 
 fn take_summary(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
-    let (first, last) = (NodeId(reader.u32()?), NodeId(reader.u32()?));
+    let first = NodeId(reader.u32()?);
+    let last = NodeId(reader.u32()?);
     let count = take_count(reader)?;
     let mut lines: Vec<Line> = Vec::with_capacity(count);
     for _ in 0..count {
@@ -278,7 +279,8 @@ fn take_update<'a>(reader: &mut Reader<'a>) -> Result<Update<'a>, Malformed> {
         return Err(Malformed);
     }
     let about = reader.take(length)?;
-    let (mut suspected_by, mut gone_seconds) = (Vec::new(), 0);
+    let mut suspected_by = Vec::new();
+    let mut gone_seconds = 0;
     match liveness {
         Liveness::Alive => {}
         Liveness::Suspect => {

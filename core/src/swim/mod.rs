@@ -164,7 +164,8 @@ impl Swim {
             }
         }
         for probe in self.indirect_probes.due(self.now) {
-            let (sequence, target) = (probe.sequence, probe.target);
+            let sequence = probe.sequence;
+            let target = probe.target;
             self.send(probe.requester, None, &Message::Nack { sequence, target }, out);
         }
         self.join_due(out);
@@ -302,7 +303,8 @@ impl Swim {
             return;
         }
         let member = self.view.member(node).expect("a changed member is known");
-        let (liveness, incarnation) = (member.liveness, member.incarnation);
+        let liveness = member.liveness;
+        let incarnation = member.incarnation;
         out.liveness.push((node, liveness));
         out.events.push(Event::Member { node, liveness, incarnation });
         if member.is_live() && self.presence == Presence::Member {

@@ -177,7 +177,8 @@ impl Swim {
         let period = self.local_health.scale(self.config.timing.probe_every);
         let timeout = self.local_health.scale(self.config.timing.probe_timeout);
         let member = self.view.member(target).expect("targets are members");
-        let (incarnation, address) = (member.incarnation, member.address);
+        let incarnation = member.incarnation;
+        let address = member.address;
         // A ping to a suspect includes the suspicion, so that it can refute it (Lifeguard's buddy
         // system).
         let subject = (member.liveness != Liveness::Alive).then_some(target);
@@ -198,7 +199,8 @@ impl Swim {
 
     fn probe_indirectly(&mut self, out: &mut ClusterOutputs) {
         let Some(probe) = self.prober.probe.as_mut() else { return };
-        let (target, sequence) = (probe.target, probe.sequence);
+        let target = probe.target;
+        let sequence = probe.sequence;
         let wait_ms = probe.ends_at.since(self.now).as_millis() as u32;
         let Some(address) = self.view.member(target).map(|member| member.address) else { return };
         let fits = |member: &Member| member.node != target && member.liveness == Liveness::Alive;
@@ -224,7 +226,8 @@ impl Swim {
             0 => 1,
             helpers_asked => helpers_asked - probe.nacks,
         });
-        let (target, own) = (probe.target, self.config.node);
+        let target = probe.target;
+        let own = self.config.node;
         let outcome = self.view.suspect(target, probe.incarnation, own, self.now);
         self.on_change(target, outcome, out);
         if outcome == Outcome::Changed {

@@ -57,7 +57,8 @@ pub(crate) struct Unreadable;
 
 impl<'b> Block<'b> {
     pub(crate) fn new(spot: Spot, bytes: &'b [u8]) -> Self {
-        let (mut entries, mut end) = (Vec::new(), spot.offset);
+        let mut entries = Vec::new();
+        let mut end = spot.offset;
         while let FileId::Segment(segment) = spot.file
             && let rest = &bytes[(end - spot.offset) as usize..]
             && let Ok(Some(framed)) = take_at(rest, Position { segment, offset: end }, true)
@@ -85,7 +86,8 @@ impl<'b> Block<'b> {
         flaw: Flaw,
     ) -> Result<(Vec<&'b [u8]>, u64), Unreadable> {
         assert_eq!(self.spot.file, snapshot.file_id(), "the block is of this snapshot");
-        let (mut chunks, mut used) = (Vec::new(), 0);
+        let mut chunks = Vec::new();
+        let mut used = 0;
         for number in first..snapshot.file.chunks {
             let rest = &self.bytes[used..];
             let chunk = chunk_at(snapshot.partition, &snapshot.file, number, rest);
@@ -138,7 +140,8 @@ impl Wal {
         if block.end == block.spot.offset {
             return Err(Unreadable);
         }
-        let (places, mut taken) = (&self.partitions[&partition].places, Vec::new());
+        let places = &self.partitions[&partition].places;
+        let mut taken = Vec::new();
         for found in block.entries.iter().filter(|found| found.partition == partition) {
             let Some(run) = places.run_of(cursor.next) else { break };
             // An earlier record with this index was replaced.

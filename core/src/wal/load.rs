@@ -100,7 +100,8 @@ impl SnapshotLoad {
         } else if let Some(bytes) = salvage {
             drop(kept);
             replay.chunks = Some(snapshot::salvage(partition, &file, bytes));
-            (replay.damaged, replay.is_salvaged) = (true, true);
+            replay.damaged = true;
+            replay.is_salvaged = true;
         }
         read
     }

@@ -110,7 +110,9 @@ mod tests {
     fn places(entries: &[(u64, u64, u64)]) -> Places {
         let mut places = Places::default();
         for (offset, &(segment, term, index)) in (0..).zip(entries) {
-            let (at, term, index) = (Position { segment, offset }, Term(term), Index(index));
+            let at = Position { segment, offset };
+            let term = Term(term);
+            let index = Index(index);
             let previous = places.term(index.previous()).unwrap_or(Term(1));
             places.note(Placed { at, term, index, bytes: 100 }, previous);
         }

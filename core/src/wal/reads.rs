@@ -91,7 +91,8 @@ impl Reads {
         let spot = self.wanted.values().copied().min_by_key(rank).expect("a read is wanted");
         self.snapshot_was_last = is_snapshot(&spot);
         self.last_token.0 += 1;
-        let (token, Spot { file, offset }) = (self.last_token, spot);
+        let token = self.last_token;
+        let Spot { file, offset } = spot;
         let usual = DiskRead { token, file, offset, length: length.clamp(LEAST_BYTES, MOST_BYTES) };
         let read = self.longer.take().map_or(usual, |longer| DiskRead { token, ..longer });
         *self.open.insert(read)

@@ -419,8 +419,10 @@ fn take_body(kind: u8, lag: u8, body: &[u8]) -> Result<Record<'_>, Malformed> {
         KIND_PARTITION => Record::Partition(take_partition(&mut reader)?),
         KIND_MARK => Record::Mark(reader.u64()?),
         KIND_ENTRY => {
-            let (partition, term) = (PartitionId(reader.u32()?), Term(reader.u64()?));
-            let (index, previous) = (Index(reader.u64()?), Term(reader.u64()?));
+            let partition = PartitionId(reader.u32()?);
+            let term = Term(reader.u64()?);
+            let index = Index(reader.u64()?);
+            let previous = Term(reader.u64()?);
             let back = lag.checked_sub(1).and_then(|power| 1_u64.checked_shl(power.into()));
             let committed = Index(index.0.saturating_sub(back.unwrap_or(u64::MAX)));
             Record::Entry { partition, term, index, previous, committed, bytes: reader.bytes()? }

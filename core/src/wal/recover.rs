@@ -231,7 +231,8 @@ impl WalRecovery {
                 (Err(offset), None) => self.events.push(Event::Damaged { file: wanted, offset }),
             }
         } else if let FileId::Segment(number) = wanted {
-            let (segment, chained) = ((number, &*file.bytes), self.is_chained());
+            let segment = (number, &*file.bytes);
+            let chained = self.is_chained();
             let mut all = self.partitions.iter_mut();
             let same =
                 all.all(|(id, replay)| load::entries((*id, replay), segment, chained, loader));
@@ -295,7 +296,8 @@ impl WalRecovery {
         }
         let number = self.next_number();
         let mut wal = Wal::empty(self.identity, self.segment_bytes, self.bug);
-        (wal.fsync, wal.sync_every) = (begin.fsync, begin.sync_every);
+        wal.fsync = begin.fsync;
+        wal.sync_every = begin.sync_every;
         wal.damaged = self.known.damaged || new_damage || may_be_lost;
         let mut recovered =
             Recovered { partitions: BTreeMap::new(), events: self.events, damaged: wal.damaged };
@@ -324,7 +326,8 @@ impl WalRecovery {
                 wal.syncs.full_segments.push_back(Position { segment, offset: end });
             }
         }
-        let (new, last) = (Life::new(number, begin.salt), self.known.life);
+        let new = Life::new(number, begin.salt);
+        let last = self.known.life;
         let life = planted!(new, self.bug, LifeReused => if last > Life(0) { last } else { new });
         wal.begin_life(number, life, self.tail);
         wal.trim_due = true;
@@ -353,7 +356,8 @@ impl WalRecovery {
 
     /// Uses the last valid header.
     fn use_header(&mut self, segment: u64, header: Header) {
-        (self.unsearched, self.last_header) = (0, (segment, header.previous.segment));
+        self.unsearched = 0;
+        self.last_header = (segment, header.previous.segment);
         self.listed_holes = header.holes;
         self.ends = header.ends.into_iter().collect();
     }
@@ -418,7 +422,8 @@ impl WalRecovery {
                 if self.chain_matters(previous)
                     && scanned.tail(previous.end).chain != previous.chain
                 {
-                    let (segment, to) = (previous.segment, previous.end);
+                    let segment = previous.segment;
+                    let to = previous.end;
                     self.found_holes.push(Hole { segment, from: to - to.min(1), to });
                 }
                 self.replay_segment(scanned, previous.end);

@@ -63,8 +63,8 @@ impl Regrouping {
     /// Begins the logs of `engines` engines. `old`: the configuration of any old engine.
     pub fn new(old: &EngineConfig, engines: u8) -> Self {
         assert!(engines > 0, "a node has an engine");
-        let (EngineConfig { cluster, node, engine, .. }, segment_bytes) =
-            (old, old.limits.segment_bytes);
+        let EngineConfig { cluster, node, engine, .. } = old;
+        let segment_bytes = old.limits.segment_bytes;
         let old =
             Identity { cluster: *cluster, node: *node, engine: *engine, engines: old.engines };
         let log = |engine| {
@@ -112,7 +112,8 @@ impl Regrouping {
     /// Takes over the partitions of an engine that wants no more files.
     pub fn end_engine(&mut self) -> Result<(), RegroupError> {
         let reading = self.reading.take().expect("an engine has begun");
-        let ((found, old), from) = (reading.finish(Beginning::default()), self.old.engine);
+        let (found, old) = reading.finish(Beginning::default());
+        let from = self.old.engine;
         let ring = found.partitions.get(&PartitionId::RING_COPY);
         let ring = ring.and_then(|it| Ring::decode(it.snapshot.as_ref()?.2.first()?).ok());
         // A deleted replica counts as damaged for ever.
@@ -125,7 +126,8 @@ impl Regrouping {
             return Err(RegroupError::Damaged);
         }
         self.ring = self.ring.take().into_iter().chain(ring).max_by_key(Ring::epoch);
-        (self.life, self.damaged) = (self.life.max(old.life), self.damaged || old.damaged);
+        self.life = self.life.max(old.life);
+        self.damaged = self.damaged || old.damaged;
         for (&id, log) in &old.partitions {
             if self.logs.takes(id) {
                 assert_eq!(id.engine(self.old.engines), from, "one old log has the partition");
@@ -154,7 +156,8 @@ impl Regrouping {
         for new in &mut self.logs.0 {
             for (&id, &(file, from)) in &self.copies {
                 let log = new.partition(id);
-                (log.logged, log.durable) = (Some(file), Some(file));
+                log.logged = Some(file);
+                log.durable = Some(file);
                 self.moves.push((file.file_id(id), from, new.identity.engine));
             }
             new.raise_life(self.life, 0, self.damaged);
@@ -177,8 +180,10 @@ impl Regrouping {
 /// Sets what the next checkpoint says about a partition.
 fn take_over(old: &PartitionLog, new: &mut PartitionLog) {
     assert_eq!(new.last, old.last, "the new log has all entries");
-    (new.damaged, new.hard_state) = (old.damaged, old.hard_state);
-    (new.logged, new.durable) = (old.logged, old.logged);
+    new.damaged = old.damaged;
+    new.hard_state = old.hard_state;
+    new.logged = old.logged;
+    new.durable = old.logged;
 }
 
 impl NewLogs {

@@ -182,12 +182,14 @@ impl PartitionReplay {
             // A follower with the lost part would get other keys from these entries.
             log.places = <_>::default();
         }
-        (log.logged, log.durable) = (self.snapshot, self.snapshot);
+        log.logged = self.snapshot;
+        log.durable = self.snapshot;
         let vote_floor = self.snapshot.map_or(Term(0), |snapshot| snapshot.vote_floor);
         log.vote_floor = vote_floor;
         let snapshot = self.snapshot.zip(self.chunks);
         let snapshot = snapshot.map(|(snapshot, chunks)| (snapshot.index, snapshot.term, chunks));
-        let (hard_state, damaged) = (self.hard_state, self.damaged);
+        let hard_state = self.hard_state;
+        let damaged = self.damaged;
 
         (log, RecoveredPartition { hard_state, vote_floor, snapshot, entries, beyond, damaged })
     }

@@ -107,8 +107,13 @@ impl Scanned {
         if known.iter().any(|hole| hole.contains(number, 0) && hole.to == u64::MAX) {
             return Ok(Self::unreadable(number));
         }
-        let (items, others) = (Vec::with_capacity(file.len() / USUAL), Vec::new());
-        let (synced, length, sizes, intact, skipped) = (0, 0, (0, 0), true, false);
+        let items = Vec::with_capacity(file.len() / USUAL);
+        let others = Vec::new();
+        let synced = 0;
+        let length = 0;
+        let sizes = (0, 0);
+        let intact = true;
+        let skipped = false;
         let empty =
             Self { number, items, others, synced, least: 0, length, sizes, intact, skipped };
         empty.read_on(file, known, chained)
@@ -125,7 +130,9 @@ impl Scanned {
         let known_at = |at| known.iter().find(|hole| hole.contains(number, at));
         self.sizes = sizes(file);
         let (filled, length) = self.sizes;
-        let (mut at, mut chain, mut holes) = (self.length, None, 0);
+        let mut at = self.length;
+        let mut chain = None;
+        let mut holes = 0;
         if let Some(&Item::Record { crc, .. }) = self.items.last() {
             chain = Some(crc);
         }
@@ -135,7 +142,8 @@ impl Scanned {
                 let to = hole.to.min(length);
                 self.push_hole(at, to);
                 self.skipped = true;
-                (at, chain) = (to.next_multiple_of(ALIGN as u64), None);
+                at = to.next_multiple_of(ALIGN as u64);
+                chain = None;
                 continue;
             }
             if at >= filled {
@@ -148,7 +156,8 @@ impl Scanned {
                 |framed: &Framed<'_>| !chained || chain.is_none_or(|chain| framed.chain == chain);
             if let Some(framed) = found.filter(fits) {
                 let from = at;
-                (at, chain) = (framed.end, Some(framed.crc));
+                at = framed.end;
+                chain = Some(framed.crc);
                 self.push(framed, from);
                 continue;
             }
@@ -188,7 +197,8 @@ impl Scanned {
 
     /// Notes that the segment was synced up to `end`, whatever is left of it.
     pub(super) fn was_synced_until(&mut self, end: u64) {
-        (self.synced, self.least) = (self.synced.max(end), end);
+        self.synced = self.synced.max(end);
+        self.least = end;
     }
 
     /// For a planted bug: forgets the marks behind the first hole that has a sector of zeros.
@@ -206,7 +216,11 @@ impl Scanned {
     /// A segment whose file cannot be read though it is not empty.
     pub(super) fn unreadable(number: u64) -> Self {
         let items = [Item::Hole { from: 0, to: u64::MAX }].into();
-        let (synced, length, sizes, intact, skipped) = (1, u64::MAX, (0, 0), false, true);
+        let synced = 1;
+        let length = u64::MAX;
+        let sizes = (0, 0);
+        let intact = false;
+        let skipped = true;
         Self { number, items, others: Vec::new(), synced, least: 0, length, sizes, intact, skipped }
     }
 

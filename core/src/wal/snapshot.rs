@@ -26,7 +26,10 @@ pub(super) struct SnapshotWriter {
 impl SnapshotWriter {
     /// A snapshot without chunks.
     pub(super) fn new(partition: PartitionId, index: Index, second: bool, term: Term) -> Self {
-        let (bytes, chunks, check, vote_floor) = (0, 0, 0, Term(0));
+        let bytes = 0;
+        let chunks = 0;
+        let check = 0;
+        let vote_floor = Term(0);
         let description = SnapshotFile { index, second, term, bytes, chunks, check, vote_floor };
         Self { partition, description, synced: 0, is_received: false }
     }
@@ -148,7 +151,8 @@ impl SnapshotReader {
         each: &mut dyn FnMut(&[u8], bool),
     ) -> Result<&'b [u8], Malformed> {
         let mut reader = Reader::new(bytes);
-        let (length, crc) = (reader.u32()?, reader.u32()?);
+        let length = reader.u32()?;
+        let crc = reader.u32()?;
         let body = if length == FOOTER { 4 } else { length as usize };
         let end = self.seen.bytes + (FRAME_HEAD + body) as u64;
         // A damaged length must not make it wait for gigabytes.
@@ -161,7 +165,8 @@ impl SnapshotReader {
             }
             Some(chunk) => {
                 self.seen.check = checksum(self.seen.check, &crc.to_le_bytes());
-                (self.seen.bytes, self.seen.chunks) = (end, self.seen.chunks.wrapping_add(1));
+                self.seen.bytes = end;
+                self.seen.chunks = self.seen.chunks.wrapping_add(1);
                 each(chunk, self.seen.chunks == self.description.chunks);
             }
         }
@@ -207,7 +212,8 @@ pub(super) fn chunk_at<'f>(
     bytes: &'f [u8],
 ) -> Option<&'f [u8]> {
     let mut reader = Reader::new(bytes);
-    let (length, crc) = (reader.u32().ok()?, reader.u32().ok()?);
+    let length = reader.u32().ok()?;
+    let crc = reader.u32().ok()?;
     let body = reader.take(length as usize).ok()?;
     let at = SnapshotFile { chunks: number, ..*description };
     (checksum(seed(partition, &at, length), body) == crc).then_some(body)

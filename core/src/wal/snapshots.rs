@@ -119,7 +119,8 @@ impl Wal {
         let (mut snapshot, unsynced, synced) =
             match self.open.remove(&partition).expect("a snapshot is in progress") {
                 OpenSnapshot::Writing(writer) => {
-                    let (synced, file) = (writer.written() - writer.unsynced(), writer.end(disk));
+                    let synced = writer.written() - writer.unsynced();
+                    let file = writer.end(disk);
                     (file, file.bytes - synced, false)
                 }
                 OpenSnapshot::OnDisk(snapshot) => (snapshot, 0, true),

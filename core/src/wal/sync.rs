@@ -293,7 +293,8 @@ impl Wal {
             Syncs { snapshot_was_last: true, .. } => [Log, Reports, Snapshots],
             Syncs { .. } => [Snapshots, Log, Reports],
         };
-        let (segment, written) = (FileId::Segment(self.number), self.written_end());
+        let segment = FileId::Segment(self.number);
+        let written = self.written_end();
         for queue in order {
             let due = match queue {
                 _ if !self.syncs.is_free(queue) => None,
@@ -313,7 +314,8 @@ impl Wal {
 
     fn request(&mut self, file: FileId, target: InFlight, now: Instant, disk: &mut DiskBatch) {
         self.syncs.last_token.0 += 1;
-        let (token, queue) = (self.syncs.last_token, target.queue());
+        let token = self.syncs.last_token;
+        let queue = target.queue();
         let skips_sync =
             planted!(false, self.bug, SnapshotNotSynced => self.fsync != Fsync::Always);
         disk.ops.push(match target {

@@ -112,7 +112,9 @@ impl WriteBuffer {
         let mut closed = self.closed.pop_front();
         let Part { bytes, inserts, shared } = closed.as_mut().unwrap_or(&mut self.last);
         let start = disk.take_bytes(bytes);
-        let (end, mut from, mut to_offset) = (disk.bytes.len() - start, 0, offset);
+        let end = disk.bytes.len() - start;
+        let mut from = 0;
+        let mut to_offset = offset;
         for (to, insert) in inserts.drain(..).chain([(end, Insert::Gap(0))]) {
             if from < to {
                 disk.write_taken(file, to_offset, start + from..start + to);

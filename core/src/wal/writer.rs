@@ -173,7 +173,8 @@ impl Wal {
         self.records += 1;
         let record = self.records;
         self.prepare_segment();
-        let (number, at) = (self.number, self.end());
+        let number = self.number;
+        let at = self.end();
         let bytes = shared.map_or(entry.len(), |shared| shared.len()) as u64;
         let previous = self.partition(partition).append(Placed { at, term, index, bytes });
         self.put_with(
@@ -197,7 +198,9 @@ impl Wal {
             && pending.end.segment == number
             && pending.end.offset > in_buffer
         {
-            (*last_term, *last, *last_record) = (term, index, record);
+            *last_term = term;
+            *last = index;
+            *last_record = record;
             pending.end = end;
             pending.synced |= synced;
             return record;
@@ -342,8 +345,11 @@ impl Wal {
     fn begin_segment(&mut self, number: u64, previous: Tail) {
         assert!(number > self.number, "segment numbers are not reused");
         assert!(self.buffer.is_empty(), "the buffer belongs to one segment");
-        (self.number, self.chain) = (number, previous.chain);
-        (self.written, self.synced, self.marked) = (0, 0, 0);
+        self.number = number;
+        self.chain = previous.chain;
+        self.written = 0;
+        self.synced = 0;
+        self.marked = 0;
         let others = self.segments.iter().filter(|segment| segment.0 != previous.segment);
         let ends = others.copied().collect();
         self.segments.push_back((number, 0));

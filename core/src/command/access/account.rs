@@ -36,7 +36,8 @@ impl Users {
             found.map(|(name, user)| Arc::new(Account { name, user })).collect();
         let restricted = !accounts.is_empty();
         if !accounts.iter().any(|account| account.name == DEFAULT) {
-            let (name, user) = (DEFAULT.to_vec(), User::everybody());
+            let name = DEFAULT.to_vec();
+            let user = User::everybody();
             accounts.push(Arc::new(Account { name, user }));
         }
         accounts.sort_by(|one, other| one.name.cmp(&other.name));
@@ -84,7 +85,8 @@ impl Users {
 
 /// A user as ACL LIST shows it.
 pub fn acl_line(name: &[u8], user: &User) -> Vec<u8> {
-    let (mut line, mut follows_channel) = ([b"user ", name].concat(), false);
+    let mut line = [b"user ", name].concat();
+    let mut follows_channel = false;
     for word in user.text().split(|byte| *byte == b' ') {
         let (parenthesis, rule) = word.split_at(word.starts_with(b"(").into());
         // Without this rule, a server whose users begin with all channels would keep them.

@@ -120,7 +120,8 @@ impl Commands {
 
     fn set(&mut self, id: CommandId, allow: bool) {
         self.first_arguments.retain(|(command, _)| *command != id);
-        let (word, bit) = (id.at() / 64, 1 << (id.at() % 64));
+        let word = id.at() / 64;
+        let bit = 1 << (id.at() % 64);
         if allow {
             self.allowed[word] |= bit;
         } else {

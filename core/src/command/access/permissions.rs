@@ -105,7 +105,8 @@ impl Permissions {
             [b'&', glob @ ..] => self.add_channels(glob),
             [b'%', rest @ ..] => {
                 let at = rest.iter().position(|byte| *byte == b'~').ok_or(SYNTAX)?;
-                let (ways, glob) = (rest[..at].to_ascii_lowercase(), &rest[at + 1..]);
+                let ways = rest[..at].to_ascii_lowercase();
+                let glob = &rest[at + 1..];
                 let known = !ways.is_empty() && ways.iter().all(|way| b"rw".contains(way));
                 if !known {
                     return Err(SYNTAX);

@@ -30,7 +30,8 @@ fn text(user: &User) -> String {
 
 fn may(user: &User, line: &str) -> Result<(), Denied> {
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &words);
     let spec = resolve(&args).unwrap_or_else(|why| panic!("{line}: {why:?}"));
     user.check(spec, &args)
@@ -215,7 +216,8 @@ fn keys_behind_a_count_need_their_own_right() {
     let user = user("on nopass +get %R~in:* %W~out:*");
     let may = |line: &str| {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         user.check(&spec, &buffer.compose(&mut bytes, &words))
     };
     assert_eq!(may("x out:1 2 in:1 in:2 WEIGHTS 1 2"), Ok(()));

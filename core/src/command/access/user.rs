@@ -47,7 +47,8 @@ impl User {
 
     /// The first state of `default`: all rights, with the password of the settings.
     pub fn everybody() -> Self {
-        let (root, selectors) = (Permissions::all(), Vec::new());
+        let root = Permissions::all();
+        let selectors = Vec::new();
         Self { enabled: true, passwords: Passwords::OfSettings, root, selectors }
     }
 

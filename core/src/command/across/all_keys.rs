@@ -75,7 +75,8 @@ impl AllKeys<'_> {
     }
 
     fn scan<'a>(self, args: &Args<'a>, reply: &mut Reply<'_>) -> Done<'a> {
-        let (cursor, options) = (scan_cursor(args.at(1))?, ScanOptions::parse(args)?);
+        let cursor = scan_cursor(args.at(1))?;
+        let options = ScanOptions::parse(args)?;
         self.step(cursor & ((1 << PLACE_BITS) - 1), &options, reply, |next, reply| {
             reply.array(2);
             reply.bulk_with(|out| put_decimal(out, next.unwrap_or(0)));
@@ -91,7 +92,9 @@ impl AllKeys<'_> {
         reply: &mut Reply<'_>,
         head: impl FnOnce(Option<u64>, &mut Reply<'_>),
     ) {
-        let (Self { keyspace, draft, .. }, mut bytes, mut count) = (self, Vec::new(), 0);
+        let Self { keyspace, draft, .. } = self;
+        let mut bytes = Vec::new();
+        let mut count = 0;
         let names = &mut Reply::new(&mut bytes, Proto::Resp2).within(reply.most());
         let mut add = |name: &[u8], value: Value<'_>, is_frozen| {
             if self.is_alive(value)
@@ -106,7 +109,8 @@ impl AllKeys<'_> {
             frozen.scan(keyspace, place, options.count, &mut |name, value| add(name, value, true))
         });
         // Both stores order their keys alike, so the draft adds those of the same range.
-        let (mut next, mut is_past) = (Some(place), false);
+        let mut next = Some(place);
+        let mut is_past = false;
         while let Some(from) = next.filter(|_| !is_past) {
             next = draft.scan(keyspace, from, options.count, &mut |name, value| {
                 is_past |= end.is_some_and(|end| !draft.precedes(Key { keyspace, name }, end));
@@ -125,7 +129,8 @@ impl AllKeys<'_> {
 
     /// Some key, if there is one.
     fn any(self) -> Option<Vec<u8>> {
-        let (Self { keyspace, now, chance, .. }, mut place) = (self, Some(0));
+        let Self { keyspace, now, chance, .. } = self;
+        let mut place = Some(0);
         let chosen = self.frozen.and_then(|frozen| frozen.random(keyspace, chance, now));
         let mut found = chosen.filter(|name| !self.is_fetched(name));
         found = found.or_else(|| self.draft.random(keyspace, chance, now));

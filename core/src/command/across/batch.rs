@@ -65,10 +65,12 @@ impl Batch {
         is_whole: bool,
     ) -> Self {
         let is_whole = is_whole && transactions.iter().any(|it| it.has_script);
-        let (partitioning, level) = (*ring.partitioning(), ring.level());
+        let partitioning = *ring.partitioning();
+        let level = ring.level();
         let seed = transactions.first().map_or(0, |it| it.seed);
         let terms = Terms { partitioning, level, is_whole, most: 0, tells_most: false, seed, flaw };
-        let (rounds, excerpts) = (Rounds::new(terms), Excerpts::default());
+        let rounds = Rounds::new(terms);
+        let excerpts = Excerpts::default();
         let mut batch =
             Self { transactions, rounds, excerpts, limits, was_bisected: false, is_serial: false };
         batch.restart();
@@ -78,7 +80,8 @@ impl Batch {
     /// Forgets all calls.
     pub(crate) fn restart(&mut self) {
         self.transactions.iter_mut().for_each(Execution::restart);
-        let (BatchLimits { alone, shared, at_once }, terms) = (self.limits, self.rounds.terms);
+        let BatchLimits { alone, shared, at_once } = self.limits;
+        let terms = self.rounds.terms;
         let single = if self.is_serial { alone } else { at_once };
         let is_shared = self.transactions.len() > 1 || self.running() > 1;
         let most = if is_shared { alone.min(shared) } else { single };
@@ -231,7 +234,9 @@ impl Batch {
     fn try_advance(&mut self, host: &mut Host<'_>) -> Result<Next, Setback> {
         let Terms { most, is_whole, flaw, .. } = self.rounds.terms;
         let Self { transactions, rounds, .. } = self;
-        let (mut busy, mut is_open, mut heaps) = (BTreeSet::new(), false, 0);
+        let mut busy = BTreeSet::new();
+        let mut is_open = false;
+        let mut heaps = 0;
         // A transaction that runs alone has the usual heap limit, so its heap does not count here.
         let shares = transactions.len() > 1;
         let is_too_large =

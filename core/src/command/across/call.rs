@@ -295,7 +295,8 @@ impl Runner {
             return derived::replace((call, command), store, (applying, budget), reply);
         }
         let Queued { mut spec, keyspace, mut args } = *command;
-        let (mut places, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut places = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let skew = may_name_moment(spec, &args).then(|| store.skew()).filter(|skew| *skew != 0);
         if let Some(words) = skew.and_then(|skew| shift_moments(spec, &command.args, skew)) {
             args = places.compose(&mut bytes, &words.iter().map(AsRef::as_ref).collect::<Vec<_>>());
@@ -303,8 +304,8 @@ impl Runner {
         }
         let is_kept = call.action == Action::Run && matches!(spec.run, Run::Write(_));
         let seed = Version(self.seed.0.wrapping_add(u64::from(is_kept) << 40));
-        let (next, command) =
-            (Self { seed, place: self.place + 1 }, Queued { spec, keyspace, args });
+        let next = Self { seed, place: self.place + 1 };
+        let command = Queued { spec, keyspace, args };
         let mut run_in = |store: &mut Store| {
             if command.undeclared_items(store) > applying.steps {
                 return Err(Stop::Long);

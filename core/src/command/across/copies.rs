@@ -71,7 +71,8 @@ pub(super) fn make(
         store.export_whole(key, out);
         return Ok(());
     }
-    let (mut stub, version) = (store.scratch(), Version(1));
+    let mut stub = store.scratch();
+    let version = Version(1);
     match value.content {
         Content::Items(list) if list.kind() == Kind::List => {
             let element = match action {
@@ -119,7 +120,8 @@ pub(super) fn load<'a>(
         Some(([GAP, gap @ ..], copies)) => (Some(u64::from_le_bytes(*gap)), copies),
         _ => (None, copies),
     };
-    let (mut reader, mut keys) = (Reader::new(copies), BTreeSet::new());
+    let mut reader = Reader::new(copies);
+    let mut keys = BTreeSet::new();
     while !reader.is_empty() {
         let key = Key { keyspace: take_keyspace(&mut reader)?, name: reader.short()? };
         let mut copy = Reader::new(reader.bytes()?);
@@ -140,7 +142,8 @@ fn translate(
     [(then, skew), (now, own_skew)]: [(WallTime, i64); 2],
     gap: Option<u64>,
 ) -> Result<Vec<u8>, Malformed> {
-    let (by_ttl, by_unix_time) = (now.ahead_of(then), own_skew.saturating_sub(skew));
+    let by_ttl = now.ahead_of(then);
+    let by_unix_time = own_skew.saturating_sub(skew);
     let agree = by_ttl.abs_diff(by_unix_time) <= SAME_TIME_MS.saturating_add(gap.unwrap_or(0));
     let shift = if agree { by_unix_time } else { by_ttl };
     let deadline =
@@ -159,11 +162,14 @@ mod tests {
 
     #[test]
     fn the_copy_of_a_set_does_not_depend_on_its_memory() {
-        let (key, version) = (Key { keyspace: Keyspace(0), name: b"s" }, Version(1));
-        let (now, visited) = (WallTime(1), &Cell::new(0));
+        let key = Key { keyspace: Keyspace(0), name: b"s" };
+        let version = Version(1);
+        let now = WallTime(1);
+        let visited = &Cell::new(0);
         let applying = Applying { now, version, steps: usize::MAX, visited, bug: Bug::None };
         for page in [16, 4096] {
-            let (mut store, mut out) = (Store::with_layout(1, 0, page), Vec::new());
+            let mut store = Store::with_layout(1, 0, page);
+            let mut out = Vec::new();
             store.edit(key, Kind::Set, None, version, &mut |set| {
                 (100_000_000..100_000_500).for_each(|id: u32| set.put(id.to_string().as_bytes()));
             });

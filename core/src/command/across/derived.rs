@@ -55,7 +55,8 @@ pub(super) fn derive(
     applying.afford(call.items())?;
     let (mut scratch, _) = call.gather(command, store, applying)?;
     // This partition stores nothing, so its quota does not count.
-    let (budget, mut reply) = (Budget::new(most, Grant::ADMITTED), Vec::new());
+    let budget = Budget::new(most, Grant::ADMITTED);
+    let mut reply = Vec::new();
     command.run(
         0,
         &mut scratch,
@@ -91,7 +92,8 @@ pub(super) fn replace(
     (applying, budget): (Applying<'_>, &Budget),
     reply: &mut Reply<'_>,
 ) -> Result<(), Unrun> {
-    let (key, mut scratch) = (destination(command).ok_or(Malformed)?, store.scratch());
+    let key = destination(command).ok_or(Malformed)?;
+    let mut scratch = store.scratch();
     copies::load(call.copies, &mut scratch, applying)?;
     let result = match scratch.get(key).map(|value| value.content) {
         None => store.collect(Kind::Set, |_| ()),

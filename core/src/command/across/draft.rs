@@ -152,7 +152,8 @@ impl Draft {
         self.book(all);
         match done {
             Ok(()) => {
-                (self.calls, self.next) = (Bytes::new(), 0);
+                self.calls = Bytes::new();
+                self.next = 0;
                 self.keys.take_events();
                 self.results.shrink_to_fit();
                 Ran::Done(core::mem::take(&mut self.results))
@@ -164,7 +165,8 @@ impl Draft {
 
     /// Fetches all keys that [`Draft::run_apart`] will need.
     pub(crate) fn prepare(&mut self, store: &Store) {
-        let (calls, mut buffer) = (core::mem::take(&mut self.calls), ArgsBuffer::default());
+        let calls = core::mem::take(&mut self.calls);
+        let mut buffer = ArgsBuffer::default();
         for call in Call::each(&calls[self.next..]).take_while(|call| !call.needs_store()) {
             if let Err(Unrun::Failed(error)) = self.fetch_for(&call, store, &mut buffer) {
                 self.error = Some(error);
@@ -176,8 +178,8 @@ impl Draft {
     /// Borrows the table that the next call reads, if any, and says so. The store must then stay as
     /// it is until [`Draft::run_apart`] has ended.
     pub(crate) fn borrow_table(&mut self, store: &Store) -> bool {
-        let (next, mut buffer) =
-            (Call::each(&self.calls[self.next..]).next(), ArgsBuffer::default());
+        let next = Call::each(&self.calls[self.next..]).next();
+        let mut buffer = ArgsBuffer::default();
         if let Some(call) = next.filter(Call::needs_store)
             && let Ok(command) = call.command(&mut buffer)
         {
@@ -218,12 +220,14 @@ impl Draft {
         self.error.map_or(Ok(()), |error| Err(Unrun::Failed(error)))?;
         let Self { now, version, bug, .. } = *self;
         let applying = Applying { now, version, steps, visited, bug };
-        let (calls, mut results) =
-            (core::mem::take(&mut self.calls), core::mem::take(&mut self.results));
-        let (mut reader, mut buffer) = (Reader::new(&calls[self.next..]), ArgsBuffer::default());
+        let calls = core::mem::take(&mut self.calls);
+        let mut results = core::mem::take(&mut self.results);
+        let mut reader = Reader::new(&calls[self.next..]);
+        let mut buffer = ArgsBuffer::default();
         let mut done = Ok(());
         while done.is_ok() && !reader.is_empty() {
-            let (call, start) = (Call::take(&mut reader)?, results.len());
+            let call = Call::take(&mut reader)?;
+            let start = results.len();
             put_u32(&mut results, 0);
             done = self.call(&call, (store, applying), &mut buffer, &mut results);
             if done.is_ok() {
@@ -238,7 +242,8 @@ impl Draft {
                 break;
             }
         }
-        (self.calls, self.results) = (calls, results);
+        self.calls = calls;
+        self.results = results;
         done
     }
 
@@ -257,7 +262,8 @@ impl Draft {
         }
         // The coordinator would refuse the results of the other drafts and these together.
         let used = self.built.max(self.others.returned + results.len());
-        let (room, start) = (self.limits.most.saturating_sub(used), results.len());
+        let room = self.limits.most.saturating_sub(used);
+        let start = results.len();
         let mut built = 0;
         match call.action {
             Action::Run | Action::Try | Action::Replace => {

@@ -44,7 +44,8 @@ impl Excerpts {
     /// Adds the calls to the first round, as far as they have room.
     pub(super) fn ask(wanted: BTreeMap<PartitionId, KeySet>, rounds: &mut Rounds) -> Self {
         let free = rounds.terms.most.saturating_sub(rounds.bytes);
-        let (most, mut asked) = (MOST_BYTES.min(free / 8 / wanted.len().max(1)), BTreeMap::new());
+        let most = MOST_BYTES.min(free / 8 / wanted.len().max(1));
+        let mut asked = BTreeMap::new();
         for (id, mut keys) in wanted {
             // COPY may name a keyspace out of range. Such a call goes to the leader, and fails.
             keys.retain(|(keyspace, _)| keyspace.0 < KEYSPACES);
@@ -55,7 +56,9 @@ impl Excerpts {
                 put_short(words, name);
             }
             if words.len() < most {
-                let (action, keyspace, proto) = (Action::Excerpt, Keyspace(0), Proto::Resp2);
+                let action = Action::Excerpt;
+                let keyspace = Keyspace(0);
+                let proto = Proto::Resp2;
                 let call = Call { action, keyspace, proto, words, copies: &[] };
                 asked.insert(id, (keys, rounds.collect(|rounds| rounds.add(id, &call, false))));
             }
@@ -78,10 +81,11 @@ impl Excerpts {
         let (keys, calls) = core::mem::take(self.0.get_mut(&partition)?);
         let result = rounds.take_results(&calls)?.pop()?;
         let mut reader = Reader::new(&result);
-        let (quota, mut store) = (reader.u32().ok()? as usize, Store::of_engine(config));
+        let quota = reader.u32().ok()? as usize;
+        let mut store = Store::of_engine(config);
         store.load_chunk(reader.rest()).ok()?;
-        let (is_whole, partitioning) =
-            (store.is_loaded() && store.has_locks(), rounds.terms.partitioning);
+        let is_whole = store.is_loaded() && store.has_locks();
+        let partitioning = rounds.terms.partitioning;
         is_whole.then_some(Excerpt { store, quota, keys, partition, partitioning })
     }
 }
@@ -125,7 +129,8 @@ pub(super) fn make(
 /// The most bytes and the keys in the words of a call.
 pub(super) fn parse(words: &[u8]) -> Result<(usize, Vec<Key<'_>>), Malformed> {
     let mut reader = Reader::new(words);
-    let (most, mut keys) = (reader.u32()? as usize, Vec::new());
+    let most = reader.u32()? as usize;
+    let mut keys = Vec::new();
     while !reader.is_empty() {
         keys.push(Key { keyspace: take_keyspace(&mut reader)?, name: reader.short()? });
     }

@@ -142,7 +142,8 @@ impl Execution {
                 return Self::refused(UNNAMED);
             }
             let proto = protos.at(new.commands.len(), proto);
-            let (before, command) = (keys.len(), Command::new(command, proto));
+            let before = keys.len();
+            let command = Command::new(command, proto);
             keys.extend(keys_of(spec, args, *keyspace));
             let is_split = matches!(spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
             new.is_dependent |= spec.runs_script() || keys.len() > before + 1 && !is_split;
@@ -324,7 +325,8 @@ impl Execution {
                     Some(Ok(())) => running.answer(result, host.now),
                     Some(Err(Malformed)) => return Err(self.fail(MALFORMED)),
                 }
-                (*call, *probe) = (None, Probe::default());
+                *call = None;
+                *probe = Probe::default();
             }
             let proto = self.commands[place].proto;
             match running.resume(&mut host.steps, proto, host.audience, published) {
@@ -384,7 +386,8 @@ impl Execution {
         }
         let command @ Command { spec, keyspace, .. } = &self.commands[place];
         let mut buffer = ArgsBuffer::default();
-        let (args, source) = (command.args(&mut buffer), self.partitions().next()?);
+        let args = command.args(&mut buffer);
+        let source = self.partitions().next()?;
         let is_same = |last: &Command| {
             last.spec.id == spec.id && last.args(&mut ArgsBuffer::default()).at(1) == args.at(1)
         };

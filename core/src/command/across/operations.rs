@@ -74,7 +74,8 @@ impl<'a> Step<'a> {
             LOCK => Self::Lock(BatchId::take(&mut reader)?, LockSet(reader.rest())),
             FINISH => Self::Finish(BatchId::take(&mut reader)?, Piece(reader.rest())),
             KEEP => {
-                let (batch, partition) = (BatchId::take(&mut reader)?, PartitionId(reader.u32()?));
+                let batch = BatchId::take(&mut reader)?;
+                let partition = PartitionId(reader.u32()?);
                 Self::Keep(batch, partition, Piece(reader.rest()))
             }
             REPLY => Self::Reply(reader.rest()),

@@ -75,7 +75,8 @@ fn put_step(
 
 /// Joins the replies of XREAD or XREADGROUP for single streams.
 fn merge_streams(parts: &[&[u8]], reply: &mut Reply<'_>) -> Result<(), Malformed> {
-    let (mut served, mut last_ids) = (Vec::new(), Vec::new());
+    let mut served = Vec::new();
+    let mut last_ids = Vec::new();
     for part in parts {
         match decode(part)?.ok_or(Malformed)?.0 {
             Value::Array(stream) | Value::Map(stream) => served.push(stream.encoded()),

@@ -40,7 +40,8 @@ impl<'a> Piece<'a> {
 
     /// The keys that its commands name. `None` if one of them is a flush.
     pub(in crate::command) fn keys(self) -> Option<KeySet> {
-        let (mut keys, mut flushes) = (KeySet::new(), false);
+        let mut keys = KeySet::new();
+        let mut flushes = false;
         each_command(self.calls(), |it| {
             flushes |= it.spec.keys.is_empty();
             let named = keys_of(it.spec, &it.args, it.keyspace);
@@ -107,11 +108,13 @@ impl<'a> Piece<'a> {
         let Some(locks) = store.locks().filter(|locks| locks.batch == batch) else {
             return Applied::Whole(0);
         };
-        let (locked, applying) = (locks.version, Applying { now: locks.at, ..applying });
+        let locked = locks.version;
+        let applying = Applying { now: locks.at, ..applying };
         let may_take_long = self.most_items(store) > applying.steps;
         if let Some(keys) = may_take_long.then(|| self.keys()).flatten() {
             // A call may turn out to be too long when others have run. So they run on copies.
-            let (mut part, before) = (store.part(borrowed(&keys)), applying.visited.get());
+            let mut part = store.part(borrowed(&keys));
+            let before = applying.visited.get();
             if self.run(locked, applying, &mut part) == Err(Unrun::Long) {
                 applying.visited.set(before);
                 return if before > 0 { Applied::Later } else { Applied::Long };
@@ -138,10 +141,11 @@ impl<'a> Piece<'a> {
 
     /// A draft has run these calls. If one is malformed all the same, all replicas stop there.
     fn run(self, locked: Version, applying: Applying<'_>, store: &mut Store) -> Result<(), Unrun> {
-        let (mut runner, mut buffer) = (Runner::new(locked), ArgsBuffer::default());
+        let mut runner = Runner::new(locked);
+        let mut buffer = ArgsBuffer::default();
         Call::each(self.calls()).try_for_each(|call| {
-            let (command, budget) =
-                (call.command(&mut buffer)?, Budget::new(Budget::UNBOUNDED, Grant::ADMITTED));
+            let command = call.command(&mut buffer)?;
+            let budget = Budget::new(Budget::UNBOUNDED, Grant::ADMITTED);
             runner.run((&call, &command), store, (applying, &budget), &mut Reply::nowhere())
         })
     }
@@ -181,7 +185,8 @@ impl LongPiece {
 
     /// Returns the items that it has visited.
     pub(crate) fn run(&mut self) -> usize {
-        let (Self { version, bug, .. }, visited) = (&*self, &Cell::new(0));
+        let Self { version, bug, .. } = &*self;
+        let visited = &Cell::new(0);
         match (Step::take(&self.operations[self.place.clone()]), self.locks) {
             (Ok(Step::Finish(_, piece)), Some((now, locked))) => {
                 let applying =

@@ -18,7 +18,8 @@ const HEAD: &[u8] = &[0, 0, 0, 0, 1];
 
 /// Joins the encoded arguments of several EXECs, each with one script.
 pub(crate) fn join_scripts<'a>(all: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
-    let (mut joined, mut count) = (encode(&[b"exec", HEAD]), 2);
+    let mut joined = encode(&[b"exec", HEAD]);
+    let mut count = 2;
     let mut buffer = ArgsBuffer::default();
     for words in all {
         for word in buffer.decode(words).expect("it was encoded here").iter().skip(2) {

@@ -78,7 +78,8 @@ impl ReadAcross {
         (ring, flaw): (&Ring, Flaw),
         most: usize,
     ) -> Option<Self> {
-        let (partitioning, level) = (*ring.partitioning(), ring.level());
+        let partitioning = *ring.partitioning();
+        let level = ring.level();
         let transaction = Transaction::parse(args).ok().filter(|_| level >= CALLS_RO.level)?;
         let keys = transaction.only_reads().then(|| transaction.keys()).flatten()?;
         let keyspaces = transaction.commands.iter().map(|command| command.keyspace);
@@ -88,7 +89,8 @@ impl ReadAcross {
             keyspaces.pop_first().filter(|_| keyspaces.is_empty() && !keys.is_empty())?;
         let terms =
             Terms { partitioning, level, is_whole: false, most, tells_most: false, seed: 0, flaw };
-        let (mut rounds, mut sites) = (Rounds::new(terms), BTreeMap::new());
+        let mut rounds = Rounds::new(terms);
+        let mut sites = BTreeMap::new();
         for key in keys {
             let (names, _) = sites.entry(partitioning.home_of(key)).or_insert((Vec::new(), None));
             names.push(key.name.to_vec());
@@ -126,7 +128,8 @@ impl ReadAcross {
 
     /// Takes the replies to a pass, back to back. The read began this long `ago`.
     pub(crate) fn take(&mut self, mut replies: &[u8], ago: Span) -> Pass {
-        let (flaw, mut is_validated) = (self.rounds.terms.flaw, true);
+        let flaw = self.rounds.terms.flaw;
+        let mut is_validated = true;
         let compared = if Flaw::MissingKeyNotValidated.active(flaw) { 16 } else { 32 };
         for (id, (_, first)) in &mut self.sites {
             let Ok(Some((Value::Bulk(bytes), length))) = decode(replies) else {
@@ -168,7 +171,8 @@ fn calls_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done
     let keys = || (2..args.len() - 2).map(|at| view.key(args.at(at)));
     reading.settle(keys(), store)?;
     view.afford(args.len())?;
-    let (calls, mut results) = (args.at(args.len() - 1), Vec::new());
+    let calls = args.at(args.len() - 1);
+    let mut results = Vec::new();
     if !calls.is_empty() {
         let most = Reader::new(args.at(args.len() - 2)).u64().map_err(|_| MALFORMED)?;
         let limits = DraftLimits { most: most as usize, own: usize::MAX, shared: 0 };
@@ -188,7 +192,9 @@ fn calls_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done
 
 /// Differs whenever one of the keys is written, even if it is gone again, or has ended in part.
 fn stamp_of<'a>(keys: impl Iterator<Item = Key<'a>>, view: &View<'_>) -> Stamp {
-    let (mut present, mut missing, now) = (Vec::new(), Vec::new(), view.reading.clock);
+    let mut present = Vec::new();
+    let mut missing = Vec::new();
+    let now = view.reading.clock;
     for key in keys {
         let Some(value) = view.store.get(key) else {
             present.push(0);

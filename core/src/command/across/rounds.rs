@@ -94,7 +94,8 @@ pub(super) struct Rounds {
 
 impl Rounds {
     pub(super) fn new(terms: Terms) -> Self {
-        let (sites, results) = (BTreeMap::new(), BTreeMap::new());
+        let sites = BTreeMap::new();
+        let results = BTreeMap::new();
         Self {
             terms,
             sites,
@@ -113,7 +114,9 @@ impl Rounds {
         let mut site = Site { locks, ..Site::default() };
         if self.terms.tells_most {
             let words = &u32::try_from(self.terms.most).unwrap_or(u32::MAX).to_le_bytes();
-            let (action, keyspace, proto) = (Action::Limit, Keyspace(0), Proto::Resp2);
+            let action = Action::Limit;
+            let keyspace = Keyspace(0);
+            let proto = Proto::Resp2;
             Call { action, keyspace, proto, words, copies: &[] }.put(site.calls.tail());
             site.numbers.push(None);
         }
@@ -172,7 +175,8 @@ impl Rounds {
 
     /// Adds a call that runs no command, but looks at a key.
     pub(super) fn look(&mut self, action: Action, key: Key<'_>, detail: &[u8]) {
-        let (keyspace, words) = (key.keyspace, &encode(&[key.name, detail]));
+        let keyspace = key.keyspace;
+        let words = &encode(&[key.name, detail]);
         let call = Call { action, keyspace, proto: Proto::Resp2, words, copies: &[] };
         self.add(self.terms.partitioning.home_of(key), &call, false);
     }
@@ -231,7 +235,9 @@ impl Rounds {
         let results: Vec<_> = each.collect::<Result<_, Malformed>>()?;
         reader.end()?;
         self.bytes = self.bytes - site.bytes() + site.writes.len();
-        (site.locks, site.calls, site.earlier) = (Vec::new(), Rope::default(), site.writes.len());
+        site.locks = Vec::new();
+        site.calls = Rope::default();
+        site.earlier = site.writes.len();
         site.numbers.clear();
         site.round += u32::from(number.is_some());
         for (number, result) in results.into_iter().flatten() {

@@ -72,7 +72,8 @@ struct Spread<'a> {
 
 /// Adds the calls of a command. `None`: it needs the results of its `probe` to go on.
 pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
-    let (spec, mut buffer) = (command.spec, ArgsBuffer::default());
+    let spec = command.spec;
+    let mut buffer = ArgsBuffer::default();
     let args = command.args(&mut buffer);
     if command.writes()
         && let Err(refusal) = check(spec, &args)
@@ -104,7 +105,8 @@ pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) 
 
 impl<'a> Spread<'a> {
     fn run_at(&self, home: PartitionId, rounds: &mut Rounds) -> Pending {
-        let (call, writes) = (self.command.call(), self.command.writes());
+        let call = self.command.call();
+        let writes = self.command.writes();
         Pending::Agreed(rounds.collect(|rounds| rounds.add(home, &call, writes)))
     }
 
@@ -127,8 +129,8 @@ impl<'a> Spread<'a> {
 
     /// SCAN goes on in the partition of its cursor. After a resharding, it begins again.
     fn scan(&self, rounds: &mut Rounds) -> Pending {
-        let (partitioning, mut words) =
-            (rounds.terms.partitioning, self.args.iter().collect::<Vec<_>>());
+        let partitioning = rounds.terms.partitioning;
+        let mut words = self.args.iter().collect::<Vec<_>>();
         let mut id = PartitionId((scan_cursor(words[1]).unwrap_or(0) >> PLACE_BITS) as u32);
         if !partitioning.has(id) {
             words[1] = if id.0 == 0 { words[1] } else { b"0" };
@@ -194,7 +196,8 @@ impl<'a> Spread<'a> {
     /// Each partition that the command writes runs it, with copies of the other keys. A read runs
     /// where most of its bytes are.
     fn run_with_copies(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
-        let (mut runners, level) = (self.written_homes(), rounds.terms.level);
+        let mut runners = self.written_homes();
+        let level = rounds.terms.level;
         let Command { spec, keyspace, .. } = *self.command;
         let destination = derived::destination(&Queued { spec, keyspace, args: self.args });
         if let Some(destination) = destination.filter(|_| level >= Level::RELEASE_0_5) {
@@ -220,7 +223,8 @@ impl<'a> Spread<'a> {
                 return Some(pending);
             }
         }
-        let (runner, mut copies) = (probe.heaviest.expect("they are weighed"), Copies::new());
+        let runner = probe.heaviest.expect("they are weighed");
+        let mut copies = Copies::new();
         if !probe.is_deriving {
             copies = self.copy(&[runner].into(), &[], probe, rounds)?;
         }
@@ -229,7 +233,8 @@ impl<'a> Spread<'a> {
         }
         probe.is_deriving = true;
         let add = |action, partition, copies: &Copies<'_>, rounds: &mut Rounds| {
-            let (call, copies) = (Call { action, ..self.command.call() }, join(copies, rounds));
+            let call = Call { action, ..self.command.call() };
+            let copies = join(copies, rounds);
             rounds.add_with_copies(partition, &call, &copies, action == Action::Replace);
         };
         let results = probe.ask(rounds, |rounds| add(Action::Derive, runner, &copies, rounds))?;
@@ -248,7 +253,8 @@ impl<'a> Spread<'a> {
                 rounds.look(Action::CopySmall, *key, b"");
             }
         };
-        let (found, mut bytes) = (probe.ask(rounds, look)?, BTreeMap::new());
+        let found = probe.ask(rounds, look)?;
+        let mut bytes = BTreeMap::new();
         for (home, copy) in homes.values().zip(&found) {
             *bytes.entry(*home).or_insert(0) += copies::size_in(copy).unwrap_or(copy.len() as u64);
         }
@@ -270,7 +276,8 @@ impl<'a> Spread<'a> {
 
     /// SORT with patterns gets copies of all keys that they form, wherever those lie.
     fn sort(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
-        let (source, call) = (self.keys[0], Call { action: Action::Formed, ..self.command.call() });
+        let source = self.keys[0];
+        let call = Call { action: Action::Formed, ..self.command.call() };
         let formed = match probe.formed.take() {
             Some(formed) => formed,
             None => probe.ask(rounds, |rounds| rounds.add(source.home, &call, false))?.remove(0),
@@ -303,7 +310,8 @@ impl<'a> Spread<'a> {
         let mut needed: BTreeMap<Key<'k>, (Action, &[u8])> = BTreeMap::new();
         for named in self.keys.iter().filter(|it| runners.iter().any(|runner| *runner != it.home)) {
             // A key may be both the source and the destination.
-            let (new, known) = (self.copy_of(named), needed.get(&named.key));
+            let new = self.copy_of(named);
+            let known = needed.get(&named.key);
             needed.insert(
                 named.key,
                 known.copied().filter(|_| new.0 == Action::CopyType).unwrap_or(new),

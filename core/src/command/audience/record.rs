@@ -56,7 +56,8 @@ impl<'a> Record<'a> {
     }
 
     fn take(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
-        let (topic, count) = (Topic(reader.u64()?), reader.u32()?);
+        let topic = Topic(reader.u64()?);
+        let count = reader.u32()?;
         Ok(Self { topic, count, pattern: if topic.is_pattern() { reader.short()? } else { &[] } })
     }
 }
@@ -75,7 +76,8 @@ impl<'a> Update<'a> {
 
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let [is_whole @ (0 | 1), records @ ..] = bytes else { return Err(Malformed) };
-        let (mut reader, mut last) = (Reader::new(records), None);
+        let mut reader = Reader::new(records);
+        let mut last = None;
         while !reader.is_empty() {
             let topic = Record::take(&mut reader)?.topic;
             if last.replace(topic) >= Some(topic) {
@@ -112,7 +114,8 @@ impl Channel<'_> {
 
     /// Adds the subscribers of matching patterns to its `own`.
     pub(super) fn reach<'p>(self, own: u32, patterns: impl Iterator<Item = Record<'p>>) -> Reach {
-        let (mut receivers, mut bytes) = (u64::from(own), 0_usize);
+        let mut receivers = u64::from(own);
+        let mut bytes = 0_usize;
         if !self.is_shard && !is_of_sentinel(self.name) {
             for Record { count, pattern, .. } in patterns {
                 receivers += u64::from(count) * u64::from(glob::matches(pattern, self.name, false));

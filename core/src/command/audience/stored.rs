@@ -46,7 +46,8 @@ pub(in crate::command) fn apply(update: Update<'_>, store: &mut Store, version: 
     }
     let records: Vec<_> = update.records().collect();
     for changed in records.chunk_by(|one, next| Bucket::of(one.topic) == Bucket::of(next.topic)) {
-        let (bucket, mut bytes) = (Bucket::of(changed[0].topic), Vec::new());
+        let bucket = Bucket::of(changed[0].topic);
+        let mut bytes = Vec::new();
         let before = bucket.read(store).unwrap_or_default();
         let kept = Record::each(&before)
             .filter(|old| changed.binary_search_by_key(&old.topic, |new| new.topic).is_err());

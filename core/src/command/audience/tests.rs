@@ -9,13 +9,16 @@ use crate::store::{Store, Version};
 fn a_log_counts_as_the_leader_of_a_channel_does_however_many_changes_it_has_missed() {
     let mut chance = Chance::new(Seed::from_number(1), 0);
     let [mut here, mut there] = [(); 2].map(|()| Audience::default());
-    let (mut leader, mut store, mut known) = (Subscribers::default(), Store::new(1), None);
+    let mut leader = Subscribers::default();
+    let mut store = Store::new(1);
+    let mut known = None;
     let other = Party::Node(NodeId(2));
     for round in 1..=40 {
         for _ in 0..1 << (round % 10) {
             let kind = ChannelKind::ALL[chance.up_to(2) as usize];
             let end = if kind == ChannelKind::Pattern { "*" } else { "" };
-            let (name, count) = (format!("{}{end}", chance.up_to(59)), chance.up_to(2) as u32);
+            let name = format!("{}{end}", chance.up_to(59));
+            let count = chance.up_to(2) as u32;
             let is_here = chance.chance(1, 2);
             let audience = if is_here { &mut here } else { &mut there };
             audience.set_own(kind, name.as_bytes(), count);

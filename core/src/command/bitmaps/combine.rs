@@ -80,7 +80,8 @@ impl Operation {
     fn combine(self, first: Text<'_>, others: &[Text<'_>], start: usize, result: &mut [u8]) {
         let len = result.len();
         // The bits of the first string. With ONE: the bits that two strings have.
-        let (mut aside, mut next) = (vec![0; len], vec![0; len]);
+        let mut aside = vec![0; len];
+        let mut next = vec![0; len];
         copy(first, start, result);
         if matches!(self, Self::Diff | Self::Diff1 | Self::AndOr) {
             result.swap_with_slice(&mut aside);
@@ -121,7 +122,8 @@ fn merge(into: &mut [u8], from: &[u8], merged: impl Fn(u8, u8) -> u8) {
 
 /// BITOP operation destkey key [key ...].
 pub(super) fn bitop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (operation, name) = (Operation::parse(args.at(1), args.len() - 3)?, args.at(2));
+    let operation = Operation::parse(args.at(1), args.len() - 3)?;
+    let name = args.at(2);
     let mut keys = apply.keys()?;
     let result = result_of(operation, args, &keys)?;
     let text = result.text();
@@ -144,14 +146,16 @@ fn result_of(
     keys: &Keys<'_>,
 ) -> Result<Blocks, Stop<'static>> {
     let text = |name| keys.get(name).map_or(Ok(Text::Whole(&[])), Value::text);
-    let (first, mut others) = (text(args.at(3))?, Vec::new());
+    let first = text(args.at(3))?;
+    let mut others = Vec::new();
     for (name, times) in repeats(args.iter().skip(4)) {
         others.extend(core::iter::repeat_n(text(name)?, times));
     }
     let len = others.iter().map(|other| other.len()).fold(first.len(), usize::max);
     keys.afford((len / STEP_BYTES).saturating_mul(1 + others.len()))?;
     keys.budget.claim(len / Text::WHOLE_MOST * 8)?;
-    let (mut result, mut block) = (Blocks::sparse(), Vec::new());
+    let mut result = Blocks::sparse();
+    let mut block = Vec::new();
     for start in (0..len).step_by(Text::WHOLE_MOST) {
         let end = len.min(start + Text::WHOLE_MOST);
         let has_bits = |text: &Text<'_>| text.runs(start, end).next().is_some();

@@ -41,7 +41,8 @@ impl<'s> Draft<'s> {
     /// Begins a write that makes the string at least `bits` long.
     pub(super) fn begin(keys: &'s Keys<'_>, name: &[u8], bits: u64) -> Result<Self, Stop<'static>> {
         let old = keys.get(name).map(Value::text).transpose()?;
-        let (old_len, least) = (old.map_or(0, Text::len), bits.div_ceil(8) as usize);
+        let old_len = old.map_or(0, Text::len);
+        let least = bits.div_ceil(8) as usize;
         if least > LONGEST {
             return Err(texts::TOO_LONG.into());
         }
@@ -57,14 +58,16 @@ impl<'s> Draft<'s> {
     /// Sets up to 64 bits to the lowest bits of a number.
     pub(super) fn write(&mut self, bits: Range<u64>, number: u64) {
         let shift = bits_behind(&bits);
-        let (mut covered, mut new) = (mask(&bits) << shift, u128::from(number) << shift);
+        let mut covered = mask(&bits) << shift;
+        let mut new = u128::from(number) << shift;
         for at in bytes_of(&bits).rev() {
             let old = self.byte(at);
             let byte = old & !(covered as u8) | (new & covered) as u8;
             if byte != old {
                 self.changed.insert(at, byte);
             }
-            (covered, new) = (covered >> 8, new >> 8);
+            covered = covered >> 8;
+            new = new >> 8;
         }
         self.has_event = !self.changed.is_empty();
     }

@@ -66,7 +66,8 @@ impl Field {
 
     /// The number that the lowest of these bits mean.
     fn number(self, bits: u64) -> i64 {
-        let (unused, high) = (64 - self.width, bits << (64 - self.width));
+        let unused = 64 - self.width;
+        let high = bits << (64 - self.width);
         if self.is_signed { high.cast_signed() >> unused } else { (high >> unused).cast_signed() }
     }
 
@@ -127,7 +128,9 @@ impl Action {
 }
 
 fn parse(args: &Args<'_>) -> Result<Vec<(Field, Action)>, &'static str> {
-    let (mut all, mut overflow, mut at) = (Vec::new(), Overflow::Wrap, 2);
+    let mut all = Vec::new();
+    let mut overflow = Overflow::Wrap;
+    let mut at = 2;
     while let Some(word) = args.get(at) {
         let is = |name: &[u8], more| word.eq_ignore_ascii_case(name) && at + more < args.len();
         let field = || Field::parse(args.at(at + 1), args.at(at + 2));

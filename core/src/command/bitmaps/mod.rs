@@ -190,7 +190,8 @@ fn bitcount<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done
     let window = match args.len() {
         2 => Window::WHOLE,
         4 | 5 => {
-            let (first, last) = (integer(args.at(2))?, integer(args.at(3))?);
+            let first = integer(args.at(2))?;
+            let last = integer(args.at(3))?;
             Window { first, last, unit: Window::unit(args.get(4))? }
         }
         _ => return Err(texts::SYNTAX.into()),
@@ -223,7 +224,8 @@ fn bitpos<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
     if args.len() > 6 {
         return Err(texts::SYNTAX.into());
     }
-    let (first, unit) = (args.get(3).map_or(Ok(0), integer)?, Window::unit(args.get(5))?);
+    let first = args.get(3).map_or(Ok(0), integer)?;
+    let unit = Window::unit(args.get(5))?;
     let last = args.get(4).map(integer).transpose()?;
     let Some(text) = view.look_text(args.at(1))? else {
         reply.integer(if is_set { -1 } else { 0 });
@@ -239,7 +241,8 @@ fn bitpos<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 
 /// The first of some bits that is set, or the first that is clear.
 fn find(text: Text<'_>, bits: &Range<u64>, is_set: bool) -> Option<u64> {
-    let (Range { start, end }, other) = (bytes_of(bits), if is_set { 0 } else { u8::MAX });
+    let Range { start, end } = bytes_of(bits);
+    let other = if is_set { 0 } else { u8::MAX };
     let search = |(place, piece): (usize, &[u8])| {
         let candidates = (place as u64..).zip(piece).filter(|(_, byte)| **byte != other);
         candidates

@@ -106,7 +106,8 @@ impl Refusals {
 
     /// Notes a failed login as `user`.
     pub fn note_login(&mut self, user: &[u8], by: &Connection, now: Now) {
-        let (object, user) = (b"AUTH".to_vec(), user[..user.len().min(MOST_OBJECT)].to_vec());
+        let object = b"AUTH".to_vec();
+        let user = user[..user.len().min(MOST_OBJECT)].to_vec();
         self.note(Denial { reason: "auth", object, user }, 1, "toplevel", &line(by, now), now);
     }
 
@@ -126,13 +127,16 @@ impl Refusals {
         if let Some(at) = self.entries.iter().position(same)
             && let Some(mut entry) = self.entries.remove(at)
         {
-            (entry.count, entry.updated, entry.client) = (entry.count + count, now.wall, client);
+            entry.count = entry.count + count;
+            entry.updated = now.wall;
+            entry.client = client;
             self.entries.push_front(entry);
             return;
         }
         let id = self.count;
         self.count += 1;
-        let (created, updated) = (now.wall, now.wall);
+        let created = now.wall;
+        let updated = now.wall;
         let entry = Entry { id, count, denial, context, client, created, updated };
         self.entries.push_front(entry);
         self.entries.truncate(MOST_REFUSALS);
@@ -292,7 +296,8 @@ fn dry_run(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) 
         return reply.error_bytes(&[b"ERR User '", name, b"' not found"]);
     };
     let words: Vec<&[u8]> = args.iter().skip(3).collect();
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let inner = buffer.compose(&mut bytes, &words);
     let spec = match command::resolve(&inner) {
         Ok(spec) => spec,

@@ -91,7 +91,8 @@ impl ClusterFacts {
             if id == master { ("master", "-".into()) } else { ("slave", self.name(master)) };
         let (fail, link) =
             if self.is_up(node) { ("", "connected") } else { (",fail", "disconnected") };
-        let (name, epoch) = (self.name(id), self.epoch);
+        let name = self.name(id);
+        let epoch = self.epoch;
         let mut line = format!(
             "{name} {host}:{port}@{node_port} {myself}{role}{fail} {of} 0 0 {epoch} {link}"
         );

@@ -273,7 +273,8 @@ fn set(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> E
     }
     let mut changes: Vec<(usize, String)> = Vec::new();
     for pair in 1..args.len() / 2 {
-        let (name, value) = (args.at(2 * pair), args.at(2 * pair + 1));
+        let name = args.at(2 * pair);
+        let value = args.at(2 * pair + 1);
         let Some(at) = find(name) else {
             let is_fixed = |(fixed, _): &(&str, _)| fixed.as_bytes().eq_ignore_ascii_case(name);
             if settings.further.iter().any(is_fixed) {

@@ -89,7 +89,8 @@ pub fn merge_info(parts: &[&str]) -> String {
             *sums.entry(name).or_default() += value.parse().unwrap_or(0);
         }
     }
-    let (mut text, mut resident) = (String::new(), 0);
+    let mut text = String::new();
+    let mut resident = 0;
     for line in parts.first().copied().unwrap_or_default().lines() {
         let (name, value) = line.split_once(':').unwrap_or((line, ""));
         if Line::of(name).is_some() {

@@ -269,7 +269,8 @@ pub(super) fn set_name(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut
 
 /// CLIENT SETINFO LIB-NAME|LIB-VER value.
 pub(super) fn set_info(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
-    let (what, value) = (args.at(2), args.at(3));
+    let what = args.at(2);
+    let value = args.at(3);
     let connection = &mut *caller.connection;
     let (field, shown) = if what.eq_ignore_ascii_case(b"lib-name") {
         (&mut connection.library_name, "lib-name")
@@ -331,7 +332,8 @@ fn admit<'a>(user: &[u8], password: &[u8], facts: &Facts<'a>) -> Verdict<'a> {
                 _ => &[],
             };
             let Some(found) = facts.login else {
-                let (password, hashes) = (password.to_vec(), hashes.to_vec());
+                let password = password.to_vec();
+                let hashes = hashes.to_vec();
                 return Verdict::Unknown(Login { password, hashes });
             };
             // The hash may have been removed meanwhile.

@@ -130,7 +130,8 @@ fn shows(args: &Args<'_>, name: &str, unasked: bool) -> bool {
     let asked = |word: &str| {
         args.iter().skip(1).any(|section| section.eq_ignore_ascii_case(word.as_bytes()))
     };
-    let (usual, all) = (args.len() == 1 || asked("default"), asked("all") || asked("everything"));
+    let usual = args.len() == 1 || asked("default");
+    let all = asked("all") || asked("everything");
     all || (usual && unasked) || asked(name)
 }
 
@@ -211,7 +212,8 @@ fn memory(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
 fn budget(section: &str, report: Option<&Report>, out: &mut String) -> fmt::Result {
     match (section, report) {
         ("memory", Some(report)) => Holder::all().try_for_each(|holder| {
-            let (name, share) = (holder.name(), report.budget.share(holder));
+            let name = holder.name();
+            let share = report.budget.share(holder);
             write!(out, "driftless_held_{name}:{}\r\n", report.held.by(holder))?;
             write!(out, "driftless_share_{name}:{share}\r\n")
         }),
@@ -308,7 +310,8 @@ fn commands(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
         let Times { spent, failed, rejected } =
             facts.times.get(spec.id.at()).copied().unwrap_or_default();
         if calls > 0 || rejected > 0 {
-            let (name, micros) = (spec.name, spent.0 / 1_000);
+            let name = spec.name;
+            let micros = spent.0 / 1_000;
             let each = Hundredths(micros * 100 / calls.max(1));
             write!(out, "cmdstat_{name}:calls={calls},usec={micros},usec_per_call={each},")?;
             write!(out, "rejected_calls={rejected},failed_calls={failed}\r\n")?;
@@ -347,7 +350,8 @@ fn cluster(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
 fn keyspace(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
     for (at, keyspace) in facts.keyspaces.iter().enumerate() {
         if keyspace.keys > 0 {
-            let (keys, expiring) = (keyspace.keys, keyspace.expiring);
+            let keys = keyspace.keys;
+            let expiring = keyspace.expiring;
             write!(out, "db{at}:keys={keys},expires={expiring}\r\n")?;
         }
     }

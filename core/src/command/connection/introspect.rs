@@ -313,7 +313,8 @@ fn list(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
 /// COMMAND GETKEYS and GETKEYSANDFLAGS command [argument ...].
 fn keys(with_flags: bool, args: &Args<'_>, reply: &mut Reply<'_>) {
     let parts: Vec<&[u8]> = args.iter().skip(2).collect();
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &parts);
     let found = lookup(args.at(0)).and_then(|spec| match args.get(1) {
         Some(name) if !spec.subcommands().is_empty() => subcommand(spec, name),

@@ -397,13 +397,16 @@ impl Connection {
         self.keyspace = Keyspace(0);
         self.name.clear();
         self.authenticated = false;
-        (self.account, self.password) = (None, None);
+        self.account = None;
+        self.password = None;
         self.no_evict = false;
         self.no_touch = false;
         self.read_only = false;
         self.is_importer = false;
-        (self.notices, self.ack) = (false, None);
-        (self.is_monitor, self.tracking) = (false, None);
+        self.notices = false;
+        self.ack = None;
+        self.is_monitor = false;
+        self.tracking = None;
         self.transaction = None;
         self.replies = Replies::On;
     }

@@ -138,7 +138,8 @@ impl Transaction {
 
     /// The last command is an AUTH or HELLO, after which the connection will have this user.
     pub(crate) fn note_login(&mut self, user: &[u8], is_refused: bool) {
-        let (place, collected) = (self.commands() - 1, self.collected.commands());
+        let place = self.commands() - 1;
+        let collected = self.collected.commands();
         self.others_bytes += user.len();
         let user = user.to_vec();
         self.logins.push(QueuedLogin { place, collected, user, is_refused, is_revoked: false });

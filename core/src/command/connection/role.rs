@@ -144,7 +144,8 @@ mod tests {
             [sentinel(), master(4, 4), sentinel()],
         ] {
             let [own, other, wanted] = row.map(|text| text.replace(' ', "\r\n"));
-            let (parts, mut out) = ([own.as_bytes(), other.as_bytes()], Vec::new());
+            let parts = [own.as_bytes(), other.as_bytes()];
+            let mut out = Vec::new();
             let mut reply = Reply::new(&mut out, Proto::Resp2);
             MergeRule::Roles
                 .apply(&parts, core::iter::empty(), &mut reply)

@@ -149,7 +149,8 @@ impl<'a> Monitored<'a> {
     }
 
     fn put_master(&self, reply: &mut Reply<'_>) {
-        let (nodes, is_up) = (self.facts.nodes.len(), !self.facts.is_cut_off);
+        let nodes = self.facts.nodes.len();
+        let is_up = !self.facts.is_cut_off;
         let further = [
             ("role-reported", "master".into()),
             ("num-slaves", (nodes - 1).to_string()),

@@ -128,7 +128,9 @@ fn monitor(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> 
 
 /// SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT].
 fn shutdown(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> Effect {
-    let (mut saves, mut now, mut abort) = (0, false, false);
+    let mut saves = 0;
+    let mut now = false;
+    let mut abort = false;
     for option in args.iter().skip(1) {
         match option.to_ascii_lowercase().as_slice() {
             b"save" | b"nosave" => saves += 1,

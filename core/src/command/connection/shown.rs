@@ -45,7 +45,8 @@ pub(crate) fn monitor_line_of(
     address: impl core::fmt::Display,
     now: WallTime,
 ) -> Vec<u8> {
-    let (seconds, micros) = (now.0 / 1_000, now.0 % 1_000 * 1_000);
+    let seconds = now.0 / 1_000;
+    let micros = now.0 % 1_000 * 1_000;
     let mut line = format!("+{seconds}.{micros:06} [{keyspace} {address}]").into_bytes();
     let mut room = LINE_BYTES;
     for (at, word) in words(args).enumerate() {
@@ -117,7 +118,9 @@ mod tests {
     /// The command as a monitor sees it, and as the slow log has it.
     fn shown(command: &str) -> (String, String) {
         let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-        let (mut buffer, mut bytes, mut entry) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let mut entry = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         let now = Now { mono: Instant(1), wall: WallTime(1_005) };
         let line = monitor_line(&args, &Connection::new(1, now), now.wall);

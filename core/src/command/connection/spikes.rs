@@ -74,7 +74,8 @@ impl Spikes {
 
     /// Adds a spike.
     pub(crate) fn add(&mut self, event: LatencyEvent, at: WallTime, millis: u64) {
-        let (history, second) = (self.0.entry(event).or_default(), at.0 / 1_000);
+        let history = self.0.entry(event).or_default();
+        let second = at.0 / 1_000;
         history.longest = history.longest.max(millis);
         match history.samples.back_mut() {
             Some((last, longest)) if *last == second => *longest = millis.max(*longest),
@@ -173,8 +174,10 @@ fn graph(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     };
     let (rows, columns) = GRAPH;
     let shown = history.millis().skip(history.samples.len().saturating_sub(columns));
-    let (low, high) = (shown.clone().min().unwrap_or(0), shown.clone().max().unwrap_or(0));
-    let (name, longest) = (args.at(2).escape_ascii(), history.longest);
+    let low = shown.clone().min().unwrap_or(0);
+    let high = shown.clone().max().unwrap_or(0);
+    let name = args.at(2).escape_ascii();
+    let longest = history.longest;
     let mut text = format!("{name} - high {high} ms, low {low} ms (all time high {longest} ms)\n");
     text.extend(core::iter::repeat_n('-', columns).chain(['\n']));
     for row in (0..rows).rev() {
@@ -187,7 +190,9 @@ fn graph(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
 /// LATENCY DOCTOR.
 fn doctor(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     let describe = |(event, history): (&LatencyEvent, &History)| {
-        let (name, advice, longest) = (event.name(), event.advice(), history.longest);
+        let name = event.name();
+        let advice = event.advice();
+        let longest = history.longest;
         let count = history.samples.len() as u64;
         let mean = history.millis().sum::<u64>() / count;
         format!("{name}: {count} spikes of {mean} ms on average, {longest} ms at most. {advice}\n")

@@ -40,7 +40,8 @@ pub(super) fn replconf(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut
 
 /// SYNC.
 pub(super) fn sync(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> Effect {
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let backup = buffer.compose(&mut bytes, &[b"BACKUP", b"BEGIN"]);
     let default = caller.facts.users.default_account();
     let user = &caller.connection.account.as_ref().unwrap_or(default).user;

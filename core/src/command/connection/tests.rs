@@ -42,7 +42,9 @@ impl Client {
     /// Sends a line of words and returns the bytes of the answer.
     fn say(&mut self, line: &str) -> Vec<u8> {
         let parts: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let (mut buffer, mut bytes, mut out) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let mut out = Vec::new();
         let args = buffer.compose(&mut bytes, &parts);
         let mut reply = Reply::new(&mut out, self.connection.proto);
         self.effect = Effect::None;

@@ -63,8 +63,11 @@ impl TrackingOptions {
 
     /// Reads the options behind ON or OFF. `Err` is the error to reply with.
     fn parse(args: &Args<'_>) -> Result<Self, &'static str> {
-        let (mut options, mut words) = (Self::default(), args.iter().skip(3));
-        let (mut broadcast, mut opt_in, mut opt_out) = (false, false, false);
+        let mut options = Self::default();
+        let mut words = args.iter().skip(3);
+        let mut broadcast = false;
+        let mut opt_in = false;
+        let mut opt_out = false;
         while let Some(word) = words.next() {
             match word.to_ascii_lowercase().as_slice() {
                 b"bcast" => broadcast = true,
@@ -196,7 +199,8 @@ pub(super) fn redirection(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut
 
 /// CLIENT TRACKINGINFO.
 pub(super) fn info(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
-    let (is_on, off) = (caller.connection.tracking.is_some(), TrackingOptions::default());
+    let is_on = caller.connection.tracking.is_some();
+    let off = TrackingOptions::default();
     let options = caller.connection.tracking.as_deref().unwrap_or(&off);
     let is = |mode| options.mode == mode;
     let flags = [

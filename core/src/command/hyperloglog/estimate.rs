@@ -24,7 +24,8 @@ pub(super) fn estimate(ranks: &[u8]) -> i64 {
     for rank in ranks {
         counts[usize::from(*rank)] += 1;
     }
-    let (all, count) = (REGISTERS as f64, |rank: usize| f64::from(counts[rank]));
+    let all = REGISTERS as f64;
+    let count = |rank: usize| f64::from(counts[rank]);
     let highest = all * tau((all - count(RANK_MOST)) / all);
     let middle = (1..RANK_MOST).rev().fold(highest, |sum, rank| (sum + count(rank)) * 0.5);
     let alpha = 0.5 / core::f64::consts::LN_2;
@@ -37,14 +38,17 @@ fn sigma(share: f64) -> f64 {
     if share == 1.0 {
         return f64::INFINITY;
     }
-    let (mut power, mut weight, mut sum) = (share, 1.0, share);
+    let mut power = share;
+    let mut weight = 1.0;
+    let mut sum = share;
     loop {
         power *= power;
         let next = sum + power * weight;
         if next == sum {
             return sum;
         }
-        (sum, weight) = (next, weight * 2.0);
+        sum = next;
+        weight = weight * 2.0;
     }
 }
 
@@ -54,9 +58,12 @@ fn tau(share: f64) -> f64 {
     if share == 0.0 || share == 1.0 {
         return 0.0;
     }
-    let (mut root, mut weight, mut sum) = (share, 1.0, 1.0 - share);
+    let mut root = share;
+    let mut weight = 1.0;
+    let mut sum = 1.0 - share;
     loop {
-        (root, weight) = (libm::sqrt(root), weight * 0.5);
+        root = libm::sqrt(root);
+        weight = weight * 0.5;
         let next = sum - (1.0 - root) * (1.0 - root) * weight;
         if next == sum {
             return sum / 3.0;

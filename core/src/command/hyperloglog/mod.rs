@@ -78,7 +78,8 @@ fn pfadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
     let mut keys = apply.keys()?;
     let old = sketch_of(keys.get(args.at(1)))?;
     keys.afford(args.len() * RAISE_STEPS)?;
-    let (mut changed, mut sketch) = (old.is_none(), old.unwrap_or_default());
+    let mut changed = old.is_none();
+    let mut sketch = old.unwrap_or_default();
     for (register, rank) in args.iter().skip(2).map(register_of) {
         changed |= sketch.raise(register, rank)?;
     }
@@ -109,7 +110,8 @@ fn pfcount<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
 fn pfmerge<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let mut keys = apply.keys()?;
     keys.afford(args.len() * MERGE_STEPS)?;
-    let (mut ranks, mut is_dense) = (vec![0; REGISTERS], false);
+    let mut ranks = vec![0; REGISTERS];
+    let mut is_dense = false;
     for name in args.iter().skip(1) {
         if let Some(sketch) = sketch_of(keys.get(name))? {
             sketch.merge_into(&mut ranks)?;
@@ -133,7 +135,8 @@ fn pfmerge<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
 
 /// Sets a key, which keeps its deadline. It claims the bytes by which its value grows.
 fn store(sketch: Sketch, name: &[u8], keys: &mut Keys<'_>) -> Done<'static> {
-    let (bytes, old) = (sketch.into_changed_bytes(), keys.get(name));
+    let bytes = sketch.into_changed_bytes();
+    let old = keys.get(name);
     let (len, deadline) = old.map_or((0, None), |old| (old.content.bytes(), old.expires_at));
     keys.budget.claim(bytes.len().saturating_sub(len))?;
     keys.set(name, &bytes, deadline);

@@ -83,7 +83,8 @@ pub(super) fn merge_into(mut bytes: &[u8], mut ranks: &mut [u8]) -> Result<(), &
                 *rank = run.rank.max(*rank);
             }
         }
-        (bytes, ranks) = (&bytes[size..], later);
+        bytes = &bytes[size..];
+        ranks = later;
     }
     if ranks.is_empty() { Ok(()) } else { Err(CORRUPTED) }
 }
@@ -98,18 +99,23 @@ pub(super) fn raise(
     if rank > RANK_MOST {
         return Ok(Raised::OnlyIfDense);
     }
-    let (mut previous, mut at, mut within) = (0, 0, register);
+    let mut previous = 0;
+    let mut at = 0;
+    let mut within = register;
     let (run, size) = loop {
         let (run, size) = Run::take(&bytes[at..]).ok_or(CORRUPTED)?;
         if within < run.len {
             break (run, size);
         }
-        (previous, at, within) = (at, at + size, within - run.len);
+        previous = at;
+        at = at + size;
+        within = within - run.len;
     };
     if run.rank >= rank {
         return Ok(Raised::No);
     }
-    let (before, behind) = (Run { len: within, ..run }, Run { len: run.len - within - 1, ..run });
+    let before = Run { len: within, ..run };
+    let behind = Run { len: run.len - within - 1, ..run };
     let mut split = Vec::new();
     for run in [before, Run { rank, len: 1 }, behind] {
         run.put(&mut split);

@@ -47,7 +47,8 @@ impl Search {
 
 /// LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len].
 pub(super) fn lpos<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (mut search, mut single) = (Search { most: 1, ..Search::ALL }, true);
+    let mut search = Search { most: 1, ..Search::ALL };
+    let mut single = true;
     let mut at = 3;
     // Zero means no limit.
     let limit = |text: &[u8], error| match natural(text).ok_or(error)? {
@@ -90,7 +91,9 @@ pub(super) fn lpos<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) 
 
 /// LREM key count element. A count below zero begins at the end.
 pub(super) fn lrem<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, count, element) = (args.at(1), integer(args.at(2))?, args.at(3));
+    let name = args.at(1);
+    let count = integer(args.at(2))?;
+    let element = args.at(3);
     let most = if count == 0 { u64::MAX } else { count.unsigned_abs() };
     let most = usize::try_from(most).unwrap_or(usize::MAX);
     let search = Search { from_end: count < 0, most, ..Search::ALL };

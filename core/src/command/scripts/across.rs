@@ -124,7 +124,8 @@ impl ScriptAcross {
         audience: &Audience,
         published: &mut Vec<Publication>,
     ) -> Yield {
-        let (Self { script, texts, budget, exchange, .. }, mut bytes) = (self, Vec::new());
+        let Self { script, texts, budget, exchange, .. } = self;
+        let mut bytes = Vec::new();
         let access = &mut Access::Across { store: texts, budget, exchange, audience, published };
         match script.resume(steps, access, &mut Reply::new(&mut bytes, proto)) {
             Progress::Paused => exchange.call.take().map_or(Yield::Paused, Yield::Calls),

@@ -230,8 +230,8 @@ impl Caller {
         protected: bool,
         access: &mut Access<'_>,
     ) -> Result<(), Halt> {
-        let (mut places, mut words) =
-            (core::mem::take(&mut self.places), core::mem::take(&mut self.words));
+        let mut places = core::mem::take(&mut self.places);
+        let mut words = core::mem::take(&mut self.words);
         let mut answer = core::mem::take(&mut self.answer);
         answer.clear();
         let reply = &mut Reply::new(&mut answer, self.proto).within(MOST_MEMORY);
@@ -258,13 +258,16 @@ impl Caller {
                 run.answer(&[value]);
             }
         }
-        (self.places, self.words, self.answer) = (places, words, answer);
+        self.places = places;
+        self.words = words;
+        self.answer = answer;
         Ok(())
     }
 
     /// `redis.acl_check_cmd`.
     pub(super) fn check_rights(&mut self, run: &mut Run) -> Result<(), Halt> {
-        let (mut places, mut words) = (ArgsBuffer::default(), Vec::new());
+        let mut places = ArgsBuffer::default();
+        let mut words = Vec::new();
         let allowed = compose(run, &mut places, &mut words).and_then(|()| {
             let args = places.args(&words);
             let spec = self.resolve(&args).map_err(|text| match text {
@@ -374,7 +377,8 @@ impl Caller {
         exchange: &mut Exchange,
         reply: &mut Reply<'_>,
     ) -> Result<(), Failed> {
-        let (keyspace, eventual) = (self.keyspace, self.envelope.eventual);
+        let keyspace = self.keyspace;
+        let eventual = self.envelope.eventual;
         if spec.keys.is_empty() && matches!(spec.run, run::Run::Write(_)) {
             return Err(NOT_ALLOWED.into());
         }
@@ -446,8 +450,8 @@ impl Caller {
         } else if self.envelope.may_leave {
             return Halt::Retry(Retry::Across).into();
         }
-        let (list, keys) =
-            (self.envelope.partitioning.colocation(), self.first_key.as_ref().zip(name));
+        let list = self.envelope.partitioning.colocation();
+        let keys = self.first_key.as_ref().zip(name);
         Failed::Halted(Halt::Stray(match keys.and_then(|(own, other)| list.joining(own, other)) {
             Some(list) => format!("{error}, or run `driftless ring set colocate {list}`"),
             None => error.into(),
@@ -491,7 +495,8 @@ impl Caller {
         access: &Access<'_>,
         reply: &mut Reply<'_>,
     ) -> Result<usize, Halt> {
-        let (store, unused) = (access.store(), Cell::new(Found::default()));
+        let store = access.store();
+        let unused = Cell::new(Found::default());
         let reading = match *access {
             Access::Read { reading, .. } => reading,
             Access::Across { .. } => unreachable!("the participants read"),
@@ -518,7 +523,8 @@ impl Caller {
         };
         let keyspace = self.keyspace;
         self.saved += keys_of(spec, args, keyspace).filter(|key| store.save(*key)).count();
-        let (mut places, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut places = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let skew = if may_name_moment(spec, args) { store.skew() } else { 0 };
         let shifted = if skew == 0 { None } else { shift_moments(spec, args, skew) };
         let args = &shifted.map_or(*args, |words| {

@@ -104,9 +104,11 @@ mod tests {
     #[test]
     fn scripts_in_entries_of_earlier_levels_see_milliseconds_and_store_nothing() {
         for (level, times) in [(Level::BACKUPS, [7_000; 2]), (Level::RELEASE_0_3, [7_500, 7_501])] {
-            let (store, budget, visited) =
-                (&mut Store::new(1), &Budget::new(1, Grant::ADMITTED), &Cell::new(0));
-            let (now, version) = (WallTime(7), Version(1));
+            let store = &mut Store::new(1);
+            let budget = &Budget::new(1, Grant::ADMITTED);
+            let visited = &Cell::new(0);
+            let now = WallTime(7);
+            let version = Version(1);
             let applying = Applying { now, version, steps: 1, visited, bug: Bug::None };
             let access = &mut Access::Write {
                 store,

@@ -38,7 +38,8 @@ fn stays(HostCall { function, arguments, .. }: &HostCall<'_>) -> bool {
         Some(Argument::Literal(word)) => *word,
         _ => &[],
     });
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let (Ok(spec) | Err(Unresolved::Arity(spec))) = resolve(&buffer.compose(&mut bytes, &name))
     else {
         return false;
@@ -53,7 +54,8 @@ fn stays(HostCall { function, arguments, .. }: &HostCall<'_>) -> bool {
 
 fn are_declared(keys: &KeySpec, arguments: &[Argument<'_>]) -> bool {
     let Places::Range { first, last, step } = keys.places else { return false };
-    let (first, step) = (usize::from(first), usize::from(step));
+    let first = usize::from(first);
+    let step = usize::from(step);
     let last = first + usize::try_from(last).unwrap_or(arguments.len() + step);
     let further = arguments.last().filter(|it| **it == Argument::Many);
     let mut names = (first..=last).step_by(step).filter_map(|at| arguments.get(at).or(further));

@@ -186,8 +186,8 @@ impl<'a> Change<'a> {
     }
 
     pub(super) fn of_load(args: &Args<'a>) -> Result<Self, Stop<'a>> {
-        let (code, mut options) =
-            (args.at(args.len() - 1), args.iter().take(args.len() - 1).skip(2));
+        let code = args.at(args.len() - 1);
+        let mut options = args.iter().take(args.len() - 1).skip(2);
         if let Some(option) = options.find(|option| !option.eq_ignore_ascii_case(b"replace")) {
             return Err(Stop::ErrorAt("ERR Unknown option given: ", option));
         }
@@ -271,9 +271,12 @@ fn add(
     if codes.iter().map(|code| code.len() + 2 * KEY_BYTES).sum::<usize>() > MOST_BYTES {
         return Err(FULL.into());
     }
-    let (mut libraries, mut functions, mut left) = (Vec::new(), Vec::new(), MOST_STEPS);
+    let mut libraries = Vec::new();
+    let mut functions = Vec::new();
+    let mut left = MOST_STEPS;
     for code in codes {
-        let ((library, _), sha) = (shebang::of_library(code, keys.spec.edition)?, Sha::of(code));
+        let (library, _) = shebang::of_library(code, keys.spec.edition)?;
+        let sha = Sha::of(code);
         let is_kept = policy == Policy::Append && Shelf::Library.get(library, keys.store).is_some();
         if is_kept || libraries.contains(&library) {
             return Err([b"ERR Library ", quote, library, quote, b" already exists"].concat());
@@ -346,7 +349,9 @@ fn flush<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
 
 /// FUNCTION LIST [LIBRARYNAME library-name-pattern] [WITHCODE].
 fn list<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (mut words, mut pattern, mut with_code) = (args.iter().skip(2), None, false);
+    let mut words = args.iter().skip(2);
+    let mut pattern = None;
+    let mut with_code = false;
     while let Some(word) = words.next() {
         if !with_code && word.eq_ignore_ascii_case(b"withcode") {
             with_code = true;
@@ -356,7 +361,8 @@ fn list<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
             return Err(Stop::ErrorAt("ERR Unknown argument ", word));
         }
     }
-    let (mut names, functions) = (Shelf::Library.names(view.store), Described::all(view.store));
+    let mut names = Shelf::Library.names(view.store);
+    let functions = Described::all(view.store);
     names.retain(|name| pattern.is_none_or(|pattern| glob::matches(pattern, name, true)));
     reply.array(names.len());
     for name in &names {

@@ -36,7 +36,8 @@ impl Heaps {
             Some((_, at)) if now.since(at) < GONE_AFTER => false,
             Some((owner, _)) if self.ended != self.paused => {
                 // The last turn itself may have taken that long, so the owner gets another chance.
-                (self.paused, self.ended) = (Some((owner, now)), Some((owner, now)));
+                self.paused = Some((owner, now));
+                self.ended = Some((owner, now));
                 false
             }
             _ => {
@@ -55,7 +56,8 @@ impl Heaps {
     /// large one.
     pub(crate) fn note(&mut self, id: PartitionId, large: Option<u64>, now: Instant) {
         if let Some(bytes) = large {
-            (self.paused, self.bytes) = (Some((id, now)), bytes);
+            self.paused = Some((id, now));
+            self.bytes = bytes;
         } else if self.paused.take_if(|(owner, _)| *owner == id).is_some() {
             self.ended = Some((id, now));
         }
@@ -68,7 +70,8 @@ mod tests {
 
     #[test]
     fn a_large_heap_holds_other_scripts_back_until_it_ends_or_is_gone() {
-        let (mut heaps, ids) = (Heaps::default(), [1, 2].map(PartitionId));
+        let mut heaps = Heaps::default();
+        let ids = [1, 2].map(PartitionId);
         let admitted = |heaps: &mut Heaps, at| ids.map(|id| heaps.admits(id, true, Instant(at)));
         heaps.note(ids[0], Some(1), Instant(0));
         assert_eq!(admitted(&mut heaps, 1), [true, false]);

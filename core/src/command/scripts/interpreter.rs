@@ -94,7 +94,8 @@ impl Interpreter {
             self.forget_functions();
         }
         if self.bytes > self.share.unwrap_or(CACHED_IN_REPLAY) {
-            (self.programs, self.bytes) = (BTreeMap::new(), 0);
+            self.programs = BTreeMap::new();
+            self.bytes = 0;
             self.forget_functions();
         }
         self.bytes += text.len() as u64 + compiled.program.memory();
@@ -124,7 +125,8 @@ impl Interpreter {
     }
 
     fn forget_functions(&mut self) {
-        (self.functions, self.function_bytes) = (BTreeMap::new(), 0);
+        self.functions = BTreeMap::new();
+        self.function_bytes = 0;
     }
 
     /// For a planted bug: the script that was last compiled under a SHA-1.

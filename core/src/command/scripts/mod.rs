@@ -178,7 +178,8 @@ fn read_script<'a>(args: &Args<'a>, _: &View<'_>, _: &mut Reply<'_>) -> Done<'a>
 
 /// Answers a read of scripts or functions as a partition that has none.
 pub(crate) fn read_without_scripts(spec: &'static Spec, args: &Args<'_>, reply: &mut Reply<'_>) {
-    let (now, found) = (WallTime(0), &Cell::default());
+    let now = WallTime(0);
+    let found = &Cell::default();
     let reading = Reading { log: now, clock: now, chance: 0, found, steps: 0, bug: Bug::None };
     let outcome = crate::command::read(spec, Keyspace(0), args, reading, &Store::new(0), reply);
     assert_eq!(outcome, Outcome::Done, "an empty store answers at once");

@@ -164,7 +164,8 @@ fn replication(run: &Run) -> Answer {
 fn sha(run: &mut Run) -> Answer {
     let &[value] = run.arguments() else { return Err("ERR wrong number of arguments") };
     let text = run.text(value).unwrap_or_default();
-    let (sha, steps) = (Sha::of(&text), 50 + text.len() as u64 / 2);
+    let sha = Sha::of(&text);
+    let steps = 50 + text.len() as u64 / 2;
     run.charge(steps);
     Ok(Some(run.string(&sha.digits())))
 }

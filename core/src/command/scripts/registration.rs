@@ -73,7 +73,8 @@ fn load(
     let limits = Limits { steps, memory: MOST_MEMORY as u64 };
     let mut run = Run::new(&globals.library, program, Inputs { limits, seed: 0, clock: 0.0 });
     run.set_global("redis", globals.loading);
-    let (mut all, mut names) = (Vec::new(), BTreeSet::new());
+    let mut all = Vec::new();
+    let mut names = BTreeSet::new();
     let error = loop {
         match run.resume(MOST_STEPS) {
             Stop::Paused => {}
@@ -133,7 +134,8 @@ fn parse(run: &Run) -> Result<Registration, &'static str> {
 }
 
 fn parse_named(run: &Run, table: Table) -> Result<Registration, &'static str> {
-    let (mut name, mut found) = (None, Registration::default());
+    let mut name = None;
+    let mut found = Registration::default();
     for (key, value) in run.pairs(table) {
         let text = "ERR named argument key given to redis.register_function is not a string";
         match &short_text(run, key, text)?.to_ascii_lowercase()[..] {

@@ -82,7 +82,8 @@ fn via<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a>
         Some(RESTORE) => Change::of_restore(&inner)?,
         _ => return Err(MALFORMED.into()),
     };
-    let (mut keys, mut words) = (apply.keys()?, Vec::new());
+    let mut keys = apply.keys()?;
+    let mut words = Vec::new();
     args.iter().skip(3).for_each(|word| put_short(&mut words, word));
     let Sha(name) = Sha::of(&words);
     let outcome = match change.make(&mut keys) {

@@ -125,7 +125,8 @@ impl Script {
         } else {
             (Run::new(&interpreter.globals().library, &program, inputs), None)
         };
-        let (user, globals) = (interpreter.user(envelope.rules), interpreter.globals());
+        let user = interpreter.user(envelope.rules);
+        let globals = interpreter.globals();
         let arguments = lists(&mut run, args, keys).map_err(|TooLarge| too_large())?;
         if let Some(callback) = callback {
             run.call(callback, &arguments);
@@ -268,7 +269,9 @@ impl Script {
     }
 
     fn put_result(&mut self, access: &Access<'_>, reply: &mut Reply<'_>) -> Result<(), Halt> {
-        let (run, proto, start) = (&self.run, self.caller.proto, reply.bytes_len());
+        let run = &self.run;
+        let proto = self.caller.proto;
+        let start = reply.bytes_len();
         let mut writer = ResultWriter { run, proto, left: Allowance(MOST_MEMORY), reply };
         let written = writer.put(run.results().first().copied().unwrap_or_default(), 0);
         let bytes = MOST_MEMORY - writer.left.0;
@@ -308,7 +311,8 @@ impl Script {
 
     fn put_error(&self, text: &[u8], position: Option<Position>, reply: &mut Reply<'_>) {
         let Some(Position { source, line }) = position else { return reply.error_bytes(&[text]) };
-        let (source, line) = (source.as_bytes(), line.to_string());
+        let source = source.as_bytes();
+        let line = line.to_string();
         let place = [b", on ", source, b":", line.as_bytes(), b"."].concat();
         let name = if self.name.is_empty() { &self.sha.digits()[..] } else { &self.name };
         reply.error_bytes(&[text, b" script: ", name, &place]);
@@ -343,7 +347,8 @@ fn count_keys(args: &Args<'_>, no_number: &'static str) -> Result<usize, &'stati
 
 /// The keys and the other arguments of a command, as two tables.
 fn lists(run: &mut Run, args: &Args<'_>, keys: usize) -> Result<[Value; 2], TooLarge> {
-    let (words, mut left) = (|| args.iter().take(args.len() - 1).skip(3), Allowance(MOST_MEMORY));
+    let words = || args.iter().take(args.len() - 1).skip(3);
+    let mut left = Allowance(MOST_MEMORY);
     words().try_for_each(|word| left.take(word.len()))?;
     let mut words = words();
     Ok([keys, usize::MAX].map(|count| {

@@ -88,7 +88,8 @@ impl Sha {
 
     /// Reads its digits, in any case.
     pub(super) fn parse(digits: &[u8]) -> Option<Self> {
-        let (digits, mut bytes) = (<&[u8; Self::DIGITS]>::try_from(digits).ok()?, [0; 20]);
+        let digits = <&[u8; Self::DIGITS]>::try_from(digits).ok()?;
+        let mut bytes = [0; 20];
         for (byte, pair) in bytes.iter_mut().zip(digits.as_chunks::<2>().0) {
             let [high, low] = pair.map(|digit| (digit & 15) + 9 * (digit >> 6));
             *byte = high << 4 | low;
@@ -194,7 +195,8 @@ pub(super) fn make_room(
     bytes: usize,
     keys: &mut Keys<'_>,
 ) -> Result<(), &'static str> {
-    let (new, seen) = (bytes + values * KEY_BYTES, keys.store.len(Keyspace::SCRIPTS) as usize);
+    let new = bytes + values * KEY_BYTES;
+    let seen = keys.store.len(Keyspace::SCRIPTS) as usize;
     keys.applying.visited.update(|visited| visited + seen / 16);
     let Some(cache_bytes) = keys.store.retention().map(|bytes| bytes as usize) else {
         return make_room_among_cached(new, keys);
@@ -210,7 +212,8 @@ pub(super) fn make_room(
         return Err(NO_MEMORY);
     }
     for (cache, most) in [(Shelf::Loaded, usize::MAX), (Shelf::Cached, MOST_CACHED)] {
-        let (mut used, mut texts) = (if cache == shelf { new } else { 0 }, Vec::new());
+        let mut used = if cache == shelf { new } else { 0 };
+        let mut texts = Vec::new();
         cache.each(keys.store, |name, value| {
             texts.push((value.version, name.to_vec(), value.content.bytes() + KEY_BYTES));
         });
@@ -221,7 +224,8 @@ pub(super) fn make_room(
             {
                 cache.remove(name, keys);
             } else {
-                (used, total) = (used + size, total + size);
+                used = used + size;
+                total = total + size;
             }
         }
     }
@@ -230,7 +234,8 @@ pub(super) fn make_room(
 
 /// The rule of a log without [`Store::retention`]: only texts of EVAL make room for `new` bytes.
 fn make_room_among_cached(new: usize, keys: &mut Keys<'_>) -> Result<(), &'static str> {
-    let (mut used, mut cached) = (new, Vec::new());
+    let mut used = new;
+    let mut cached = Vec::new();
     keys.store.scan(Keyspace::SCRIPTS, 0, usize::MAX, &mut |key, value| {
         let size = value.content.bytes() + KEY_BYTES;
         match key.strip_prefix(&[Shelf::Cached as u8]) {
@@ -271,7 +276,8 @@ fn keep(shelf: Shelf, text: &[u8], apply: Apply<'_>, reply: &mut Reply<'_>) -> D
     if text.len() > MOST_TEXT {
         return Err(TOO_LONG.into());
     }
-    let (mut keys, sha) = (apply.keys()?, Sha::of(text));
+    let mut keys = apply.keys()?;
+    let sha = Sha::of(text);
     let is_bounded_load = shelf == Shelf::Loaded && keys.store.retention().is_some();
     if Shelf::Loaded.get(&sha.0, keys.store).is_none() {
         if !Shelf::Cached.remove(&sha.0, &mut keys) {

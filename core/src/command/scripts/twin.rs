@@ -125,9 +125,10 @@ impl Rerun {
         (proto, most): (Proto, usize),
     ) -> Option<Vec<u8>> {
         store.import(&self.texts, applying.version).ok()?;
-        let (state, mut bytes) = ((&mut store, &mut Interpreter::default()), Vec::new());
-        let (buffer, reply) =
-            (&mut ArgsBuffer::default(), &mut Bounded::new(&mut bytes, proto, most));
+        let state = (&mut store, &mut Interpreter::default());
+        let mut bytes = Vec::new();
+        let buffer = &mut ArgsBuffer::default();
+        let reply = &mut Bounded::new(&mut bytes, proto, most);
         ScriptWrite::default().resume(
             op,
             (applying, self.stamp),

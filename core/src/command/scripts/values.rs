@@ -64,7 +64,9 @@ pub(super) fn to_lua(
             wrap(run, "double", parse_float(text).unwrap_or(f64::NAN).into())
         }
         resp::Value::Verbatim(format, text) => {
-            let (table, format, text) = (run.table(), run.string(format), run.string(text));
+            let table = run.table();
+            let format = run.string(format);
+            let text = run.string(text);
             run.set_field(table, "string", text);
             run.set_field(table, "format", format);
             wrap(run, "verbatim_string", table.into())
@@ -85,8 +87,8 @@ pub(super) fn to_lua(
         resp::Value::Map(mut items) => {
             let table = run.table();
             while let (Some(key), Some(value)) = (items.next(), items.next()) {
-                let (key, value) =
-                    (to_lua(run, key, proto, left)?, to_lua(run, value, proto, left)?);
+                let key = to_lua(run, key, proto, left)?;
+                let value = to_lua(run, value, proto, left)?;
                 run.set(table, key, value);
             }
             wrap(run, "map", table.into())

@@ -123,8 +123,11 @@ impl ScriptWrite {
             return None;
         }
         let command = command_of(op).expect(APPLIED);
-        let (spec, keyspace, args) = (command.spec, command.keyspace, command.args(buffer));
-        let (args, most) = (args.expect(APPLIED), steps_of_turn(applying.steps));
+        let spec = command.spec;
+        let keyspace = command.keyspace;
+        let args = command.args(buffer);
+        let args = args.expect(APPLIED);
+        let most = steps_of_turn(applying.steps);
         let budget = self.budget.get_or_insert_with(|| {
             if has_script(spec, &args) {
                 Budget::new(command.budget.min(MOST_BUDGET), command.room(store))
@@ -133,7 +136,8 @@ impl ScriptWrite {
             }
         });
         let result_bytes = if budget.has_quota() { command.budget } else { usize::MAX };
-        let (guard, steps) = (Guard::of(spec, &args), most);
+        let guard = Guard::of(spec, &args);
+        let steps = most;
         store.open_journal(applying.version);
         self.detour.begin_turn(call_steps, applying.steps);
         let turn = &mut Turn {
@@ -183,11 +187,13 @@ impl ScriptWrite {
             reply.null_array();
             return Ok(());
         }
-        let (start, has_script) = (reply.bytes_len(), transaction.has_script());
+        let start = reply.bytes_len();
+        let has_script = transaction.has_script();
         if has_script || !transaction.is_single {
             reply.array(transaction.commands.len());
         }
-        let (mut answers, most) = (core::mem::take(&mut self.answers), answers_most(reply.most()));
+        let mut answers = core::mem::take(&mut self.answers);
+        let most = answers_most(reply.most());
         for command in &transaction.commands[self.place..] {
             let is_full = answers.len() > most;
             // Without scripts, the answers share one bound, as in any other transaction.
@@ -234,7 +240,8 @@ impl ScriptWrite {
 
     /// Runs a command that is no script, or goes on with it.
     fn run_command(&mut self, command: &Queued<'_>, turn: &mut Turn<'_>, reply: &mut Reply<'_>) {
-        let (applying, found) = (turn.applying, &Cell::default());
+        let applying = turn.applying;
+        let found = &Cell::default();
         let budget = self.budget.as_ref().expect("the operation has begun");
         let counted = match command.spec.run {
             Run::Write(_) => self.detour.write(command, turn.store, (applying, budget), reply),

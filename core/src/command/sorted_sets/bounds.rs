@@ -129,7 +129,8 @@ impl<'a> Place<'a> {
         if score(0) == score(set.len().saturating_sub(1)) {
             return self.rank_among_lowest(set);
         }
-        let (mut low, mut high) = (0, set.len());
+        let mut low = 0;
+        let mut high = set.len();
         while low < high {
             let middle = low.midpoint(high);
             if member(middle).is_some_and(|(_, name)| self.is_after(name)) {

@@ -255,7 +255,8 @@ impl Operation {
 }
 
 fn union<'s>(inputs: &[Input<'s>], aggregate: Aggregate) -> Vec<(Item<'s>, f64)> {
-    let (mut found, mut different) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut different = 0;
     for (at, input) in inputs.iter().enumerate() {
         found.extend(input.members());
         // A command may name one set a thousand times, so repeats must not pile up.
@@ -388,7 +389,8 @@ fn zunionstore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> 
 
 /// ZINTERCARD numkeys key [key ...] [LIMIT limit].
 fn zintercard<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (behind, mut limit) = (behind_keys(args, 1)?, 0);
+    let behind = behind_keys(args, 1)?;
+    let mut limit = 0;
     let inputs = sorted(inputs(args, 2..behind, |name| view.look(name))?);
     for at in (behind..args.len()).step_by(2) {
         let value = args.get(at + 1).filter(|_| args.at(at).eq_ignore_ascii_case(b"LIMIT"));

@@ -147,7 +147,8 @@ pub(super) struct Options {
 impl Options {
     /// Reads the options from position 2 on. Returns the position behind them.
     fn parse(args: &Args<'_>) -> (Self, usize) {
-        let (mut options, mut at) = (Self::default(), 2);
+        let mut options = Self::default();
+        let mut at = 2;
         while let Some(word) = args.get(at) {
             let option = match word {
                 word if word.eq_ignore_ascii_case(b"NX") => &mut options.only_add,
@@ -220,7 +221,8 @@ fn add(
     options: Options,
     members: &[(f64, &[u8])],
 ) -> Result<Changes, &'static str> {
-    let (mut done, mut item) = (Changes::default(), set.buffer());
+    let mut done = Changes::default();
+    let mut item = set.buffer();
     for &(given, member) in members {
         let old = if options.needs_old() { set.items().get(member) } else { None };
         done.score = options.score(old.map(|it| score_of(it).0.number()), given)?.map(Score::new);
@@ -350,7 +352,8 @@ fn zrandmember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> D
         }
         return Ok(());
     };
-    let (len, chance) = (set.len(), view.reading.chance);
+    let len = set.len();
+    let chance = view.reading.chance;
     view.afford(if repeats { most } else { most.min(len) })?;
     let at = |rank| score_of(set.range(rank..rank + 1).next().expect("the set has this rank"));
     if count.is_none() {

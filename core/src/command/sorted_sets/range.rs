@@ -144,7 +144,9 @@ impl<'a> Query<'a> {
         mut by: Option<By>,
         mut reverse: Option<bool>,
     ) -> Result<Self, &'static str> {
-        let (mut offset, mut count, mut with_scores) = (0, -1, false);
+        let mut offset = 0;
+        let mut count = -1;
+        let mut with_scores = false;
         let mut options = at + 2;
         while let Some(option) = args.get(options) {
             // ZRANGESTORE has its bounds at position 3.
@@ -165,7 +167,8 @@ impl<'a> Query<'a> {
             }
             options += 1;
         }
-        let (by, reverse) = (by.unwrap_or(By::Rank), reverse.unwrap_or(false));
+        let by = by.unwrap_or(By::Rank);
+        let reverse = reverse.unwrap_or(false);
         if by == By::Rank && count != -1 {
             return Err(
                 "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
@@ -174,7 +177,8 @@ impl<'a> Query<'a> {
         if by == By::Name && with_scores {
             return Err("ERR syntax error, WITHSCORES not supported in combination with BYLEX");
         }
-        let (mut low, mut high) = (args.at(at), args.at(at + 1));
+        let mut low = args.at(at);
+        let mut high = args.at(at + 1);
         if by != By::Rank && reverse {
             (low, high) = (high, low);
         }
@@ -249,7 +253,8 @@ fn zrevrangebyscore<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>)
 /// ZRANGESTORE dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count].
 fn zrangestore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let query = Query::parse(args, 3, None, None)?;
-    let (edition, mut keys) = (apply.edition(), apply.keys()?);
+    let edition = apply.edition();
+    let mut keys = apply.keys()?;
     let source = keys.items(args.at(2), Kind::SortedSet)?;
     let ranks =
         source.map_or(0..0, |set| query.ranks(set, query.bounds.ranks_in_log(set, edition)));
@@ -294,7 +299,8 @@ fn zremrangebyscore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>
 
 fn remove<'a>(by: By, args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let bounds = Bounds::parse(by, args.at(2), args.at(3))?;
-    let (edition, mut keys) = (apply.edition(), apply.keys()?);
+    let edition = apply.edition();
+    let mut keys = apply.keys()?;
     let set = keys.items(args.at(1), Kind::SortedSet)?;
     keys.afford(set.map_or(0, |set| bounds.ranks_in_log(set, edition).len()))?;
     let removed = keys.edit(args.at(1), Kind::SortedSet, |set| {

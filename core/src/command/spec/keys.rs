@@ -128,7 +128,8 @@ impl KeySpec {
             }
             Places::Found(find) => (find(args)?, 1),
         };
-        let (rest, step) = (args.len().checked_sub(first)?, self.step());
+        let rest = args.len().checked_sub(first)?;
+        let step = self.step();
         (1..=rest / step).contains(&count).then(|| (first, first + count * step, step))
     }
 }
@@ -160,13 +161,16 @@ impl Spec {
     /// The keys as old clients see them: the first, the last and the step; zeros without keys. A
     /// negative last one counts from the end. Also returns whether this leaves out keys.
     pub(in crate::command) fn key_range(&self) -> ([i64; 3], bool) {
-        let (mut all, mut movable) = ([0; 3], false);
+        let mut all = [0; 3];
+        let mut movable = false;
         for keys in self.keys {
             let Places::Range { first, last, step } = keys.places else {
                 movable = true;
                 continue;
             };
-            let (first, last, step) = (i64::from(first), i64::from(last), i64::from(step));
+            let first = i64::from(first);
+            let last = i64::from(last);
+            let step = i64::from(step);
             let last = if last < 0 { last } else { first + last };
             if self.keys.len() == 1 || all[0] == 0 && step == 1 {
                 all = [first, last, step];

@@ -142,15 +142,20 @@ struct Addition {
 
 impl Addition {
     fn parse(args: &Args<'_>, edition: Edition) -> Result<Self, Stop<'static>> {
-        let (mut trim, mut creates, mut has_producer, mut at) = (Trim::default(), true, false, 2);
+        let mut trim = Trim::default();
+        let mut creates = true;
+        let mut has_producer = false;
+        let mut at = 2;
         while let Some(option) = args.get(at).filter(|word| *word != b"*") {
             if let Some(next) = trim.take(args, at, edition)? {
                 at = next;
             } else if is(option, "NOMKSTREAM") {
-                (creates, at) = (false, at + 1);
+                creates = false;
+                at = at + 1;
             } else if edition == Edition::Current && (is(option, "IDMP") || is(option, "IDMPAUTO"))
             {
-                (has_producer, at) = (true, at + 2 + usize::from(is(option, "IDMP")));
+                has_producer = true;
+                at = at + 2 + usize::from(is(option, "IDMP"));
             } else {
                 break;
             }
@@ -198,7 +203,8 @@ fn xadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
 
 /// The options of XTRIM.
 fn trim_of(args: &Args<'_>, edition: Edition) -> Result<Trim, &'static str> {
-    let (mut trim, mut at) = (Trim::default(), 2);
+    let mut trim = Trim::default();
+    let mut at = 2;
     while at < args.len() {
         at = trim.take(args, at, edition)?.ok_or(texts::SYNTAX)?;
     }
@@ -207,7 +213,8 @@ fn trim_of(args: &Args<'_>, edition: Edition) -> Result<Trim, &'static str> {
 
 /// XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED].
 fn xtrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, trim) = (args.at(1), trim_of(args, apply.edition())?);
+    let name = args.at(1);
+    let trim = trim_of(args, apply.edition())?;
     let mut keys = apply.keys()?;
     let removal = trim.plan(keys.stream(name)?, None, &keys)?;
     let removed = removal.count();
@@ -221,7 +228,9 @@ fn xtrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
 
 /// XDEL key id [id ...].
 fn xdel<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, mut keys, mut removed) = (args.at(1), apply.keys()?, 0);
+    let name = args.at(1);
+    let mut keys = apply.keys()?;
+    let mut removed = 0;
     if keys.stream(name)?.is_some() {
         let ids = args.iter().skip(2).map(ids::exact).collect::<Result<Vec<_>, _>>()?;
         removed = keys.edit_stream(name, |it| ids.into_iter().filter(|id| it.remove(*id)).count());
@@ -235,9 +244,13 @@ fn xdel<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
 
 /// XSETID key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id].
 fn xsetid<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, id, mut added, mut deleted) = (args.at(1), ids::exact(args.at(2))?, None, None);
+    let name = args.at(1);
+    let id = ids::exact(args.at(2))?;
+    let mut added = None;
+    let mut deleted = None;
     for at in (3..args.len()).step_by(2) {
-        let (option, value) = (args.at(at), args.get(at + 1).ok_or(texts::SYNTAX)?);
+        let option = args.at(at);
+        let value = args.get(at + 1).ok_or(texts::SYNTAX)?;
         if is(option, "ENTRIESADDED") {
             let count = u64::try_from(integer(value)?);
             added = Some(count.map_err(|_| "ERR entries_added must be positive")?);
@@ -299,7 +312,9 @@ fn xrevrange<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Don
 
 fn range<'a>(args: &Args<'a>, reverse: bool, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let [first, last] = if reverse { [3, 2] } else { [2, 3] }.map(|at| args.at(at));
-    let (first, last, mut count) = (ids::first(first)?, ids::last(last)?, usize::MAX);
+    let first = ids::first(first)?;
+    let last = ids::last(last)?;
+    let mut count = usize::MAX;
     for at in (4..args.len()).step_by(2) {
         let value = args.get(at + 1).filter(|_| is(args.at(at), "COUNT")).ok_or(texts::SYNTAX)?;
         count = usize::try_from(integer(value)?).unwrap_or(0);

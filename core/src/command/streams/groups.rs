@@ -65,7 +65,8 @@ struct Options {
 impl Options {
     /// `None` if an option is unknown.
     fn parse(args: &Args<'_>, creates: bool) -> Result<Option<Self>, &'static str> {
-        let (mut options, mut words) = (Self::default(), args.iter().skip(5));
+        let mut options = Self::default();
+        let mut words = args.iter().skip(5);
         while let Some(option) = words.next() {
             if creates && is(option, "MKSTREAM") {
                 options.makes_stream = true;
@@ -95,8 +96,11 @@ fn stream_of<'k>(args: &Args<'_>, keys: &'k Keys<'_>) -> Result<Stream<'k>, Stop
 
 /// XGROUP CREATE key group id | $ [MKSTREAM] [ENTRIESREAD entries-read].
 fn create<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, group, id) = (args.at(2), args.at(3), args.at(4));
-    let (options, mut keys) = (Options::parse(args, true)?, apply.keys()?);
+    let name = args.at(2);
+    let group = args.at(3);
+    let id = args.at(4);
+    let options = Options::parse(args, true)?;
+    let mut keys = apply.keys()?;
     let Some(options) = options else { return wrong_options("XGROUP", args, reply) };
     let stream = keys.stream(name)?;
     if stream.is_none() && !options.makes_stream {
@@ -118,14 +122,16 @@ fn create<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
 
 /// XGROUP SETID key group id | $ [ENTRIESREAD entries-read].
 fn set_id<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (options, mut keys) = (Options::parse(args, false)?, apply.keys()?);
+    let options = Options::parse(args, false)?;
+    let mut keys = apply.keys()?;
     let Some(options) = options else { return wrong_options("XGROUP", args, reply) };
     let stream = stream_of(args, &keys)?;
     let Some(mut group) = stream.group(args.at(3)) else { return no_group(args, reply) };
     if args.len() > 7 {
         return wrong_options("XGROUP", args, reply);
     }
-    let (head, id) = (stream.head(), args.at(4));
+    let head = stream.head();
+    let id = args.at(4);
     group.last_id = if id == b"$" { head.last_id } else { ids::any(id, 0)? };
     group.entries_read = options.entries_read(head.entries_added);
     keys.edit_stream(args.at(2), |stream| stream.set_group(args.at(3), group));
@@ -163,7 +169,8 @@ fn create_consumer<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>)
 
 /// XGROUP DELCONSUMER key group consumer.
 fn delete_consumer<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (mut keys, mut pending) = (apply.keys()?, 0);
+    let mut keys = apply.keys()?;
+    let mut pending = 0;
     let stream = stream_of(args, &keys)?;
     let Some(group) = stream.group(args.at(3)) else { return no_group(args, reply) };
     if let Some(consumer) = stream.consumer(group, args.at(4)) {

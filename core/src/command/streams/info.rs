@@ -153,7 +153,8 @@ fn put_summary(stream: Stream<'_>, reply: &mut Reply<'_>) -> Done<'static> {
 
 /// Seven pairs. Those about the tree of Redis follow from the length, and not from the pages.
 fn put_head(stream: Stream<'_>, reply: &mut Reply<'_>) {
-    let (head, len) = (stream.head(), stream.len());
+    let head = stream.head();
+    let len = stream.len();
     field("length", reply).integer(length(len));
     field("radix-tree-keys", reply).integer(length(len.div_ceil(BATCH)));
     field("radix-tree-nodes", reply).integer(length(len.div_ceil(BATCH) + 1));

@@ -74,8 +74,10 @@ impl Keys<'_> {
         name: &[u8],
         edit: impl FnOnce(&mut StreamEdit<'_, '_>) -> R,
     ) -> R {
-        let (key, Applying { now, version, .. }) = (self.key(name), self.applying);
-        let (mut edit, mut result) = (Some(edit), None);
+        let key = self.key(name);
+        let Applying { now, version, .. } = self.applying;
+        let mut edit = Some(edit);
+        let mut result = None;
         let mut run = |records: &mut Edit<'_>| {
             result = edit.take().map(|edit| edit(&mut StreamEdit::new(records)));
         };
@@ -216,7 +218,8 @@ fn no_key_or_group(key: &[u8], group: &[u8], hint: &str, reply: &mut Reply<'_>) 
 
 /// Refuses a subcommand whose key lacks its group.
 fn no_group(args: &Args<'_>, reply: &mut Reply<'_>) -> Done<'static> {
-    let (key, group) = (shown(args.at(2)), shown(args.at(3)));
+    let key = shown(args.at(2));
+    let group = shown(args.at(3));
     reply.error_bytes(&[
         b"NOGROUP No such consumer group '",
         group,

@@ -102,7 +102,8 @@ pub(in crate::command) const ROWS: &[Spec] = &[
 
 /// XACK key group id [id ...].
 fn xack<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (mut keys, mut count) = (apply.keys()?, 0);
+    let mut keys = apply.keys()?;
+    let mut count = 0;
     if let Some((_, group)) = keys.group(args.at(1), args.at(2))? {
         let ids = args.iter().skip(3).map(ids::exact).collect::<Result<Vec<_>, _>>()?;
         count = keys.edit_stream(args.at(1), |stream| {
@@ -187,8 +188,8 @@ fn put_summary(
     view: &View<'_>,
     reply: &mut Reply<'_>,
 ) -> Done<'static> {
-    let (all, consumers) =
-        (stream.pending(group, StreamId::MIN, StreamId::MAX), stream.consumers(group));
+    let all = stream.pending(group, StreamId::MIN, StreamId::MAX);
+    let consumers = stream.consumers(group);
     view.afford(consumers.len())?;
     reply.array(4);
     reply.integer(length(all.len()));
@@ -239,7 +240,8 @@ impl Claim {
         mut words: impl Iterator<Item = &'a [u8]>,
         keys: &Keys<'_>,
     ) -> Result<Option<&'a [u8]>, &'static str> {
-        let (now, skew) = (keys.now(), keys.store.skew());
+        let now = keys.now();
+        let skew = keys.store.skew();
         let in_log = |unix: i64| Some(WallTime(unix.try_into().ok()?).shifted(skew).min(now));
         while let Some(option) = words.next() {
             if is(option, "FORCE") || is(option, "JUSTID") {
@@ -279,7 +281,9 @@ impl Claim {
         mut ids: Vec<StreamId>,
         keys: &mut Keys<'_>,
     ) -> Result<Vec<StreamId>, Stop<'static>> {
-        let (name, now, edition) = (args.at(1), keys.now(), keys.spec.edition);
+        let name = args.at(1);
+        let now = keys.now();
+        let edition = keys.spec.edition;
         if let Some(stream) = keys.stream(name)?.filter(|_| !self.just_ids) {
             keys.claim_entries(ids.iter().filter_map(|id| stream.entry(*id)))?;
         }
@@ -319,7 +323,8 @@ impl Claim {
 /// XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms] [TIME ms] [RETRYCOUNT count]
 /// [FORCE] [JUSTID] [LASTID id].
 fn xclaim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, mut keys) = (args.at(1), apply.keys()?);
+    let name = args.at(1);
+    let mut keys = apply.keys()?;
     let Some((_, group)) = keys.group(name, args.at(2))? else {
         return no_key_or_group(name, args.at(2), "", reply);
     };
@@ -337,7 +342,9 @@ fn xclaim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
 /// XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID].
 fn xautoclaim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let mut claim = Claim::new(args.at(4), "ERR Invalid min-idle-time argument for XAUTOCLAIM")?;
-    let (first, mut count, mut words) = (ids::first(args.at(5))?, CLAIMED, args.iter().skip(6));
+    let first = ids::first(args.at(5))?;
+    let mut count = CLAIMED;
+    let mut words = args.iter().skip(6);
     while let Some(option) = words.next() {
         if is(option, "JUSTID") {
             claim.just_ids = true;
@@ -347,7 +354,8 @@ fn xautoclaim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> D
         let value = parse_integer(value).filter(|count| (1..=i64::MAX / 16).contains(count));
         count = value.and_then(|it| it.try_into().ok()).ok_or("ERR COUNT must be > 0")?;
     }
-    let (name, mut keys) = (args.at(1), apply.keys()?);
+    let name = args.at(1);
+    let mut keys = apply.keys()?;
     let Some((stream, group)) = keys.group(name, args.at(2))? else {
         return no_key_or_group(name, args.at(2), "", reply);
     };

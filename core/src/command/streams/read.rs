@@ -97,8 +97,8 @@ impl<'a> Request<'a> {
     }
 
     fn parse_as(args: &Args<'a>, for_group: bool, knows_claim: bool) -> Result<Self, &'static str> {
-        let (mut request, mut at) =
-            (Self { count: usize::MAX, needs_ack: true, ..Self::default() }, 1);
+        let mut request = Self { count: usize::MAX, needs_ack: true, ..Self::default() };
+        let mut at = 1;
         loop {
             let option = args.get(at).ok_or(texts::SYNTAX)?;
             let rest = args.len() - at - 1;
@@ -118,7 +118,8 @@ impl<'a> Request<'a> {
                         "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.",
                     );
                 }
-                (request.group, request.consumer) = (Some(args.at(at + 1)), args.at(at + 2));
+                request.group = Some(args.at(at + 1));
+                request.consumer = args.at(at + 2);
                 3
             } else if is(option, "CLAIM") && rest > 0 && knows_claim {
                 if !for_group {
@@ -160,7 +161,8 @@ impl<'a> Request<'a> {
 
     /// The keys, each with its id.
     pub(super) fn streams(&self, args: &Args<'a>) -> impl Iterator<Item = [&'a [u8]; 2]> + use<'a> {
-        let (args, count) = (*args, self.keys.len());
+        let args = *args;
+        let count = self.keys.len();
         self.keys.clone().map(move |at| [args.at(at), args.at(at + count)])
     }
 
@@ -176,7 +178,9 @@ pub(in crate::command) fn split_by_stream<'a>(
     args: &Args<'a>,
     for_group: bool,
 ) -> Option<impl Iterator<Item = Vec<&'a [u8]>> + use<'a>> {
-    let (request, args, mut claims) = (Request::parse(args, for_group).ok()?, *args, true);
+    let request = Request::parse(args, for_group).ok()?;
+    let args = *args;
+    let mut claims = true;
     Some(request.streams(&args).map(move |[name, id]| {
         claims &= pending_after(id) == Ok(None);
         let options = (0..request.keys.start)
@@ -227,7 +231,9 @@ pub(in crate::command) fn xread<'a, const KNOWS_CLAIM: bool>(
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
     let request = Request::parse_as(args, false, KNOWS_CLAIM)?;
-    let (mut served, mut last_ids, mut count) = (Vec::new(), Vec::new(), 0);
+    let mut served = Vec::new();
+    let mut last_ids = Vec::new();
+    let mut count = 0;
     for [name, id] in request.streams(args) {
         let stream = view.look_stream(name)?;
         let ranks = match id {
@@ -273,8 +279,10 @@ pub(in crate::command) fn xreadgroup<'a, const KNOWS_CLAIM: bool>(
 ) -> Done<'a> {
     let mut request =
         Request::parse_as(args, true, KNOWS_CLAIM && apply.edition() == Edition::Current)?;
-    let (mut keys, group_name) = (apply.keys()?, request.group.unwrap_or_default());
-    let (mut wanted, mut named) = (Vec::new(), BTreeSet::new());
+    let mut keys = apply.keys()?;
+    let group_name = request.group.unwrap_or_default();
+    let mut wanted = Vec::new();
+    let mut named = BTreeSet::new();
     for [name, id] in request.streams(args) {
         let Some((stream, group)) = keys.group(name, group_name)? else {
             return no_key_or_group(name, group_name, " in XREADGROUP with GROUP option", reply);
@@ -463,7 +471,8 @@ impl Request<'_> {
         after: StreamId,
         keys: &mut Keys<'_>,
     ) -> Vec<StreamId> {
-        let (now, edition) = (keys.now(), keys.spec.edition);
+        let now = keys.now();
+        let edition = keys.spec.edition;
         keys.as_consumer(name, (group, self.consumer), |edit, consumer| {
             let all: Vec<_> = self.pending(edit.stream(), *consumer, after).collect();
             for pending in &all {

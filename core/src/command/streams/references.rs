@@ -98,10 +98,12 @@ impl Policy {
 
 /// Reads the options from position `at` on: the policy, and the positions of the ids.
 fn parse(args: &Args<'_>, mut at: usize) -> Result<(Policy, Range<usize>), &'static str> {
-    let (mut policy, mut places) = (None, None);
+    let mut policy = None;
+    let mut places = None;
     while let Some(option) = args.get(at) {
         if let Some(named) = Policy::named(option).filter(|_| policy.is_none()) {
-            (policy, at) = (Some(named), at + 1);
+            policy = Some(named);
+            at = at + 1;
             continue;
         }
         let count = args.get(at + 1).filter(|_| is(option, "IDS")).ok_or(texts::SYNTAX)?;
@@ -123,7 +125,8 @@ fn remove<'a>(
     apply: Apply<'_>,
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
-    let (name, mut keys) = (args.at(1), apply.keys()?);
+    let name = args.at(1);
+    let mut keys = apply.keys()?;
     let stream = keys.stream(name)?;
     let (policy, places) = parse(args, 2 + usize::from(group_name.is_some()))?;
     let group = stream.and_then(|stream| stream.group(group_name?));

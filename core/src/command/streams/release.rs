@@ -37,13 +37,17 @@ pub(in crate::command) const ROWS: &[Spec] = &[row("xnack", -7, Run::Write(xnack
 
 /// XNACK key group SILENT | FAIL | FATAL IDS numids id [id ...] [RETRYCOUNT count] [FORCE].
 fn xnack<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, mut keys) = (args.at(1), apply.keys()?);
+    let name = args.at(1);
+    let mut keys = apply.keys()?;
     let Some((_, group)) = keys.group(name, args.at(2))? else {
         return no_key_or_group(name, args.at(2), "", reply);
     };
     let mode = MODES.iter().position(|mode| is(args.at(3), mode.name));
     let count_after = COUNTS[mode.ok_or("ERR mode must be SILENT, FAIL, or FATAL")?];
-    let (mut places, mut deliveries, mut is_forced, mut at) = (None, None, false, 4);
+    let mut places = None;
+    let mut deliveries = None;
+    let mut is_forced = false;
+    let mut at = 4;
     while let Some(option) = args.get(at) {
         match args.get(at + 1) {
             _ if is(option, "FORCE") => (is_forced, at) = (true, at + 1),

@@ -97,7 +97,8 @@ impl Awaited {
         stream: Option<Stream<'_>>,
         clients: impl Iterator<Item = (C, &'a Self)>,
     ) -> Vec<C> {
-        let (last_id, mut unread) = (stream.and_then(Stream::last_id), BTreeMap::new());
+        let last_id = stream.and_then(Stream::last_id);
+        let mut unread = BTreeMap::new();
         let count = |group| Some(stream?.ranks_after(stream?.group(group)?.last_id).len());
         let woken = clients.filter(|&(_, awaited)| match awaited {
             Self::After(ids) => ids.get(name).is_some_and(|id| Some(*id) < last_id),

@@ -12,7 +12,9 @@ use crate::ring::Level;
 /// The name, the arity and the keys of the row that is found, or the error.
 fn resolved(line: &str) -> String {
     let parts: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    let (mut buffer, mut bytes, mut out) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
+    let mut out = Vec::new();
     let args = buffer.compose(&mut bytes, &parts);
     match resolve(&args) {
         Ok(spec) => {

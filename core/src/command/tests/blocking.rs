@@ -60,7 +60,8 @@ fn a_timeout_is_in_seconds() {
         ("bzmpop 3 1 a min", Some(3000)),
     ] {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         let spec = lookup(words[0]).expect("it is a command");
         assert_eq!(timeout(spec, &args), Ok(wanted.map(Span::millis)), "{line}");
@@ -84,7 +85,8 @@ fn elements_can_be_put_back() {
         let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
         let answer = leader.raw(&words);
         assert_ne!(leader.line(content), before, "{command}");
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         let (taken, _) = decode(&answer).expect("it is an answer").expect("it is whole");
         let undo = put_back(&args, taken);

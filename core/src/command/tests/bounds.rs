@@ -35,7 +35,8 @@ fn filled() -> Leader {
 
 /// Gives `then` the arguments of a command. Commands between semicolons are a transaction.
 fn with_args<R>(line: &str, then: impl FnOnce(&Args<'_>) -> R) -> R {
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     if line.contains(';') {
         let mut collected = Collected::default();
         for command in line.split("; ") {
@@ -60,7 +61,9 @@ fn write(leader: &mut Leader, line: &str, bound: Option<usize>, steps: usize) ->
             None => encode(spec, Keyspace(0), args, &mut op),
         }
     });
-    let (now, version, visited) = (WallTime(leader.log), Version(1000), &Cell::new(0));
+    let now = WallTime(leader.log);
+    let version = Version(1000);
+    let visited = &Cell::new(0);
     let applying = Applying { now, version, steps, visited, bug: Bug::None };
     String::from_utf8_lossy(&carry_out(&op, applying, &mut leader.store)).trim_end().into()
 }
@@ -109,8 +112,11 @@ fn a_read_beyond_its_bound_gets_only_an_error() {
         HSCAN hash 0, ZRANGE sorted 0 -1, ZUNION 2 set sorted, ZRANDMEMBER sorted -3, KEYS *, \
         SCAN 0 COUNT 100, SORT_RO list ALPHA, GEORADIUS_RO sorted -180 -85 100 km";
     for line in lines.split(", ") {
-        let (mut out, found, now) = (Vec::new(), &Cell::default(), WallTime(leader.log));
-        let (steps, bug) = (usize::MAX, Bug::None);
+        let mut out = Vec::new();
+        let found = &Cell::default();
+        let now = WallTime(leader.log);
+        let steps = usize::MAX;
+        let bug = Bug::None;
         let reading = Reading { log: now, clock: now, chance: 5, found, steps, bug };
         let reply = &mut Reply::new(&mut out, Proto::Resp2).within(BOUND);
         let outcome = with_args(line, |args| {

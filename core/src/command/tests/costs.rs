@@ -84,13 +84,15 @@ fn size(leader: &Leader) -> usize {
 /// Visits each sample with a fresh store.
 fn each_sample(mut visit: impl FnMut(&str, &'static Spec, &Args<'_>, &mut Leader)) {
     for sample in SAMPLES.split(", ") {
-        let (mut leader, line) = (filled(), sample.replace('$', &"x".repeat(LARGE)));
+        let mut leader = filled();
+        let line = sample.replace('$', &"x".repeat(LARGE));
         let dump = leader.raw(&[b"DUMP", b"text"]);
         let start = dump.iter().position(|byte| *byte == b'\n').expect("it has a length") + 1;
         let payload = &dump[start..dump.len() - 2];
         let words: Vec<_> =
             words_of(&line).into_iter().map(|it| if it == b"@" { payload } else { it }).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         visit(sample, resolve(&args).expect("it is a command"), &args, &mut leader);
     }
@@ -98,10 +100,13 @@ fn each_sample(mut visit: impl FnMut(&str, &'static Spec, &Args<'_>, &mut Leader
 
 /// Applies a write with a quota of this many bytes. Returns its reply, and the growth of the keys.
 fn write(spec: &Spec, args: &Args<'_>, quota: u64, leader: &mut Leader) -> (Vec<u8>, usize) {
-    let (mut op, before) = (Vec::new(), size(leader));
+    let mut op = Vec::new();
+    let before = size(leader);
     encode_quota(Quota::new(&leader.store, quota, Level::SPOKEN), &mut op);
     encode_bounded(spec, Keyspace(0), args, 1 << 20, &mut op);
-    let (now, version, visited) = (WallTime(leader.log), Version(1000), &Cell::new(0));
+    let now = WallTime(leader.log);
+    let version = Version(1000);
+    let visited = &Cell::new(0);
     let applying = Applying { now, version, steps: usize::MAX, visited, bug: Bug::None };
     let reply = carry_out(&op, applying, &mut leader.store);
     (reply, size(leader).saturating_sub(before))

@@ -91,7 +91,8 @@ fn a_damaged_payload_changes_nothing() {
 
 #[test]
 fn options_deadlines_and_events_are_those_of_redis() {
-    let (mut leader, payload) = (Leader::new(), sealed(b"\x01\x01\x01a", 6));
+    let mut leader = Leader::new();
+    let payload = sealed(b"\x01\x01\x01a", 6);
     leader.line("CONFIG SETSHARED notify-keyspace-events KEAn");
     let story = "DUMP k -> $-1
         RESTORE k -1 PAYLOAD -> -ERR Invalid TTL value, must be >= 0
@@ -144,12 +145,17 @@ fn deadlines_of_fields_travel_as_unix_times() {
 fn compressed_strings_count_against_the_bound_of_a_write() {
     // One byte, and ten repeats of 264 bytes.
     let value = [&b"\0\xC3\x20\x4A\x51\0a"[..], &b"\xE0\xFF\0".repeat(10)].concat();
-    let (payload, mut buffer, mut bytes) = (sealed(&value, 6), ArgsBuffer::default(), Vec::new());
+    let payload = sealed(&value, 6);
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &[b"RESTORE", b"k", b"0", &payload]);
     for (most, stored) in [(2048, ":0"), (4096, ":2641")] {
-        let (mut leader, mut op) = (Leader::new(), Vec::new());
+        let mut leader = Leader::new();
+        let mut op = Vec::new();
         encode_bounded(resolve(&args).expect("a command"), Keyspace(0), &args, most, &mut op);
-        let (now, version, visited) = (WallTime(1000), Version(1), &Cell::new(0));
+        let now = WallTime(1000);
+        let version = Version(1);
+        let visited = &Cell::new(0);
         let applying = Applying { now, version, steps: 256, visited, bug: Bug::None };
         let answer = carry_out(&op, applying, &mut leader.store);
         assert_eq!(answer.starts_with(b"-ERR the write would store"), stored == ":0");
@@ -163,9 +169,13 @@ fn the_dump_of_a_stream_ends_at_the_bound_of_an_answer() {
     for name in ["a", "b"].repeat(50) {
         leader.line(&format!("XADD k * {} 1", name.repeat(900)));
     }
-    let (mut buffer, mut bytes, mut out) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
+    let mut out = Vec::new();
     let args = buffer.compose(&mut bytes, &[b"DUMP", b"k"]);
-    let (log, found, bug) = (WallTime(1000), &Cell::default(), Bug::None);
+    let log = WallTime(1000);
+    let found = &Cell::default();
+    let bug = Bug::None;
     let reading = Reading { log, clock: log, chance: 0, found, steps: usize::MAX, bug };
     let reply = &mut Reply::new(&mut out, Proto::Resp2).within(8192);
     let _ =

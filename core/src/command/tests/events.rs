@@ -176,7 +176,8 @@ fn keys_of_any_type_are_renamed_and_copied() {
          SETRANGE r 1 a -> new r, setrange r
          PEXPIRE c 10 -> expire c",
     );
-    (leader.log, leader.clock) = (2000, 2000);
+    leader.log = 2000;
+    leader.clock = 2000;
     check(leader, "SET c 1 -> expired c, new c, set c");
 }
 

@@ -26,11 +26,13 @@ impl Mirror {
     /// Runs a command at the leader, and returns its answer. The command must do the same here,
     /// unless it is refused, or a refused one has changed its keys before.
     pub(super) fn run(&mut self, leader: &mut Leader, words: &[&[u8]]) -> String {
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, words);
         let spec = resolve(&args).unwrap_or_else(|_| panic!("{words:?} is no command"));
         let keys: Vec<Key<'_>> = keys_of(spec, &args, leader.keyspace).collect();
-        let (view, store) = (self.replicas[0].view(), &leader.store);
+        let view = self.replicas[0].view();
+        let store = &leader.store;
         let is_equal = |key: &Key<'_>| {
             let [one, other] = [view, store].map(|store| store.get(*key));
             one.map(|it| (it.content, it.expires_at)) == other.map(|it| (it.content, it.expires_at))
@@ -67,10 +69,13 @@ impl Mirror {
         args: &Args<'_>,
         now: WallTime,
     ) -> Vec<u8> {
-        let ([first, second], mut out) = (&mut self.replicas, Vec::new());
-        let (reply, steps) = (&mut Reply::new(&mut out, Proto::Resp2), usize::MAX);
+        let [first, second] = &mut self.replicas;
+        let mut out = Vec::new();
+        let reply = &mut Reply::new(&mut out, Proto::Resp2);
+        let steps = usize::MAX;
         if let Run::Read(_) = spec.run {
-            let (found, bug) = (&Cell::default(), Bug::None);
+            let found = &Cell::default();
+            let bug = Bug::None;
             let reading = Reading { log: now, clock: now, chance: 5, found, steps, bug };
             assert_eq!(read(spec, keyspace, args, reading, first.view(), reply), Outcome::Done);
         } else if let Err(refusal) = check(spec, args) {
@@ -109,7 +114,8 @@ fn live(
 
 #[test]
 fn only_refused_commands_and_their_keys_are_left_out() {
-    let (mut leader, mut mirror) = (Leader::new(), Mirror::new());
+    let mut leader = Leader::new();
+    let mut mirror = Mirror::new();
     for (line, compared) in [
         ("SET a 1", 1),
         ("DBSIZE", 2),

@@ -176,7 +176,8 @@ fn a_large_hash_answers_like_a_small_one() {
          HEXISTS h f77 -> :0
          HLEN h -> :500",
     );
-    let (mut cursor, mut found) = ("0".to_string(), Vec::new());
+    let mut cursor = "0".to_string();
+    let mut found = Vec::new();
     loop {
         let answer = leader.line(&format!("HSCAN h {cursor} COUNT 20 NOVALUES"));
         let mut words = answer.split(' ').skip(2);

@@ -29,7 +29,8 @@ fn elements_are_added_counted_and_merged() {
 
 #[test]
 fn values_have_the_bytes_of_redis() {
-    let (mut leader, mut added) = (Leader::new(), 0);
+    let mut leader = Leader::new();
+    let mut added = 0;
     for (elements, length, digest, count) in [
         (0, 18, "414cd4956bad15e7", 0),
         (3, 27, "8ac9c9da870de466", 3),

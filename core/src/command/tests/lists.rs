@@ -213,7 +213,8 @@ fn expected(words: &[&str], list: &mut Vec<String>) -> String {
         }
         "LREM" => {
             let before = list.len();
-            let (mut left, from_end) = (words[2].parse::<i64>().expect("a number"), words[2] < "0");
+            let mut left = words[2].parse::<i64>().expect("a number");
+            let from_end = words[2] < "0";
             if from_end {
                 list.reverse();
             }
@@ -229,7 +230,8 @@ fn expected(words: &[&str], list: &mut Vec<String>) -> String {
             format!(":{}", before - list.len())
         }
         "LTRIM" => {
-            let (start, end) = (number(2).min(list.len()), (number(3) + 1).min(list.len()));
+            let start = number(2).min(list.len());
+            let end = (number(3) + 1).min(list.len());
             *list = if start < end { list[start..end].to_vec() } else { Vec::new() };
             "+OK".to_string()
         }
@@ -240,10 +242,13 @@ fn expected(words: &[&str], list: &mut Vec<String>) -> String {
 #[test]
 fn long_lists_do_what_short_ones_do() {
     let mut chance = Chance::new(Seed::from_number(1), 0);
-    let (mut leader, mut list, mut longest) = (Leader::new(), Vec::new(), 0);
+    let mut leader = Leader::new();
+    let mut list = Vec::new();
+    let mut longest = 0;
     for step in 0..3000 {
         let mut number = |most: u64| chance.up_to(most).to_string();
-        let (start, count) = (number(9), number(20));
+        let start = number(9);
+        let count = number(20);
         let end = number(2000);
         let elements: Vec<String> =
             (0..30).map(|_| "x".repeat(number(9).len() + 2) + &number(9)).collect();

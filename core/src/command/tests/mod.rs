@@ -63,7 +63,8 @@ struct Leader {
 
 /// Applies an operation, also one that takes long. Returns the reply.
 fn carry_out(op: &[u8], applying: Applying<'_>, store: &mut Store) -> Vec<u8> {
-    let (mut places, mut out) = (ArgsBuffer::default(), Vec::new());
+    let mut places = ArgsBuffer::default();
+    let mut out = Vec::new();
     let mut reply = Reply::new(&mut out, Proto::Resp2);
     match apply(op, applying, store, &mut places, &mut reply).expect("well formed") {
         Applied::Whole(_) | Applied::Evicted(_) => out,
@@ -100,7 +101,8 @@ impl Leader {
 
     /// Both clocks go on together.
     fn at(mut self, time: u64) -> Self {
-        (self.log, self.clock) = (time, time);
+        self.log = time;
+        self.clock = time;
         self
     }
 
@@ -111,7 +113,9 @@ impl Leader {
 
     /// The answer as it is sent.
     fn raw(&mut self, parts: &[&[u8]]) -> Vec<u8> {
-        let (mut buffer, mut bytes, mut out) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let mut out = Vec::new();
         let args = buffer.compose(&mut bytes, parts);
         let spec = resolve(&args).unwrap_or_else(|_| panic!("{parts:?} is no command"));
         assert!(spec.accepts(args.len()), "{parts:?} has not the number of arguments it needs");
@@ -123,23 +127,30 @@ impl Leader {
             } else {
                 encode(spec, self.keyspace, &args, &mut self.op);
                 self.version += 1;
-                let (now, version) = (WallTime(self.log), Version(self.version));
-                let (steps, visited) = (self.steps, &Cell::new(0));
+                let now = WallTime(self.log);
+                let version = Version(self.version);
+                let steps = self.steps;
+                let visited = &Cell::new(0);
                 let applying = Applying { now, version, steps, visited, bug: Bug::None };
                 return carry_out(&self.op, applying, &mut self.store);
             }
         } else {
-            let (log, clock) = (WallTime(self.log), WallTime(self.clock));
-            let (found, steps, bug) = (&self.found, self.steps, Bug::None);
+            let log = WallTime(self.log);
+            let clock = WallTime(self.clock);
+            let found = &self.found;
+            let steps = self.steps;
+            let bug = Bug::None;
             let reading = Reading { log, clock, chance: 5, found, steps, bug };
             let before = found.get();
             let outcome = read(spec, self.keyspace, &args, reading, &self.store, &mut reply);
             assert!(outcome == Outcome::Done || out.is_empty(), "it answers nothing yet");
             if outcome == Outcome::Long {
-                let (keyspace, store) = (self.keyspace, &self.store);
+                let keyspace = self.keyspace;
+                let store = &self.store;
                 let long = LongCommand::read(spec, keyspace, Proto::Resp2, &args, reading, store);
                 let LongResult { reply, found: looked, .. } = long.run();
-                let (hits, misses) = (before.hits + looked.hits, before.misses + looked.misses);
+                let hits = before.hits + looked.hits;
+                let misses = before.misses + looked.misses;
                 found.set(Found { hits, misses });
                 return reply.unwrap_or_else(|| b"overdue".to_vec());
             }
@@ -435,7 +446,9 @@ fn scans() {
     for number in 0..50 {
         leader.line(&format!("SET key:{number} v"));
     }
-    let (mut cursor, mut seen, mut calls) = ("0".to_string(), Vec::new(), 0);
+    let mut cursor = "0".to_string();
+    let mut seen = Vec::new();
+    let mut calls = 0;
     loop {
         let answer = leader.line(&format!("SCAN {cursor} COUNT 7 MATCH key:*"));
         let words: Vec<&str> = answer.split(' ').collect();
@@ -502,7 +515,8 @@ fn looks_inside() {
 #[test]
 fn keys_and_values_are_any_bytes() {
     let mut leader = Leader::new();
-    let (name, value) = (&b"\0\r\n\xff"[..], &b"\xfe\0 \r\n"[..]);
+    let name = &b"\0\r\n\xff"[..];
+    let value = &b"\xfe\0 \r\n"[..];
     assert_eq!(leader.run(&[b"SET", name, value]), "+OK");
     assert_eq!(leader.run(&[b"STRLEN", name]), ":5");
     assert_eq!(leader.run(&[b"SET", b"", b""]), "+OK");

@@ -108,10 +108,12 @@ impl Model {
             }
             ("SETRANGE", key) => {
                 let mut value = self.get(key).unwrap_or("").as_bytes().to_vec();
-                let (at, part) = (number(2).cast_unsigned() as usize, words[3].as_bytes());
+                let at = number(2).cast_unsigned() as usize;
+                let part = words[3].as_bytes();
                 value.resize(value.len().max(at + part.len()), 0);
                 value[at..at + part.len()].copy_from_slice(part);
-                let (ends, len) = (self.ends(key), value.len());
+                let ends = self.ends(key);
+                let len = value.len();
                 self.set(key, &String::from_utf8(value).expect("plain letters"), ends);
                 format!(":{len}")
             }
@@ -173,7 +175,8 @@ impl Model {
 
 fn command(chance: &mut Chance) -> Vec<String> {
     let mut key = || format!("k{}", chance.up_to(40));
-    let (one, two) = (key(), key());
+    let one = key();
+    let two = key();
     let value = match chance.up_to(9) {
         0..=3 => (chance.up_to(2000).cast_signed() - 1000).to_string(),
         4..=8 => "v".repeat(chance.between(1, 60) as usize),
@@ -209,7 +212,8 @@ fn command(chance: &mut Chance) -> Vec<String> {
 /// Applies to the replica what the leader has just applied. Other commands may be too long for its
 /// turn than for that of the leader.
 fn follow(leader: &Leader, replica: &mut Store, steps: usize) {
-    let (now, version) = (WallTime(leader.log), Version(leader.version));
+    let now = WallTime(leader.log);
+    let version = Version(leader.version);
     let visited = &Cell::new(0);
     carry_out(&leader.op, Applying { now, version, steps, visited, bug: Bug::None }, replica);
 }
@@ -230,7 +234,8 @@ fn reload(leader: &mut Leader, chance: &mut Chance) -> Store {
 /// between. `next` gets the time of the log, and returns a command and the right answer.
 pub(super) fn play(seed: u64, mut next: impl FnMut(&mut Chance, u64) -> (Vec<String>, String)) {
     let mut chance = Chance::new(Seed::from_number(seed), 0);
-    let (mut leader, mut replica) = (Leader::new(), Store::with_segments_of(7, 1000));
+    let mut leader = Leader::new();
+    let mut replica = Store::with_segments_of(7, 1000);
     let mut mirror = Mirror::new();
     for step in 0..4000 {
         leader = {
@@ -253,8 +258,10 @@ pub(super) fn play(seed: u64, mut next: impl FnMut(&mut Chance, u64) -> (Vec<Str
             leader.op.clear();
             encode_expire(chance.between(1, 5) as u32, &mut leader.op);
             follow(&leader, &mut replica, chance.up_to(9) as usize);
-            let (now, version) = (WallTime(leader.log), Version(leader.version));
-            let (steps, visited) = (usize::MAX, &Cell::new(0));
+            let now = WallTime(leader.log);
+            let version = Version(leader.version);
+            let steps = usize::MAX;
+            let visited = &Cell::new(0);
             let applying = Applying { now, version, steps, visited, bug: Bug::None };
             carry_out(&leader.op, applying, &mut leader.store);
         }

@@ -72,7 +72,8 @@ fn writes_name_the_keys_that_they_change() {
         ("EXPIRE k 1", "k"),
     ] {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         let spec = resolve(&args).expect("it is a command");
         let mut names = Vec::new();
@@ -86,8 +87,10 @@ fn writes_name_the_keys_that_they_change() {
 #[test]
 fn damaged_operations_do_no_harm() {
     let mut chance = Chance::new(Seed::from_number(3), 0);
-    let (mut store, mut buffer) = (Store::with_segments_of(1, 2), ArgsBuffer::default());
-    let (mut step, mut refused) = (0, 0);
+    let mut store = Store::with_segments_of(1, 2);
+    let mut buffer = ArgsBuffer::default();
+    let mut step = 0;
+    let mut refused = 0;
     for operation in operations() {
         assert_eq!(verify(&operation), Ok(()));
         let longer = [&operation[..], &[255]].concat();

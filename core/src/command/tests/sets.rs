@@ -169,7 +169,8 @@ fn large_sets_behave_as_small_ones() {
     let all = |numbers: &mut dyn Iterator<Item = u32>| {
         numbers.map(|number| number.to_string()).collect::<Vec<_>>().join(" ")
     };
-    let (twos, threes) = (|| (0..3000).step_by(2), || (0..3000).step_by(3));
+    let twos = || (0..3000).step_by(2);
+    let threes = || (0..3000).step_by(3);
     leader.line(&format!("SADD two {}", all(&mut twos())));
     leader.line(&format!("SADD three {}", all(&mut threes())));
     leader.line("SADD few 6 7 8 9");

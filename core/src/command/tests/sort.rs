@@ -83,7 +83,8 @@ fn sorted_sets_are_sorted_and_fields_are_found() {
         Field { name, value, expires_at }.put(&mut item);
         item
     };
-    let (kept, ends) = (field(b"a", b"7", None), field(b"b", b"8", Some(WallTime(1100))));
+    let kept = field(b"a", b"7", None);
+    let ends = field(b"b", b"8", Some(WallTime(1100)));
     add(b"h1", Kind::Hash, &[kept, ends]);
     check_in(
         &mut leader,

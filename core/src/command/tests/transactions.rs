@@ -24,11 +24,13 @@ impl Leader {
         for line in lines.lines().map(str::trim) {
             let (keyspace, line) = line.split_once(':').unwrap_or(("0", line));
             let keyspace = Keyspace(keyspace.parse().expect("a number"));
-            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let mut buffer = ArgsBuffer::default();
+            let mut bytes = Vec::new();
             let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             collected.add(keyspace, &buffer.compose(&mut bytes, &words));
         }
-        let (write, mut buffer) = (collected.finish(), ArgsBuffer::default());
+        let write = collected.finish();
+        let mut buffer = ArgsBuffer::default();
         let args = buffer.decode(&write).expect("it was just encoded");
         let words: Vec<&[u8]> = args.iter().collect();
         self.run(&words)
@@ -46,7 +48,8 @@ fn a_comparison_in_a_transaction_of_an_earlier_release_still_fails() {
 
 #[test]
 fn a_claim_in_a_transaction_of_an_earlier_release_still_fails() {
-    let (mut leader, line) = (Leader::new(), "XREADGROUP GROUP g c CLAIM 0 STREAMS s >");
+    let mut leader = Leader::new();
+    let line = "XREADGROUP GROUP g c CLAIM 0 STREAMS s >";
     leader.exec(Collected::default(), "XGROUP CREATE s g 0 MKSTREAM");
     for edition in [0, 128] {
         let head: [&[u8]; 3] = [b"exec", &[0; 4], &[edition, 9, 0, 0, 0]];
@@ -160,7 +163,8 @@ fn a_malformed_transaction_is_refused_whole() {
     let collected = |lines: &[&[&[u8]]]| {
         let mut collected = Collected::default();
         for words in lines {
-            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let mut buffer = ArgsBuffer::default();
+            let mut bytes = Vec::new();
             collected.add(Keyspace(0), &buffer.compose(&mut bytes, words));
         }
         collected.finish()

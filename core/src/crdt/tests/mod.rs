@@ -28,7 +28,9 @@ const GRACE_MS: u64 = 300;
 fn tight() -> EngineConfig {
     let mut config = roomy();
     let limits = &mut config.limits;
-    (limits.packed_bytes, limits.page_bytes, limits.write_steps) = (100, 256, 2);
+    limits.packed_bytes = 100;
+    limits.page_bytes = 256;
+    limits.write_steps = 2;
     limits.chunk_bytes = 256;
     config
 }
@@ -53,7 +55,8 @@ type Keys = BTreeMap<(Keyspace, Vec<u8>), (Kind, Option<WallTime>, Vec<Vec<u8>>)
 
 /// The keys and fields of a store that have not ended at `now`.
 fn keys_in(store: &Store, now: u64) -> Keys {
-    let (now, mut keys) = (WallTime(now), Keys::new());
+    let now = WallTime(now);
+    let mut keys = Keys::new();
     for keyspace in (0..KEYSPACES).map(Keyspace) {
         for (_, name, value) in store.keys_from(keyspace, 0) {
             let kind = value.content.kind();
@@ -73,24 +76,29 @@ fn keys_in(store: &Store, now: u64) -> Keys {
 
 impl Replica {
     fn new(actor: u64, config: &EngineConfig) -> Self {
-        let (crdt, config) = (Crdt::new(config, Actor(actor)), config.clone());
+        let crdt = Crdt::new(config, Actor(actor));
+        let config = config.clone();
         Self { crdt, config, now: START, keyspace: Keyspace(0), steps: usize::MAX, log: Vec::new() }
     }
 
     /// Runs a command, and returns its answer in one line.
     fn run(&mut self, line: &str) -> String {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         self.run_args(&buffer.compose(&mut bytes, &words))
     }
 
     fn run_args(&mut self, args: &Args<'_>) -> String {
-        let (spec, now, mut out) =
-            (resolve(args).expect("a command"), WallTime(self.now), Vec::new());
+        let spec = resolve(args).expect("a command");
+        let now = WallTime(self.now);
+        let mut out = Vec::new();
         let reply = &mut Reply::new(&mut out, Proto::Resp2);
         assert_eq!(refusal_in_eventual(spec, args), None);
         if !spec.has(WRITE) && spec.scope != Scope::Exec {
-            let (found, steps, bug) = (&Cell::new(Found::default()), usize::MAX, Bug::None);
+            let found = &Cell::new(Found::default());
+            let steps = usize::MAX;
+            let bug = Bug::None;
             let reading = Reading { log: now, clock: now, chance: 5, found, steps, bug };
             let outcome = read(spec, self.keyspace, args, reading, self.crdt.view(), reply);
             assert_eq!(outcome, Outcome::Done);
@@ -148,14 +156,18 @@ impl Replica {
 
     /// Learns all that a source has. Returns the round trips, and the bytes in both directions.
     fn learn_from(&mut self, source: &Self) -> (usize, usize) {
-        let (summary, mut next) = (source.crdt.seen(), Some(Position::default()));
-        let (mut trips, mut bytes) = (0, 0);
+        let summary = source.crdt.seen();
+        let mut next = Some(Position::default());
+        let mut trips = 0;
+        let mut bytes = 0;
         while let Some(at) = next {
-            let (mut ask, mut piece) = (Vec::new(), Vec::new());
+            let mut ask = Vec::new();
+            let mut piece = Vec::new();
             self.crdt.ask(&at, &mut ask);
             source.crdt.piece(&ask, self.config.limits.chunk_bytes, &mut piece).expect("sound");
             next = self.take_piece(at, &piece, summary).expect("the piece fits").next;
-            (trips, bytes) = (trips + 1, bytes + ask.len() + piece.len());
+            trips = trips + 1;
+            bytes = bytes + ask.len() + piece.len();
         }
         self.merge(summary);
         self.crdt.finish_work();
@@ -163,7 +175,9 @@ impl Replica {
     }
 
     fn sweep(&mut self, settled: u64, peers: &[&Seen], most_tombstones: u64) -> Swept {
-        let (now, settled, grace) = (WallTime(self.now), WallTime(settled), Span::millis(GRACE_MS));
+        let now = WallTime(self.now);
+        let settled = WallTime(settled);
+        let grace = Span::millis(GRACE_MS);
         let steps = 1000;
         self.crdt.sweep(Sweep { now, settled, grace, seen_by_peers: peers, most_tombstones, steps })
     }

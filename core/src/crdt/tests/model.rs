@@ -83,10 +83,13 @@ impl World {
         let node = |actor| {
             let mut replica = Replica::new(actor, &EngineConfig { bug, ..tight() });
             replica.now += actor * (seed % 40);
-            let (snapshot, held, removed) = (replica.snapshot(), BTreeSet::new(), BTreeSet::new());
+            let snapshot = replica.snapshot();
+            let held = BTreeSet::new();
+            let removed = BTreeSet::new();
             Node { replica, comparison: None, snapshot, next_snapshot: None, held, removed }
         };
-        let (nodes, wire) = ((0..3 + seed % 3).map(node).collect(), Vec::new());
+        let nodes = (0..3 + seed % 3).map(node).collect();
+        let wire = Vec::new();
         Self { seed, draws: 0, nodes, wire, actors: 10, counted: 0, flushed: false, busy: 0 }
     }
 
@@ -117,8 +120,10 @@ impl World {
 
     /// Runs a command or a transaction, which must do to the view what it does to a plain store.
     fn command(&mut self, at: usize) {
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-        let (mut transaction, mut words) = (Collected::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let mut transaction = Collected::default();
+        let mut words = Vec::new();
         let keyspace = Keyspace(u8::from(self.below(10) == 0));
         for _ in 0..if self.below(6) == 0 { 4 } else { 1 } {
             words = self.draw_command();
@@ -126,20 +131,27 @@ impl World {
             transaction.add(keyspace, &buffer.compose(&mut bytes, &words));
         }
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        let (spec, encoded) = (crate::command::lookup(b"exec"), transaction.clone().finish());
+        let spec = crate::command::lookup(b"exec");
+        let encoded = transaction.clone().finish();
         let (spec, args) = match transaction.commands() {
             1 => (crate::command::lookup(words[0]), buffer.compose(&mut bytes, &words)),
             _ => (spec, buffer.decode(&encoded).expect("it was just encoded")),
         };
-        let (spec, replica) = (spec.expect("a command"), &mut self.nodes[at].replica);
+        let spec = spec.expect("a command");
+        let replica = &mut self.nodes[at].replica;
         replica.crdt.finish_work();
-        let (view, now) = (replica.crdt.view(), WallTime(replica.now));
+        let view = replica.crdt.view();
+        let now = WallTime(replica.now);
         let all = keys_in(view, 0).into_keys().collect::<Vec<_>>();
         let mut plain =
             view.part(all.iter().map(|(keyspace, name)| Key { keyspace: *keyspace, name }));
-        let (mut operation, mut wanted, mut answer) = (Vec::new(), Vec::new(), Vec::new());
+        let mut operation = Vec::new();
+        let mut wanted = Vec::new();
+        let mut answer = Vec::new();
         encode(spec, keyspace, &args, &mut operation);
-        let (version, steps, visited) = (Version(u64::MAX), usize::MAX, &Cell::new(0));
+        let version = Version(u64::MAX);
+        let steps = usize::MAX;
+        let visited = &Cell::new(0);
         let applying = Applying { now, version, steps, visited, bug: Bug::None };
         let reply = &mut Reply::new(&mut wanted, Proto::Resp2);
         let applied = apply(&operation, applying, &mut plain, &mut ArgsBuffer::default(), reply);
@@ -188,13 +200,16 @@ impl World {
             let source = (at + 1 + self.below(self.nodes.len() - 1)) % self.nodes.len();
             let crdt = &mut self.nodes[source].replica.crdt;
             crdt.finish_work();
-            let (actor, summary, pieces) = (crdt.actor(), crdt.seen().clone(), Vec::new());
+            let actor = crdt.actor();
+            let summary = crdt.seen().clone();
+            let pieces = Vec::new();
             self.nodes[at].comparison =
                 Some(Comparison { source, actor, summary, at: Position::default(), pieces });
             return;
         };
         if comparison.pieces.is_empty() || self.below(4) == 0 {
-            let (mut ask, most) = (Vec::new(), 1 + self.below(400));
+            let mut ask = Vec::new();
+            let most = 1 + self.below(400);
             self.nodes[at].replica.crdt.ask(&comparison.at, &mut ask);
             let source = &mut self.nodes[comparison.source].replica.crdt;
             if source.actor() != comparison.actor {
@@ -238,11 +253,14 @@ impl World {
         replica.log.iter().for_each(|entry| crdt.replay(entry).expect("a sound entry"));
         replica.check();
         assert_equal(&crdt, &replica.crdt);
-        (replica.crdt, *next_snapshot, *comparison) = (crdt, None, None);
+        replica.crdt = crdt;
+        *next_snapshot = None;
+        *comparison = None;
     }
 
     fn step(&mut self) {
-        let (at, passed) = (self.below(self.nodes.len()), self.below(3) as u64);
+        let at = self.below(self.nodes.len());
+        let passed = self.below(3) as u64;
         self.nodes.iter_mut().for_each(|node| node.replica.now += passed);
         match self.below(40) {
             0..8 => (0..=self.below(2)).for_each(|_| self.command(at)),
@@ -254,7 +272,8 @@ impl World {
             9..24 if !self.wire.is_empty() => self.deliver_batch(),
             24 => {
                 // Most sweeps here are early ones: they know nothing about the peers.
-                let (most, replica) = (self.below(4) as u64, &mut self.nodes[at].replica);
+                let most = self.below(4) as u64;
+                let replica = &mut self.nodes[at].replica;
                 replica.sweep(replica.now, &[], most);
             }
             25 | 26 => self.snapshot(at),

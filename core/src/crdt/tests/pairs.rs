@@ -68,7 +68,8 @@ fn concurrent_commands_end_as_the_table_says() {
             b.close();
             a.learn_from(&b);
             c.learn_from(&b);
-            (a.now, b.now) = (START + 200 - 100 * late, START + 100 + 100 * late);
+            a.now = START + 200 - 100 * late;
+            b.now = START + 100 + 100 * late;
             a.play(one);
             b.play(other);
             let batches = [a.close(), b.close()];

@@ -103,7 +103,8 @@ fn the_end_of_a_key_removes_only_what_its_replica_has_seen() {
         a.play(before);
         a.send_to(&mut b);
         a.play(unseen);
-        (b.now, b.steps) = (START + 100, 2);
+        b.now = START + 100;
+        b.steps = 2;
         b.play(end);
         b.sweep(b.now, &[], u64::MAX);
         exchange(&mut a, &mut b);
@@ -233,7 +234,8 @@ fn a_large_batch_is_cut_and_each_lost_part_leaves_a_gap() {
 fn small_replicas_compare_in_one_round_trip() {
     let [mut a, mut b] = pair(&roomy());
     for number in 0..KEYSPACES {
-        (a.keyspace, b.keyspace) = (Keyspace(number), Keyspace(number));
+        a.keyspace = Keyspace(number);
+        b.keyspace = Keyspace(number);
         a.play("SET a 1; SADD b m");
         b.play("SET c 1");
     }
@@ -324,7 +326,8 @@ fn records_that_go_after_seen_was_forgotten_do_not_return() {
 
 #[test]
 fn verification_rebuilds_a_corrupt_view_and_reports_corrupt_records() {
-    let (mut replica, key) = (varied(1), Key { keyspace: Keyspace(0), name: b"s" });
+    let mut replica = varied(1);
+    let key = Key { keyspace: Keyspace(0), name: b"s" };
     let round = |crdt: &mut Crdt| {
         crdt.finish_work();
         core::iter::repeat_with(|| crdt.verify(&mut 100)).find(|it| *it != Verified::Going)
@@ -347,13 +350,18 @@ fn mutations(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
 
 #[test]
 fn malformed_bytes_change_nothing_and_others_leave_a_sound_state() {
-    let (mut source, mut receiver) = (varied(1), varied(2));
+    let mut source = varied(1);
+    let mut receiver = varied(2);
     source.close();
     receiver.close();
-    let (summary, start) = (source.crdt.seen().clone(), Position::default());
-    let (chunks, own) = (receiver.snapshot(), receiver.log.len());
+    let summary = source.crdt.seen().clone();
+    let start = Position::default();
+    let chunks = receiver.snapshot();
+    let own = receiver.log.len();
     let fresh = || Crdt::load(&tight(), Actor(3), &chunks).expect("sound");
-    let (mut ask, mut piece, original) = (Vec::new(), Vec::new(), fresh());
+    let mut ask = Vec::new();
+    let mut piece = Vec::new();
+    let original = fresh();
     original.ask(&start, &mut ask);
     source.crdt.piece(&ask, usize::MAX, &mut piece).expect("sound");
     receiver.learn_from(&source);

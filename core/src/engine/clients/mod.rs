@@ -245,7 +245,9 @@ impl Clients {
         self.calls[spec.id.at()] += u64::from(is_counted);
         let state = context.sessions.client_mut(client).expect("it has just asked");
         let answers = state.connection.begin(spec, args, context.now);
-        let (proto, ack, kind) = (state.connection.proto, state.connection.ack, command.kind());
+        let proto = state.connection.proto;
+        let ack = state.connection.ack;
+        let kind = command.kind();
         let mut agreed = agreed(&state.connection, spec, context.config.timing.max_staleness);
         if eventual.is_some() {
             // Any node serves such keys, so no client is sent to another one.
@@ -400,7 +402,8 @@ pub(super) fn end(client: ClientId, complaint: Option<&str>, context: &mut Conte
     if core::mem::replace(&mut state.closing, true) {
         return;
     }
-    let (proto, pending) = (state.connection.proto, state.pending());
+    let proto = state.connection.proto;
+    let pending = state.pending();
     if let Some(text) = complaint {
         let ticket = context.sessions.begin(client, false, Kind::Other, None);
         context.reply(ticket, proto, |reply| reply.error(text));

@@ -78,7 +78,8 @@ impl Clients {
         let added = home.and_then(|home| home.join(keyspace, is_offered, transaction));
         let added = added.and_then(|()| transaction.add(spec, args));
         transaction.failed |= added.is_err();
-        let (has_failed, grown) = (transaction.failed, transaction.memory() - before);
+        let has_failed = transaction.failed;
+        let grown = transaction.memory() - before;
         context.sessions.room.take(grown);
         if !has_failed && matches!(spec.name, "auth" | "hello") {
             return self.try_queued_login(asked, &Looked::NotYet, partitions, context);
@@ -163,8 +164,8 @@ impl Clients {
         };
         let client = context.sessions.client(ticket.client).expect("it has just asked");
         let is_across = crosses(&transaction, client, &self.scripts, context);
-        let (commands, has_script) =
-            (core::mem::take(&mut transaction.collected), transaction.has_script);
+        let commands = core::mem::take(&mut transaction.collected);
+        let has_script = transaction.has_script;
         if !transaction.others.is_empty() {
             transaction.open = false;
             connection(ticket, context).transaction = Some(transaction);
@@ -182,7 +183,8 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (ticket, id) = (asked.ticket, asked.ticket.client);
+        let ticket = asked.ticket;
+        let id = asked.ticket.client;
         let Some(mut route) = route else {
             if has_script {
                 self.parked.waits.await_everywhere(ticket, context);
@@ -211,7 +213,8 @@ impl Clients {
             let how = (Some(route.partition), guard.filter(|_| is_eager));
             self.add_envelopes(&mut commands, id, how, context);
         }
-        let (write, mut buffer) = (commands.finish_as(asked.spec, guard), ArgsBuffer::default());
+        let write = commands.finish_as(asked.spec, guard);
+        let mut buffer = ArgsBuffer::default();
         let args = buffer.decode(&write).expect("it was encoded here");
         self.router.ask(route.partition, &Asked { args, ..*asked }, 0, &args, partitions, context);
     }
@@ -294,13 +297,15 @@ impl Clients {
         ticket: Ticket,
         context: &mut Context<'_>,
     ) -> bool {
-        let (now, default) = (context.now, self.users.accounts.default_account());
+        let now = context.now;
+        let default = self.users.accounts.default_account();
         let connection = &*connection(ticket, context);
         let user = &connection.account.as_ref().unwrap_or(default).user;
         let is_free = spec.has(NO_AUTH) || connection.is_of_node;
         let Some(denied) = user.check(spec, args).err().filter(|_| !is_free) else { return true };
         self.refusals.note_within("multi", spec, args, denied, connection, now);
-        let (name, proto) = (connection.user().to_vec(), connection.proto);
+        let name = connection.user().to_vec();
+        let proto = connection.proto;
         context.reply(ticket, proto, |reply| put_denied(spec, denied, &name, reply));
         false
     }
@@ -312,7 +317,8 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (most, long) = (answers_most(context.config.limits.result_bytes), context.counts.long);
+        let most = answers_most(context.config.limits.result_bytes);
+        let long = context.counts.long;
         while let Some((other, ticket)) = context.sessions.next_in_exec(id, context.flaw) {
             let running = context.counts.long.saturating_sub(long) as usize;
             let is_full = client(ticket, context).joined.is_full() || running > most / LONG_BYTES;
@@ -326,7 +332,8 @@ impl Clients {
             if !self.allows_now(other.spec, &args, ticket, context) {
                 continue;
             }
-            let (spec, ring) = (other.spec, context.ring);
+            let spec = other.spec;
+            let ring = context.ring;
             let eventual = level_of(spec, connection(ticket, context), ring);
             let agreed = Agreed { eventual, ..Agreed::default() };
             self.start(
@@ -386,7 +393,8 @@ pub(super) fn switch(client: &mut Client, ring: &Ring) {
     let transaction = client.connection.transaction.as_deref_mut();
     let Some(transaction) = transaction.filter(|it| it.eventual.is_none()) else { return };
     transaction.outdated |= transaction.collected.watched() > 0;
-    (transaction.partition, transaction.is_across) = (None, false);
+    transaction.partition = None;
+    transaction.is_across = false;
     let commands = core::mem::take(&mut transaction.collected);
     commands.each(|spec, keyspace, args| {
         transaction.failed |= match home_of(spec, args, keyspace, ring) {
@@ -428,7 +436,8 @@ impl Home {
         may_span: bool,
         transaction: &mut Transaction,
     ) -> Result<(), &'static str> {
-        let (known, is_eventual) = (transaction.partition, transaction.eventual.is_some());
+        let known = transaction.partition;
+        let is_eventual = transaction.eventual.is_some();
         match self {
             Self::Scripted | Self::Consensus(_) | Self::Across(..) if is_eventual => {
                 return Err(BOTH_KINDS);
@@ -439,7 +448,8 @@ impl Home {
                 transaction.partition = Some(home);
             }
             Self::Consensus(home) | Self::Across(home, _) if may_span => {
-                (transaction.partition, transaction.is_across) = (known.or(Some(home)), true);
+                transaction.partition = known.or(Some(home));
+                transaction.is_across = true;
             }
             Self::Consensus(_) => return Err(CROSS_SLOT),
             Self::Across(_, error) => return Err(error),

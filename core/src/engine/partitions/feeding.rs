@@ -67,7 +67,8 @@ impl Partitions {
 
     #[cold]
     fn review_kept_files(&mut self, context: &mut Context<'_>) {
-        let (config, now) = (context.config, context.now.mono);
+        let config = context.config;
+        let now = context.now.mono;
         // A driver that reports a capacity knows of a volume that has grown since the start.
         let has_capacity = context.peers.rooms.of(config.node).is_some();
         let files = if has_capacity { self.keeping.room } else { config.limits.volume_bytes };

@@ -45,7 +45,8 @@ pub(in crate::engine) struct Partition {
 
 impl Partition {
     pub(in crate::engine) fn new(id: PartitionId, replica: Option<Replica>) -> Self {
-        let (outbox, home) = (Outbox::default(), Home::default());
+        let outbox = Outbox::default();
+        let home = Home::default();
         Self {
             id,
             replica,

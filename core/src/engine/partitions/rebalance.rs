@@ -46,7 +46,8 @@ impl Strays {
 
     /// A partition may have another preferred leader.
     pub(in crate::engine) fn note_target(&mut self, partition: &Partition, context: &Context<'_>) {
-        let (me, id) = (context.config.node, partition.id);
+        let me = context.config.node;
+        let id = partition.id;
         let elsewhere = context.ring.row(id).target.first().is_some_and(|node| *node != me);
         let leads = partition.leader() == Some(me);
         if leads && planted!(elsewhere, context.config.bug, HandsOnward => true) {
@@ -119,8 +120,10 @@ impl Strays {
 /// Hands one partition back, if its replicas are steady.
 fn hand_back(partition: &mut Partition, context: &mut Context<'_>) -> bool {
     let Some(replica) = &mut partition.replica else { return false };
-    let (now, calm) = (context.now.mono, context.config.timing.rebalance_after);
-    let (me, replicas) = (context.config.node, context.ring.row(partition.id).target);
+    let now = context.now.mono;
+    let calm = context.config.timing.rebalance_after;
+    let me = context.config.node;
+    let replicas = context.ring.row(partition.id).target;
     let steady = |node| node == me || context.peers.steady(node, now, calm);
     if now < partition.home.not_before || !replicas.iter().all(|node| steady(*node)) {
         return false;

@@ -50,7 +50,8 @@ impl Stagger {
 
     /// Asks for a turn, and returns whether a snapshot of the partition may begin now.
     pub(super) fn ask(&mut self, id: PartitionId, context: &Context<'_>) -> bool {
-        let (me, now) = (context.config.node, context.now.mono);
+        let me = context.config.node;
+        let now = context.now.mono;
         if context.wal.has_snapshot_under_way() || !self.is_on {
             return true;
         }

@@ -26,7 +26,8 @@ impl Verifying {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (now, pause) = (context.now.mono, context.config.timing.scrub_every);
+        let now = context.now.mono;
+        let pause = context.config.timing.scrub_every;
         if self.place.is_none() && now >= self.next_round {
             *self = Self { place: Some(0), next_round: now.plus(pause) };
         }

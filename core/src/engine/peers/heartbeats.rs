@@ -41,8 +41,11 @@ pub(in crate::engine) struct Heartbeats {
 
 impl Heartbeats {
     pub(in crate::engine) fn new(wall: WallTime) -> Self {
-        let (leads, zero) = (LeadSums::default(), Instant(0));
-        let (next, silence, unsure_until) = (zero, zero, zero);
+        let leads = LeadSums::default();
+        let zero = Instant(0);
+        let next = zero;
+        let silence = zero;
+        let unsure_until = zero;
         Self {
             leads,
             announcer: Announcer::default(),
@@ -254,7 +257,8 @@ impl Heartbeats {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (now, timing) = (context.now.mono, &context.config.timing);
+        let now = context.now.mono;
+        let timing = &context.config.timing;
         context.peers.set_asked(from, heartbeat.needs, now);
         let peer = context.peers.peer_mut(from).expect("a node is met before it is heard");
         let known = peer.life;
@@ -268,10 +272,12 @@ impl Heartbeats {
             peer.disk.note(heartbeat.disk, heartbeat.stalled, now, timing);
         } else {
             // A stale report must not depose a leader.
-            (heartbeat.hears, heartbeat.stalled) = (peer.hears, peer.stalled);
+            heartbeat.hears = peer.hears;
+            heartbeat.stalled = peer.stalled;
         }
         let restarted = heartbeat.life > known;
-        let (deaf, cured) = (peer.hears && !heartbeat.hears, !peer.hears && heartbeat.hears);
+        let deaf = peer.hears && !heartbeat.hears;
+        let cured = !peer.hears && heartbeat.hears;
         if restarted || heartbeat.stalled != peer.stalled || deaf || cured {
             peer.changed_at = now;
         }
@@ -327,7 +333,8 @@ impl Heartbeats {
         let now = context.now.mono;
         context.peers.some_skip_syncs |= heartbeat.skips_syncs;
         context.peers.note_links(from, heartbeat.direct, heartbeat.unlinked);
-        let (own, timing) = (Now { mono: now, wall: self.wall }, &context.config.timing);
+        let own = Now { mono: now, wall: self.wall };
+        let timing = &context.config.timing;
         if context.peers.believes(from, heartbeat.wall, own, timing)
             || Flaw::LateHeartbeatSetsClock.active(context.flaw)
         {

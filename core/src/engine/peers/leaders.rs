@@ -56,7 +56,8 @@ impl Announcer {
     fn announce(&mut self, repeats: bool, partitions: &Partitions, context: &mut Context<'_>) {
         let replicas = partitions.with_keys(context.partitioning);
         let led: Vec<_> = replicas.filter(|replica| replica.raft().leads()).collect();
-        let (peers, mut before) = (&*context.peers, core::mem::take(&mut self.told));
+        let peers = &*context.peers;
+        let mut before = core::mem::take(&mut self.told);
         let in_contact = peers.peers().iter().filter(|it| it.contact.is_open()).map(|it| it.node);
         let listens = |node| peers.connected(node) && peers.level(node) >= Some(Level::RELEASE_0_5);
         for node in in_contact.filter(|node| listens(*node)) {
@@ -82,9 +83,11 @@ pub(in crate::engine) fn hear(
     partitions: &mut Partitions,
     context: &mut Context<'_>,
 ) -> Result<(), Malformed> {
-    let (mut reader, mut terms) = (Reader::new(pairs), BTreeMap::new());
+    let mut reader = Reader::new(pairs);
+    let mut terms = BTreeMap::new();
     while !reader.is_empty() {
-        let (id, term) = (PartitionId(reader.u32()?), Term(reader.u64()?));
+        let id = PartitionId(reader.u32()?);
+        let term = Term(reader.u64()?);
         // The sender may have another ring.
         if context.partitioning.has(id) && context.ring.row(id).has(from) {
             partitions.open(id, context);
@@ -116,7 +119,8 @@ fn seek_successors(partitions: &Partitions, context: &mut Context<'_>) {
     if !context.peers.large {
         return;
     }
-    let (ring, own) = (context.ring, context.config.node);
+    let ring = context.ring;
+    let own = context.config.node;
     let down: BTreeSet<NodeId> =
         ring.nodes().filter(|node| *node != own && !context.seems_alive(*node)).collect();
     for id in ring.partitioning().each_partition().take_while(|_| !down.is_empty()) {

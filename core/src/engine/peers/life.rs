@@ -43,7 +43,8 @@ impl Engine {
     /// lost, and every node that knew the later life has restarted since. The replicas here have
     /// been repaired meanwhile.
     pub(in crate::engine) fn rise_if_outlived(&mut self, out: &mut Outputs) {
-        let (own, later) = (self.shared.life, self.shared.outlived);
+        let own = self.shared.life;
+        let later = self.shared.outlived;
         if self.shared.begun && later != own && later.number() >= own.number() {
             out.events.push(Event::Outlived { life: own, later });
             self.rise(later, false, out);

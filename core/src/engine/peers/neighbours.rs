@@ -18,7 +18,9 @@ use crate::ring::State;
 
 /// Finds the neighbours in a new ring.
 pub(in crate::engine) fn choose(context: &mut Context<'_>) {
-    let (ring, config, now) = (context.ring, context.config, context.now.mono);
+    let ring = context.ring;
+    let config = context.config;
+    let now = context.now.mono;
     let large = ring.nodes().count() > config.limits.mesh_nodes;
     context.peers.large = large;
     let here = ring.rows().filter(|(id, row)| row.has(config.node) && context.has_partition(*id));
@@ -53,7 +55,8 @@ pub(in crate::engine) fn keep_contacts(partitions: &Partitions, context: &mut Co
 
 /// Contacts the nodes that get the ring from this one, unless they have it.
 pub(in crate::engine) fn spread_ring(context: &mut Context<'_>) {
-    let (members, config) = (context.ring.members(), context.config);
+    let members = context.ring.members();
+    let config = context.config;
     if !context.peers.large || config.engine != FIRST || planted!(RingOnlyToNeighbours, config.bug)
     {
         return;
@@ -62,7 +65,8 @@ pub(in crate::engine) fn spread_ring(context: &mut Context<'_>) {
     for first in [own + 1, 2 * own, 2 * own + 1] {
         // Dead nodes pass nothing on, so the nodes behind them get the ring too.
         for at in first..first + members.len() {
-            let (node, peers) = (members[at % members.len()].0.node, &*context.peers);
+            let node = members[at % members.len()].0.node;
+            let peers = &*context.peers;
             if peers.peer(node).is_some_and(|peer| peer.epoch >= context.ring.epoch()) {
                 break;
             }

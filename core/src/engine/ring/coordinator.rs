@@ -39,7 +39,8 @@ impl Coordinator {
 
     /// The step that is due.
     pub(super) fn next_step(&mut self, ring: &Ring, context: &Context<'_>) -> Option<Step> {
-        let (now, config) = (context.now.mono, context.config);
+        let now = context.now.mono;
+        let config = context.config;
         self.paused_at = ring.pause().map(|_| self.paused_at.unwrap_or(now));
         let reshard = ring.reshard()?;
         let late = self.paused_at.is_some_and(|at| now.since(at) >= reshard.longest_pause());

@@ -88,7 +88,8 @@ impl RingFollower {
 
     /// Asks a node for its ring, if its heartbeat names a newer one.
     pub(super) fn hear(&mut self, from: NodeId, epoch: Epoch, context: &mut Context<'_>) {
-        let (now, config) = (context.now.mono, context.config);
+        let now = context.now.mono;
+        let config = context.config;
         if epoch > self.newest(context) && config.engine == FIRST && now >= self.ask_at {
             // The wait varies, so that a node that does not answer is not always the one asked.
             let pause = context.chance.up_to(config.timing.resend_every.0);
@@ -138,7 +139,8 @@ impl RingFollower {
     pub(super) fn learn(&mut self, ring: Arc<Ring>, context: &mut Context<'_>) {
         if !context.ring.is_fixed() && ring.epoch() > self.newest(context) {
             pass_on(&ring, context);
-            (self.next, self.ask_at) = (Some(ring), Instant(0));
+            self.next = Some(ring);
+            self.ask_at = Instant(0);
         }
     }
 
@@ -146,7 +148,8 @@ impl RingFollower {
     pub(super) fn save(&mut self, context: &mut Context<'_>) {
         let Some(ring) = self.next.take_if(|_| self.saving.is_none()) else { return };
         cold_path();
-        let (id, disk) = (PartitionId::RING_COPY, &mut context.out.disk);
+        let id = PartitionId::RING_COPY;
+        let disk = &mut context.out.disk;
         context.wal.begin_snapshot(id, Index(ring.epoch().0), Term(0), true);
         context.wal.snapshot_chunk(id, &ring.encode(), disk);
         context.wal.end_snapshot(id, false, disk);
@@ -155,7 +158,8 @@ impl RingFollower {
 
     /// At each heartbeat: repeats what may have been lost, and tries again what had to wait.
     pub(super) fn tick(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let (ring, me) = (context.ring, context.config.node);
+        let ring = context.ring;
+        let me = context.config.node;
         let is_known = |id| ring.has_dropped(id) || (ring.has(id) && !ring.is_eventual(id));
         let useless = |id| is_known(id) && !ring.holds(me, id);
         let idle = self.leftovers.extract_if(.., |id, _| useless(*id) && context.wal.is_idle(*id));
@@ -213,8 +217,8 @@ impl RingFollower {
                     self.former.keep(&mut idle, context.config.bug);
                     idle.delete(&mut partition.outbox, context);
                     context.wal.clear(id, &mut context.out.disk);
-                    (partition.deleted_at, partition.condemned) =
-                        (Some(context.ring.epoch()), false);
+                    partition.deleted_at = Some(context.ring.epoch());
+                    partition.condemned = false;
                 }
             }
             Some(replica) if replica.raft().is_salvaged() => drop_if_superseded(partition, context),
@@ -309,7 +313,8 @@ impl Engine {
         let resharded = before.and_then(Ring::reshard) != ring.reshard();
         let closes = before.and_then(Ring::wanted_closed) != ring.wanted_closed();
         partitions.each(context, |partition, context| {
-            let (id, row) = (partition.id, ring.row(partition.id));
+            let id = partition.id;
+            let row = ring.row(partition.id);
             if partition.eventual.is_some() {
                 follower.unsettled.insert(id);
                 return true;

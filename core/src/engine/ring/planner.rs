@@ -68,7 +68,8 @@ impl Planner {
     /// Takes a plan. It comes first, since any other change would make it void.
     pub(in crate::engine) fn take_plan(&mut self, plan: Option<Change>) {
         self.changes.splice(..0, plan);
-        (self.planning, self.due) = (false, true);
+        self.planning = false;
+        self.due = true;
     }
 
     /// Returns the ring in the replica here, if that has changed.
@@ -178,7 +179,8 @@ impl Planner {
         let inputs = Some((ring.epoch(), silent.clone(), absent.clone(), space.clone()));
         let wishes = core::mem::take(&mut self.wishes);
         if (self.planned != inputs || !wishes.is_empty()) && ring.pause().is_none() {
-            (self.planned, self.planning) = (inputs, true);
+            self.planned = inputs;
+            self.planning = true;
             let plan = move || {
                 let granted = || wishes.iter().find_map(|&(id, node)| ring.grant_leader(id, node));
                 Done::Plan(ring.plan_around(&absent, &space, &silent, bug).or_else(granted))
@@ -229,10 +231,13 @@ fn has_missed_removal(node: NodeId, ring: &Ring, context: &Context<'_>) -> bool 
 }
 
 fn propose(ring: &[u8], changes: &[Change], replica: &mut Replica, context: &mut Context<'_>) {
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &[b"ring", b"apply", ring, &Change::encode(changes)]);
     let spec = command::resolve(&args).expect("it is in the table");
-    let (origin, keyspace, proto) = (Origin::None, Keyspace(0), Proto::Resp2);
+    let origin = Origin::None;
+    let keyspace = Keyspace(0);
+    let proto = Proto::Resp2;
     replica.accept_write(
         &Request { origin, spec, keyspace, proto, args, forwarded: None, local: false },
         context,

@@ -131,7 +131,8 @@ impl Attempt {
             self.awaited.values_mut().for_each(|heard_at| *heard_at = self.begun);
             self.resend(partitions, context);
         }
-        let (now, timing) = (context.now.mono, &context.config.timing);
+        let now = context.now.mono;
+        let timing = &context.config.timing;
         let is_late = |id| now >= self.begun.plus(self.way).plus(patience_with(id, context));
         let silence = Span(timing.election_timeout.0 + 2 * self.way.0);
         let waits_for =
@@ -158,7 +159,9 @@ impl Attempt {
                 continue;
             }
             let site = &self.batch.sites()[id];
-            let (batch, number, locks) = (self.id, site.round, &site.locks);
+            let batch = self.id;
+            let number = site.round;
+            let locks = &site.locks;
             let calls = Payload::Shared(&site.calls);
             send(*id, Order::Round { batch, number, locks, calls }, partitions, context);
         }

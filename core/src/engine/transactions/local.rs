@@ -46,7 +46,8 @@ impl LocalDrafts {
                 (None, Some(replica)) => Source::Replica(replica),
                 (None, None) => continue,
             };
-            let (site, steps) = (&batch.sites()[&partition], context.config.limits.write_steps);
+            let site = &batch.sites()[&partition];
+            let steps = context.config.limits.write_steps;
             if !source.can_run(&site.calls, steps) {
                 continue;
             }
@@ -109,7 +110,8 @@ fn run(
     (source, steps): (Source<'_>, usize),
     bytes: &mut Drafted,
 ) -> Option<Bytes> {
-    let (store, visited) = (source.store(), &Cell::new(0));
+    let store = source.store();
+    let visited = &Cell::new(0);
     let mut run = |calls: &Rope| {
         draft.begin(calls.to_vec());
         let Ran::Done(results) = draft.run(store, bytes, (steps, visited)) else { return None };

@@ -211,7 +211,8 @@ impl Coordinator {
 
     /// Tells the participants of all batches that have ended.
     fn announce(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let (now, running) = (context.now.mono, self.running.as_ref().map(|attempt| attempt.id));
+        let now = context.now.mono;
+        let running = self.running.as_ref().map(|attempt| attempt.id);
         let running = running.filter(|_| !Flaw::RunningBatchAborted.active(context.flaw));
         self.sent.retain(|_, (_, until)| now < *until);
         for (id, batch) in core::mem::take(&mut leader(partitions).submissions.locked) {
@@ -239,7 +240,10 @@ impl Coordinator {
         {
             return;
         }
-        let (mut all, mut missed, mut bytes, mut dependent) = (Vec::new(), BTreeSet::new(), 0, 0);
+        let mut all = Vec::new();
+        let mut missed = BTreeSet::new();
+        let mut bytes = 0;
+        let mut dependent = 0;
         submissions::offer(replica, context.flaw, |request, is_fresh| {
             let seed = context.chance.bits();
             let next = Execution::new(&request.args, request.proto, context.ring, seed);
@@ -261,7 +265,8 @@ impl Coordinator {
         for id in missed {
             send(id, Order::Probe, partitions, context);
         }
-        let (limits, is_whole) = (pace::limits(context), self.pace.locks_whole());
+        let limits = pace::limits(context);
+        let is_whole = self.pace.locks_whole();
         self.attempt(Batch::new(all, (context.ring, context.flaw), limits, is_whole));
     }
 
@@ -272,14 +277,15 @@ impl Coordinator {
 
     /// Takes the running batch one step further. Returns when the next one is due.
     fn run(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
-        let (attempt, now) = (self.running.as_mut()?, context.now);
+        let attempt = self.running.as_mut()?;
+        let now = context.now;
         if let Some(due) = attempt.await_round(&self.answered_late, partitions, context) {
             return Some(due);
         }
         self.script_time = self.script_time.follow(Micros::of(Stamp::at(unix_time(context))));
         let limits = &context.config.limits;
-        let (mut steps, mut rounds) =
-            (steps_of_turn(limits.write_steps), LOCAL_ROUNDS.within(limits));
+        let mut steps = steps_of_turn(limits.write_steps);
+        let mut rounds = LOCAL_ROUNDS.within(limits);
         let next = loop {
             let mut host = Host {
                 interpreter: context.interpreter,
@@ -291,7 +297,8 @@ impl Coordinator {
                 suspects: &mut self.suspects,
             };
             let next = attempt.advance(&mut host);
-            (steps, rounds) = (host.steps, rounds - 1);
+            steps = host.steps;
+            rounds = rounds - 1;
             if !matches!(next, Next::Round) {
                 break next;
             }
@@ -367,7 +374,8 @@ fn send(
     partitions: &mut Partitions,
     context: &mut Context<'_>,
 ) {
-    let (engine, life) = (context.config.engine, context.life);
+    let engine = context.config.engine;
+    let life = context.life;
     let question = Question::Transaction(order);
     partitions.ask(&Query { partition, engine, life, question }, context);
 }

@@ -57,7 +57,8 @@ impl Pace {
 
     /// Whether the next batch has to wait.
     pub(super) fn waits(&mut self, replica: &Replica, context: &Context<'_>) -> bool {
-        let (now, submissions) = (context.now.mono, &replica.submissions);
+        let now = context.now.mono;
+        let submissions = &replica.submissions;
         let since = self.waits_since.take().unwrap_or(now);
         let lacks_ring = !submissions.is_empty() && is_outdated(context.ring.level(), replica);
         let is_crowded = self.has_large_replies

@@ -23,7 +23,8 @@ impl EventualReplica {
         let most = context.config.limits.waiting_reads;
         if let Question::Replicas { ticket, wanted, hold } = query.question {
             let query = Query { question: Question::Replicas { ticket, wanted, hold }, ..*query };
-            let (sequence, until) = (self.sequence(), context.now.mono.plus(hold.min(MOST_HOLD)));
+            let sequence = self.sequence();
+            let until = context.now.mono.plus(hold.min(MOST_HOLD));
             self.waiters.add_wait(Wait { from, query, ticket, wanted, sequence, until }, most);
         } else if let Question::Holds(last) = query.question
             && self.trusted().is_some_and(|it| it.seen().without_gap(last.actor) >= last.sequence)

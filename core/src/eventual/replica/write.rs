@@ -35,8 +35,8 @@ impl EventualReplica {
         }
         self.collect_reply(context);
         let before = spec.builds().then(|| self.crdt.live_memory());
-        let (now, keyspaces) =
-            (context.now.wall, context.ring.eventual_keyspaces().with(keyspace).0);
+        let now = context.now.wall;
+        let keyspaces = context.ring.eventual_keyspaces().with(keyspace).0;
         let steps = steps_of(context.config);
         let writing = Writing { now, keyspaces, visited: &self.visited, steps };
         let room = context.peers.rooms.storable.and_then(|free| usize::try_from(free).ok());

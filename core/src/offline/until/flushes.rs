@@ -50,13 +50,16 @@ impl Search {
             let mut skew = self.skew;
             if let Ok(Step::Finish(batch, piece)) = Step::take(operation.bytes) {
                 let at = piece.time().expect("it has a command");
-                (flush.batch, flush.at, skew) = (Some(batch), at, Some(0));
+                flush.batch = Some(batch);
+                flush.at = at;
+                skew = Some(0);
             } else if let Some(sender) = operation.forwarded {
                 // After a failover, a node sends it again. Any one attempt may be the applied one.
                 let name = (sender.node, sender.sequence.life, sender.sequence.number);
                 let first = *self.attempts.entry(name).or_insert(self.found.len());
                 if let Some((first, its_skew)) = self.found.get(first) {
-                    (flush.at, skew) = (first.at, *its_skew);
+                    flush.at = first.at;
+                    skew = *its_skew;
                 }
             }
             self.found.push((flush, skew));

@@ -122,7 +122,8 @@ impl History {
         ring: &Ring,
         fetch: Fetch<'_>,
     ) {
-        let (source, goal) = (self.sources.len(), self.goal);
+        let source = self.sources.len();
+        let goal = self.goal;
         let is_wanted = |id| id <= PartitionId::MOST && !ring.is_eventual(id);
         let stretches = stretch::find((source, files), is_wanted, fetch);
         let mut cursors = Vec::new();
@@ -181,10 +182,12 @@ impl History {
     /// Builds the keys of those cuts that are read from a source. If a log ends with locks, they
     /// need [`Keys::finish_batch`].
     pub fn build(&self, source: usize, cuts: &[Cut], fetch: Fetch<'_>) -> Vec<(PartitionId, Keys)> {
-        let (config, mut cursors) = (&self.sources[source], Vec::new());
+        let config = &self.sources[source];
+        let mut cursors = Vec::new();
         let cuts = cuts.iter().filter(|cut| cut.source == source);
         for cut in cuts.clone() {
-            let (stretch, end) = (&self.logs[cut.log].stretch, cut.last);
+            let stretch = &self.logs[cut.log].stretch;
+            let end = cut.last;
             let mut bases = stretch.bases_up_to(end);
             let base = bases.find_map(|it| stretch::load(source, config, it, fetch));
             let is_sound = base.is_some();
@@ -196,7 +199,8 @@ impl History {
         });
         let keys =
             cursors.into_iter().zip(cuts).map(|(Cursor { stretch, at, end, state }, cut)| {
-                let ((mut store, stamp), is_sound) = (state.0.finish(), state.1 && at == end);
+                let (mut store, stamp) = state.0.finish();
+                let is_sound = state.1 && at == end;
                 if let Some(piece) =
                     store.locks().and_then(|it| self.batches(cut).piece(it.batch, cut.limit))
                 {
@@ -254,7 +258,8 @@ impl History {
     /// Whether most voters have the entry after a cut, so that no earlier write can have been
     /// committed without them. No record tells that of the seal with which a replaced log ends.
     fn is_passed_by_majority(&self, cut: &Cut, ring: &Ring) -> bool {
-        let (row, next) = (ring.row(cut.partition), cut.last.next());
+        let row = ring.row(cut.partition);
+        let next = cut.last.next();
         let Some(term) = self.logs[cut.log].stretch.term_at(next) else { return false };
         let logs = self.logs.iter().filter(|it| it.stretch.partition == cut.partition);
         let logs = logs.filter(|it| it.stretch.has((term, next)));

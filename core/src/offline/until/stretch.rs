@@ -95,8 +95,8 @@ pub(super) fn find(
             _ if !is_wanted(id) => {}
             Logged::Snapshot(named) => _ = snapshots.insert(named.file(), (id, named)),
             Logged::Entry(entry, previous) => {
-                let (own, before) =
-                    (found.entry(id).or_default(), (previous, entry.index.previous()));
+                let own = found.entry(id).or_default();
+                let before = (previous, entry.index.previous());
                 // The log may go on before an early segment that a power cut has made void.
                 match own.iter().rposition(|stretch| stretch.has(before)) {
                     Some(at) => own[at..].rotate_left(1),
@@ -108,7 +108,8 @@ pub(super) fn find(
         fetch(source, file, &mut |bytes| each_logged((number, bytes), &mut visit));
     }
     for (file, (id, named)) in snapshots {
-        let (own, last) = (found.entry(id).or_default(), named.last());
+        let own = found.entry(id).or_default();
+        let last = named.last();
         if !own.iter().any(|stretch| stretch.has(last)) {
             own.push(Stretch::after(id, last));
         }
@@ -129,7 +130,8 @@ pub(super) fn load(
 ) -> Option<(Index, Replay)> {
     let mut replay = Replay::new(config);
     let Some(snapshot) = base else { return Some((Index(0), replay)) };
-    let (mut number, mut is_sound) = (0, true);
+    let mut number = 0;
+    let mut is_sound = true;
     let add = |chunk: &[u8]| {
         is_sound = is_sound && replay.add_chunk(number, chunk).is_ok();
         number += 1;

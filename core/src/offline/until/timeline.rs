@@ -87,7 +87,10 @@ impl Timeline {
     /// Takes the next entry.
     pub(super) fn add(&mut self, logged: LoggedEntry<'_>, goal: Goal) {
         let Some((stamp, operations)) = self.operations.of(logged.bytes) else { return };
-        let (until, mut flushes, mut writes, mut steps) = (goal.until, false, false, Vec::new());
+        let until = goal.until;
+        let mut flushes = false;
+        let mut writes = false;
+        let mut steps = Vec::new();
         for operation in operations {
             self.skew = command::offset_in(operation.bytes).map_or(self.skew, |it| it.millis);
             if let Ok(step) = Step::take(operation.bytes) {
@@ -102,7 +105,8 @@ impl Timeline {
         self.begins.get_or_insert(self.ends);
         self.is_past |= self.ends > until;
         if !self.is_past && flushes && until.ahead_of(self.ends) < UNCERTAIN_MS {
-            (self.is_past, self.avoids_flush) = (true, true);
+            self.is_past = true;
+            self.avoids_flush = true;
         }
         let within = (!self.is_past).then_some(logged.index);
         self.cut = within.unwrap_or(self.cut);
@@ -113,7 +117,8 @@ impl Timeline {
                 // All partitions have to agree on a batch, so only its own time counts.
                 Step::Finish(_, piece) if piece.time().is_some_and(|at| at <= until) => {
                     if goal.avoids(piece) {
-                        (latest, self.avoids_flush) = (until.shifted(-UNCERTAIN_MS), true);
+                        latest = until.shifted(-UNCERTAIN_MS);
+                        self.avoids_flush = true;
                     }
                     is_due |=
                         (self.avoids_flush || self.ends <= until) && Effect::of_piece(piece).writes;

@@ -182,7 +182,8 @@ impl FlushHistory {
         let lacks = |partition| NoUndo::OutOfReach { at: flush.at, partition };
         let rings = self.rings.iter().chain([newest]).filter(|it| it.partitioning().has(partition));
         let ring = rings.max_by_key(|it| it.epoch()).ok_or(lacks(partition))?.clone();
-        let (all, keyspaces) = (ring.partitioning(), flush.keyspaces.among(self.wanted));
+        let all = ring.partitioning();
+        let keyspaces = flush.keyspaces.among(self.wanted);
         let has_any = |id: &_| keyspaces.iter().any(|it| all.whole(it).is_none_or(|at| at == *id));
         let rescue = |id| self.rescue(id, &flush).ok_or(lacks(id));
         let rescues =
@@ -200,12 +201,14 @@ impl FlushHistory {
 
     /// Builds the partitions that are read from a source. Only [`Undo::keyspaces`] go back.
     pub fn build(&self, source: usize, undo: &Undo, fetch: Fetch<'_>) -> Vec<(PartitionId, Keys)> {
-        let (config, mut cursors) = (&self.sources[source], Vec::new());
+        let config = &self.sources[source];
+        let mut cursors = Vec::new();
         for rescue in undo.rescues.iter().filter(|it| it.source == source) {
             let stretch = &self.logs[&rescue.partition][rescue.log].stretch;
             let mut bases = stretch.bases_up_to(rescue.first.index.previous());
             let base = bases.find_map(|it| stretch::load(source, config, it, fetch));
-            let (is_sound, end) = (base.is_some(), rescue.last.index);
+            let is_sound = base.is_some();
+            let end = rescue.last.index;
             let (at, replay) = base.unwrap_or_else(|| (end, Replay::new(config)));
             cursors.push(Cursor { stretch, at, end, state: (replay, is_sound, rescue.first) });
         }
@@ -233,7 +236,8 @@ impl FlushHistory {
 
     /// A log that has this flush in a partition, and the keys before it.
     fn rescue(&self, partition: PartitionId, meant: &Flush) -> Option<Rescue> {
-        let (logs, burst) = (self.logs.get(&partition)?, self.burst(partition));
+        let logs = self.logs.get(&partition)?;
+        let burst = self.burst(partition);
         // Before release 0.4, each partition logs a flush on its own.
         let is_same = |own: &&Flush| {
             own.batch == meant.batch

@@ -20,8 +20,9 @@ impl Dice {
 
     /// Any table, sites and factor. Rows may be empty, repeat nodes and name unknown nodes.
     fn case(&mut self, most_nodes: usize, most_partitions: usize) -> (Table, Vec<Site>, usize) {
-        let (nodes, zones, weights) =
-            (1 + self.below(most_nodes), 1 + self.below(5), 1 + self.below(5));
+        let nodes = 1 + self.below(most_nodes);
+        let zones = 1 + self.below(5);
+        let weights = 1 + self.below(5);
         let mut sites = sites(1, nodes as u32, 1);
         for site in &mut sites {
             site.zone = self.below(zones) as u32;
@@ -176,7 +177,8 @@ fn the_first_table_of_equal_sites_stays() {
 #[test]
 fn only_the_replicas_of_a_joining_or_leaving_node_move() {
     for seed in 300..400 {
-        let (mut dice, rows) = (Dice(seed), [16, 1, 2, 3, 4][seed as usize % 5]);
+        let mut dice = Dice(seed);
+        let rows = [16, 1, 2, 3, 4][seed as usize % 5];
         let mut table = first(&sites(1, 3, 1), 16, 3);
         let mut change = |table: &mut Table, sites: Vec<Site>| {
             settle(table, rows, &mut dice, |table| next(table, &sites, 3, None))

@@ -50,7 +50,8 @@ impl Disk {
 
     /// The state that a new process finds.
     pub(super) fn start(&mut self, me: NodeId, now: Instant) -> Start {
-        (self.writes, self.syncing) = (Vec::new(), None);
+        self.writes = Vec::new();
+        self.syncing = None;
         let mut log = Log::after(self.before.0, self.before.1);
         let mut configs = Configs::new(self.before.0, self.config.clone());
         for (term, bytes) in &self.entries {
@@ -60,7 +61,9 @@ impl Disk {
                 configs.append(index, config);
             }
         }
-        let (hard_state, damaged, vote_floor) = (self.hard_state, self.damaged, Term(0));
+        let hard_state = self.hard_state;
+        let damaged = self.damaged;
+        let vote_floor = Term(0);
         Start {
             partition: super::PARTITION,
             me,
@@ -112,7 +115,8 @@ impl Disk {
             Write::HardState { term, vote } => self.hard_state = (*term, *vote),
             Write::Repaired => self.damaged = false,
             Write::Snapshot { index, term, config } => {
-                (self.before, self.config) = ((*index, *term), config.clone());
+                self.before = (*index, *term);
+                self.config = config.clone();
                 self.entries.clear();
             }
         }
@@ -122,7 +126,8 @@ impl Disk {
 impl Journal for Disk {
     fn entry(&mut self, _: PartitionId, term: Term, index: Index, _: Index, bytes: &[u8]) -> u64 {
         self.records += 1;
-        let (record, bytes) = (self.records, bytes.to_vec());
+        let record = self.records;
+        let bytes = bytes.to_vec();
         self.writes.push(Write::Entry { record, term, index, bytes });
         record
     }

@@ -40,7 +40,8 @@ pub(super) struct Node {
 impl Node {
     /// A node with an empty disk, before its first start.
     pub(super) fn new(config: EngineConfig, voters: &[NodeId]) -> Self {
-        let (id, now) = (config.node, Instant(1));
+        let id = config.node;
+        let now = Instant(1);
         let mut disk = Disk::new(Config::of(voters));
         Self {
             id,
@@ -72,7 +73,9 @@ impl Node {
     }
 
     fn load(&mut self) -> Sent {
-        (self.up, self.round, self.snapshot) = (true, 0, None);
+        self.up = true;
+        self.round = 0;
+        self.snapshot = None;
         self.raft = Raft::new(self.disk.start(self.id, self.now));
         self.turn(|raft, context| {
             raft.begin(context);
@@ -196,7 +199,8 @@ impl Node {
         let needs_one = |it: &&Progress| it.state == State::Snapshot;
         let first = self.raft.stragglers(&self.peers).find(needs_one).map(|it| it.node);
         let Some(to) = first.filter(|_| self.raft.may_send_snapshots()) else { return };
-        let (term, index) = (self.raft.term(), self.raft.commit());
+        let term = self.raft.term();
+        let index = self.raft.commit();
         if self.snapshot.replace((to, term, index)) == Some((to, term, index)) {
             return;
         }

@@ -164,8 +164,11 @@ impl Cluster {
 
     /// Starts the nodes, and elects a leader if the story names one.
     fn begin(&mut self, settings: &[&str]) -> Played {
-        let (mut count, mut leader, mut leases) = (3, None, vec![Span(0)]);
-        let (mut fsync, mut append_bytes) = (Fsync::Always, 256 << 10);
+        let mut count = 3;
+        let mut leader = None;
+        let mut leases = vec![Span(0)];
+        let mut fsync = Fsync::Always;
+        let mut append_bytes = 256 << 10;
         for setting in settings {
             match setting.split_once('=').ok_or("a setting is name=value")? {
                 ("nodes", value) => count = number(value)? as u32,
@@ -182,7 +185,8 @@ impl Cluster {
         let voters: Vec<NodeId> = (1..=count).map(NodeId).collect();
         for (at, node) in voters.iter().enumerate() {
             let mut config = EngineConfig::new(ClusterId(1), *node);
-            (config.bug, config.fsync) = (self.bug, fsync);
+            config.bug = self.bug;
+            config.fsync = fsync;
             config.limits.append_bytes = append_bytes;
             config.timing.lease = *leases.get(at).unwrap_or(&leases[0]);
             self.nodes.push(Node::new(config, &voters));
@@ -221,7 +225,8 @@ impl Cluster {
             let link = (node, to);
             let lost = self.cut.contains(&link) || !self.node_or_down(to)?.up;
             if !self.quiet {
-                let (text, lost) = (show::message(&frame), if lost { " (lost)" } else { "" });
+                let text = show::message(&frame);
+                let lost = if lost { " (lost)" } else { "" };
                 self.trace.push(format!("  {}->{} {text}{lost}", node.0, to.0));
             }
             if !lost {

@@ -24,7 +24,8 @@ impl Safety {
         if raft.leads() {
             let first = *self.leaders.entry(raft.term()).or_insert(node.id);
             if first != node.id {
-                let (term, other) = (raft.term().0, node.id.0);
+                let term = raft.term().0;
+                let other = node.id.0;
                 return Err(format!("{} and {other} both lead in term {term}", first.0));
             }
         }

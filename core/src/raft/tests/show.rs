@@ -23,21 +23,26 @@ pub(super) fn message(frame: &[u8]) -> String {
             }
             let entries = entries.join(",");
             let entries = if entries.is_empty() { entries } else { format!(" entries={entries}") };
-            let (term, commit) = (append.term.0, append.commit.0);
+            let term = append.term.0;
+            let commit = append.commit.0;
             let previous = at(append.previous, append.previous_term);
-            let (round, heal) = (option("round", append.round), option("heal", append.heal.0));
+            let round = option("round", append.round);
+            let heal = option("heal", append.heal.0);
             format!(
                 "AppendEntries term={term} previous={previous}{entries} commit={commit}{round}{heal}"
             )
         }
         Message::AppendReply(reply) => {
-            let (term, matched, round) =
-                (reply.term.0, reply.matched.0, option("round", reply.round));
+            let term = reply.term.0;
+            let matched = reply.matched.0;
+            let round = option("round", reply.round);
             let text = format!("AppendReply term={term} matched={matched}{round}");
             text + flag(reply.damaged, " damaged")
         }
         Message::AppendRefused(refused) => {
-            let (term, index, last) = (refused.term.0, refused.refused.0, refused.last.0);
+            let term = refused.term.0;
+            let index = refused.refused.0;
+            let last = refused.last.0;
             let text = format!("AppendRefused term={term} previous={index} last={last}");
             text + flag(refused.damaged, " damaged") + flag(refused.overruled, " overruled")
         }

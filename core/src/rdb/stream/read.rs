@@ -22,12 +22,14 @@ pub(in crate::rdb) fn read<S: Sink>(
         let node = source.string(sink)?;
         entries.read_node(first, Packed::listpack(&node)?, sink)?;
     }
-    let (len, last_id) = (source.length()?, take_id(source)?);
+    let len = source.length()?;
+    let last_id = take_id(source)?;
     let mut state = StreamState { last_id, entries_added: len, ..StreamState::default() };
     if form >= Form::Stream2 {
         // The id of the first entry is known already.
         take_id(source)?;
-        (state.max_deleted_id, state.entries_added) = (take_id(source)?, source.length()?);
+        state.max_deleted_id = take_id(source)?;
+        state.entries_added = source.length()?;
     }
     let is_count = (len..=i64::MAX.cast_unsigned()).contains(&state.entries_added);
     ensure(len == entries.count && entries.last <= last_id && is_count)?;
@@ -50,8 +52,11 @@ impl Entries {
         mut node: Packed<'_>,
         sink: &mut S,
     ) -> Result<(), S::Error> {
-        let (live, deleted, shared) = (node.natural()?, node.natural()?, node.natural()?);
-        let (names, before) = (node, self.count);
+        let live = node.natural()?;
+        let deleted = node.natural()?;
+        let shared = node.natural()?;
+        let names = node;
+        let before = self.count;
         node.skip(shared)?;
         ensure(node.integer()? == 0)?;
         for _ in 0..live + deleted {
@@ -67,7 +72,8 @@ impl Entries {
             ensure(node.natural()? == words + others)?;
             if flags & DELETED == 0 {
                 ensure(count > 0 && id > self.last)?;
-                (self.count, self.last) = (self.count + 1, id);
+                self.count = self.count + 1;
+                self.last = id;
                 sink.take(Piece::Entry(id, fields))?;
             }
         }
@@ -76,14 +82,16 @@ impl Entries {
 }
 
 fn read_group<S: Sink>(source: &mut Source<'_>, form: Form, sink: &mut S) -> Result<(), S::Error> {
-    let (name, last_id) = (source.string(sink)?, take_id(source)?);
+    let name = source.string(sink)?;
+    let last_id = take_id(source)?;
     let read = if form >= Form::Stream2 { source.length()? } else { UNKNOWN };
     ensure(read == UNKNOWN || i64::try_from(read).is_ok())?;
     let entries_read = (read != UNKNOWN).then_some(read);
     sink.take(Piece::ConsumerGroup(ConsumerGroup { name: &name, last_id, entries_read }))?;
     let mut unowned = Unowned::read(source)?;
     for _ in 0..source.length()? {
-        let (name, seen_at) = (source.string(sink)?, source.millis()?);
+        let name = source.string(sink)?;
+        let seen_at = source.millis()?;
         let active = if form >= Form::Stream3 { source.millis()? } else { seen_at };
         let active_at = (active != NEVER).then_some(active);
         sink.take(Piece::Consumer(Consumer { name: &name, seen_at, active_at }))?;
@@ -104,7 +112,8 @@ impl Unowned {
         let mut all = Vec::new();
         for _ in 0..source.length()? {
             let id = id_of(source.bytes(16)?)?;
-            let (delivered_at, deliveries) = (source.millis()?, source.length()?);
+            let delivered_at = source.millis()?;
+            let deliveries = source.length()?;
             all.push((Pending { id, delivered_at, deliveries }, false));
         }
         ensure(all.is_sorted_by(|one, next| one.0.id < next.0.id)).map(|()| Self(all))

@@ -51,7 +51,8 @@ impl<'a> StreamWriter<'a> {
             len: 0,
         };
         let node = self.open.get_or_insert_with(new);
-        let (entries, count) = (&mut node.entries, (fields.len() as u64).cast_signed());
+        let entries = &mut node.entries;
+        let count = (fields.len() as u64).cast_signed();
         let same_names = names().eq(&node.names);
         entries.push_integer(if same_names { SAME_NAMES } else { 0 });
         entries.push_integer(id.millis.wrapping_sub(node.first.millis).cast_signed());

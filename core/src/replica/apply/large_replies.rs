@@ -63,8 +63,8 @@ impl Twin {
         if !context.sessions.room.is_limited() || Flaw::WriteReplyNeverWaits.active(context.flaw) {
             return;
         }
-        let (origin, most) =
-            (receivers.origin(outbox, context), context.config.limits.result_bytes);
+        let origin = receivers.origin(outbox, context);
+        let most = context.config.limits.result_bytes;
         let room = room_for(origin, context).max(LEAST_BYTES + OPERATION_COPIES * op.len());
         if origin != Origin::None
             && room < most

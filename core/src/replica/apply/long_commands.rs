@@ -144,7 +144,8 @@ impl Replica {
             return Found::Script;
         }
         let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
-        let (reply, store) = ((proto, context.config.limits.result_bytes), &self.store);
+        let reply = (proto, context.config.limits.result_bytes);
+        let store = &self.store;
         let command = LongCommand::read_within(&request.command(), reply, (reading, skew), store);
         Found::Long(Box::new(command))
     }
@@ -156,7 +157,8 @@ impl Replica {
         origin: Origin,
         context: &mut Context<'_>,
     ) -> u64 {
-        let (partition, number) = (self.id, self.long_commands.begin(context));
+        let partition = self.id;
+        let number = self.long_commands.begin(context);
         if command.borrows() {
             self.long_commands.begin_loan(number);
         }
@@ -187,7 +189,8 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         assert!(self.long_commands.running.is_none(), "nothing is applied while a write runs");
-        let (partition, number) = (self.id, self.long_commands.begin(context));
+        let partition = self.id;
+        let number = self.long_commands.begin(context);
         context.out.work.push(Work::new(move || {
             let visited = piece.run();
             Done::Piece { partition, number, piece, visited }

@@ -63,7 +63,8 @@ pub(super) struct Applying {
 impl Applying {
     /// A write has run outside of turns. Its batch goes on at `next`.
     pub(super) fn resume(&mut self, batch: Vec<u8>, next: Place) {
-        (self.parts, self.place) = (batch, Some(next));
+        self.parts = batch;
+        self.place = Some(next);
     }
 
     /// The operations of a batch are applied up to a place.
@@ -229,12 +230,15 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         let mut parts = core::mem::take(&mut self.applying.parts);
-        let (bug, steps) = (context.config.bug, context.config.limits.write_steps);
+        let bug = context.config.bug;
+        let steps = context.config.limits.write_steps;
         let now = planted!(stamp.wall(), bug, ExpireByOwnClock => context.now.wall);
-        let (leads, by_index) = (u64::from(self.raft.leads()), planted!(WaiterByIndex, bug));
+        let leads = u64::from(self.raft.leads());
+        let by_index = planted!(WaiterByIndex, bug);
         // A write takes longer if it has to copy pages that it shares with a snapshot.
         let weight = if self.store.snapshot_in_progress() { 2 } else { 1 };
-        let (mut answer, from) = (core::mem::take(context.scratch), (place, context.visited.get()));
+        let mut answer = core::mem::take(context.scratch);
+        let from = (place, context.visited.get());
         while !self.long_commands.has_write() {
             let body = shared.unwrap_or(&parts);
             let position = Position { index, place: place.number };
@@ -262,7 +266,8 @@ impl Replica {
             }
             self.answer_earlier_reads(&waiter, forwarded, outbox, context);
             let mut reply = reply_for(&waiter, forwarded, &mut answer, context.config);
-            let (version, before) = (version_of(index, place.number), context.visited.get());
+            let version = version_of(index, place.number);
+            let before = context.visited.get();
             let applying = command::Applying { now, version, steps, visited: context.visited, bug };
             let receivers = Receivers { waiter: &waiter, forwarded: &forwarded };
             let how = (applying, known.is_some());
@@ -280,14 +285,16 @@ impl Replica {
                     break;
                 }
                 Applied::Long => {
-                    let (range, proto) = (next.start - bytes.len()..next.start, reply.proto());
+                    let range = next.start - bytes.len()..next.start;
+                    let proto = reply.proto();
                     let batch = shared.map_or_else(|| core::mem::take(&mut parts), <[u8]>::to_vec);
                     self.apply_apart((batch, range, proto), applying, receivers, next, context);
                 }
             }
             place = next;
         }
-        (*context.scratch, self.applying.parts) = (answer, parts);
+        *context.scratch = answer;
+        self.applying.parts = parts;
         self.end_batch(from, place, context);
     }
 
@@ -351,7 +358,8 @@ impl Replica {
     fn end_batch(&mut self, from: (Place, usize), place: Place, context: &Context<'_>) {
         self.applying.note_sizes(place);
         self.applying.twin = Twin::default();
-        let (bytes, items) = (place.start - from.0.start, context.visited.get() - from.1);
+        let bytes = place.start - from.0.start;
+        let items = context.visited.get() - from.1;
         self.snapshot.replay_items += items.saturating_sub(bytes / ITEM_BYTES) as u64;
     }
 
@@ -421,7 +429,8 @@ impl Replica {
             let twin = self.applying.twin.take(version);
             return self.answer_large_write(receivers, (answer, twin), outbox, context);
         }
-        let (waiter, forwarded) = (*receivers.waiter, *receivers.forwarded);
+        let waiter = *receivers.waiter;
+        let forwarded = *receivers.forwarded;
         if let Some(Forwarded { node, sequence, .. }) = forwarded {
             self.answers.record(node, sequence, answer);
             context.sessions.room.take(answer.len());
@@ -485,13 +494,16 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         let Position { index, place } = position;
-        let (store, arguments) = (&mut self.store, &mut self.applying.arguments);
+        let store = &mut self.store;
+        let arguments = &mut self.applying.arguments;
         let next = entry::take_operation(&mut Reader::new(operations)).expect(READABLE);
         if let Some(half) = next.and_then(|operation| command::half_of(operation.bytes)) {
-            let (version, bug) = (version_of(index, place), context.config.bug);
+            let version = version_of(index, place);
+            let bug = context.config.bug;
             let visited = &Cell::new(0);
             let applying = command::Applying { now, version, steps: usize::MAX, visited, bug };
-            let (state, reply) = ((store, arguments), &mut Bounded::nowhere());
+            let state = (store, arguments);
+            let reply = &mut Bounded::nowhere();
             let done = command::apply_within(&half, applying, state, reply, &mut |_, _| ());
             assert!(done.is_ok(), "{READABLE}");
             self.look_up(Position::after(index), context);

@@ -82,7 +82,8 @@ impl Scripts {
 
     /// A snapshot replaces the store. A read begins anew, and a write is part of the snapshot.
     pub(super) fn forget_store(&mut self) {
-        (self.write, self.running) = (ScriptWrite::default(), None);
+        self.write = ScriptWrite::default();
+        self.running = None;
     }
 }
 
@@ -111,7 +112,8 @@ impl Replica {
         (reply, origin): (&mut Bounded<'_>, Origin),
         context: &mut Context<'_>,
     ) -> Applied {
-        let (was_paused, before) = (self.scripts.has_write(), applying.visited.get());
+        let was_paused = self.scripts.has_write();
+        let before = applying.visited.get();
         if !self.admits_script(was_paused, context) {
             return Applied::Later;
         }
@@ -120,8 +122,8 @@ impl Replica {
         }
         context.interpreter.calls.is_muted = !proposed;
         self.ask_for_accesses(context);
-        let (state, buffer) =
-            ((&mut self.store, &mut *context.interpreter), &mut self.applying.arguments);
+        let state = (&mut self.store, &mut *context.interpreter);
+        let buffer = &mut self.applying.arguments;
         let stays = Flaw::LongCallStays.active(context.flaw);
         let steps = if stays { usize::MAX } else { context.config.limits.steps };
         let when = (applying, self.applied_stamp);
@@ -175,8 +177,8 @@ impl Replica {
         if !self.admits_script(false, context) {
             return Outcome::Long;
         }
-        let (mut run, command) =
-            (ScriptRead::new(reading, self.scripts.earliest), &Queued { spec, keyspace, args });
+        let mut run = ScriptRead::new(reading, self.scripts.earliest);
+        let command = &Queued { spec, keyspace, args };
         self.ask_for_accesses(context);
         let limits = &context.config.limits;
         let outcome = run.resume(command, limits, &self.store, context.interpreter, reply);
@@ -206,8 +208,11 @@ impl Replica {
             return;
         }
         let mut run = self.scripts.running.take().unwrap_or_else(|| {
-            let (log, clock, found) = (self.applied_at(), self.clock(context), &Cell::default());
-            let (chance, bug) = (context.chance.bits(), context.config.bug);
+            let log = self.applied_at();
+            let clock = self.clock(context);
+            let found = &Cell::default();
+            let chance = context.chance.bits();
+            let bug = context.config.bug;
             ScriptRead::new(
                 Reading { log, clock, chance, found, steps: 0, bug },
                 self.scripts.earliest,
@@ -216,10 +221,11 @@ impl Replica {
         self.ask_for_accesses(context);
         // The replica may have lost its leadership since, and returned its reads.
         if let Some(read) = self.reads.numbered(number) {
-            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let mut buffer = ArgsBuffer::default();
+            let mut bytes = Vec::new();
             let args = buffer.decode(&read.args).expect("it was encoded here");
-            let (command, limits) =
-                (Queued { spec: read.spec, keyspace: read.keyspace, args }, &context.config.limits);
+            let command = Queued { spec: read.spec, keyspace: read.keyspace, args };
+            let limits = &context.config.limits;
             let reply = &mut Bounded::new(&mut bytes, read.proto, limits.result_bytes);
             let outcome = run.resume(&command, limits, &self.store, context.interpreter, reply);
             self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
@@ -266,8 +272,8 @@ impl Replica {
         if !KILLS.contains(&request.spec.id) {
             return false;
         }
-        let (numbers, mut running) =
-            (core::mem::take(&mut self.scripts.reads), self.scripts.running.take());
+        let numbers = core::mem::take(&mut self.scripts.reads);
+        let mut running = self.scripts.running.take();
         if running.is_some() {
             self.note_heap(0, context);
         }

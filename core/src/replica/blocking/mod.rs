@@ -289,7 +289,8 @@ impl Blocked {
         }
         let queue = self.queues.get_mut(key.name).and_then(|queues| queues.get_mut(&key.keyspace));
         let queue = queue.expect("the client waits in it");
-        (queue.told, queue.told_until) = (queue.told + 1, until);
+        queue.told = queue.told + 1;
+        queue.told_until = until;
         self.told.push_back((until, key.name.to_vec()));
         self.remove(waiter);
     }

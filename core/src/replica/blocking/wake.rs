@@ -21,7 +21,8 @@ impl Replica {
         may_pass: bool,
         context: &Context<'_>,
     ) -> bool {
-        let (claims, mut meets) = (&self.blocked.claims, false);
+        let claims = &self.blocked.claims;
+        let mut meets = false;
         command::uses(request.spec, request.keyspace, &request.args, |one| {
             meets |= match one {
                 Use::Adds(key, kind, _) => {
@@ -73,7 +74,8 @@ impl Replica {
             && self.lacks_elements(key, context)
         {
             let waits = self.blocked.waiting(key).take(MOST_COVERED).map(|(_, wait)| wait);
-            let (index, covers) = (self.batch_index(), self.blocked.reach(waits));
+            let index = self.batch_index();
+            let covers = self.blocked.reach(waits);
             self.blocked.claims.add_write(index, key.name, covers);
         }
     }

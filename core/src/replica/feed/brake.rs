@@ -62,7 +62,8 @@ fn has_long_log(node: NodeId, context: &Context<'_>) -> bool {
 }
 
 fn has_much_to_apply(replica: &Replica, context: &Context<'_>) -> bool {
-    let (log, most) = (&replica.raft.log, replica.memory.portion.open_log);
+    let log = &replica.raft.log;
+    let most = replica.memory.portion.open_log;
     let waiting = log.position(replica.raft.commit()) - log.position(replica.applied);
     // Without its keys, it applies nothing until a copy has come.
     waiting > most.min(context.config.limits.log_bytes) as u64 && !replica.scrub.has_dropped_keys()

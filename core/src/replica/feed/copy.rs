@@ -72,7 +72,8 @@ impl Copy {
         is_repair: bool,
         context: &mut Context<'_>,
     ) -> Self {
-        let (partition, index) = (to.partition, source.index);
+        let partition = to.partition;
+        let index = source.index;
         context.out.events.push(Event::SnapshotSending { partition, to: to.node, index });
         Self {
             to,
@@ -98,7 +99,8 @@ impl Copy {
         flow: &mut Flow,
         context: &mut Context<'_>,
     ) -> Option<Spot> {
-        let (Follower { partition, node }, now) = (self.to, context.now.mono);
+        let Follower { partition, node } = self.to;
+        let now = context.now.mono;
         self.repeat_if_due(leader.raft, flow, context);
         while !self.is_sent()
             && !self.awaits_header(context)
@@ -164,7 +166,9 @@ impl Copy {
         raft: &Raft,
         context: &Context<'_>,
     ) -> Option<End> {
-        let (id, index, wal) = (self.to.partition, self.index(), &*context.wal);
+        let id = self.to.partition;
+        let index = self.index();
+        let wal = &*context.wal;
         let needs_one = follower.state == State::Snapshot;
         let is_taken = if self.is_repair {
             self.source.is_done && self.taken == self.source.count
@@ -218,7 +222,9 @@ impl Copy {
     /// Goes back to the first chunk that is not taken, if the follower has been silent for too
     /// long. More bytes on their way take longer.
     fn repeat_if_due(&mut self, raft: &Raft, flow: &mut Flow, context: &mut Context<'_>) {
-        let (node, config, now) = (self.to.node, context.config, context.now.mono);
+        let node = self.to.node;
+        let config = context.config;
+        let now = context.now.mono;
         let queued = if self.awaits_header(context) { context.lines.unsent(node) } else { 0 };
         let way = config.way_of(self.in_flight + (queued + context.peers.unsent(node)) as u64);
         let periods = if self.next == self.taken { IDLE_PERIODS } else { 1 };
@@ -234,7 +240,8 @@ impl Copy {
         if self.next == self.taken {
             self.send(self.taken - 1, raft, context);
         }
-        (self.next, self.in_flight) = (self.taken, 0);
+        self.next = self.taken;
+        self.in_flight = 0;
     }
 
     /// Returns the length of the chunk.
@@ -242,7 +249,8 @@ impl Copy {
         if number == 0 && !self.is_repair && !Flaw::TermStartsNotSent.active(context.flaw) {
             raft.send_term_starts(self.to.node, &mut context.raft());
         }
-        let (right, bug) = (self.source.index_term, context.config.bug);
+        let right = self.source.index_term;
+        let bug = context.config.bug;
         let chunk = InstallSnapshot {
             partition: self.to.partition,
             term: self.term,

@@ -50,19 +50,22 @@ impl Flow {
     }
 
     pub(super) fn begin_turn(&mut self, context: &Context<'_>) {
-        let (now, period) = (context.now.mono, context.config.timing.resend_every);
+        let now = context.now.mono;
+        let period = context.config.timing.resend_every;
         self.wake = None;
         if now >= self.period_ends {
             let is_recent = now.since(self.period_ends) < period;
             self.in_last_period = if is_recent { self.in_period } else { 0 };
-            (self.in_period, self.period_ends) = (0, now.plus(period));
+            self.in_period = 0;
+            self.period_ends = now.plus(period);
         }
     }
 
     /// Whether more may be sent now, beside these bytes in flight. If not, and no acknowledgement
     /// will change that, the feed gets a turn in time.
     pub(super) fn admits(&mut self, to: NodeId, in_flight: u64, context: &Context<'_>) -> bool {
-        let (now, least) = (context.now.mono, context.config.limits.snapshot_bytes);
+        let now = context.now.mono;
+        let least = context.config.limits.snapshot_bytes;
         let most = (context.peer_bytes() / LINK_PART).max(least);
         let window = self.in_period.max(self.in_last_period).clamp(least as u64, most as u64);
         if in_flight >= window.max(1) || !context.peers.connected(to) {

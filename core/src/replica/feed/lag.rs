@@ -47,7 +47,8 @@ impl Lag {
         let known = self.newest.filter(|it| it.term == term).map_or(Index(0), |it| it.commit);
         let counts_until = now.plus(failover(timing));
         let mark = Mark { term, commit: commit.max(known), counts_until };
-        (self.newest, self.unsure_until) = (Some(mark), Instant(0));
+        self.newest = Some(mark);
+        self.unsure_until = Instant(0);
         self.chased.get_or_insert(mark);
     }
 
@@ -64,10 +65,12 @@ impl Lag {
     pub(in crate::replica) fn reach(&mut self, held: Index, now: Instant, timing: &Timing) {
         let Some((chased, newest)) = self.chased.zip(self.newest) else { return };
         if newest.commit <= held {
-            (self.close_until, self.chased) = (newest.counts_until, None);
+            self.close_until = newest.counts_until;
+            self.chased = None;
             self.unsure_until = self.unsure_until.min(now.plus(failover(timing)));
         } else if chased.commit <= held {
-            (self.close_until, self.chased) = (chased.counts_until, Some(newest));
+            self.close_until = chased.counts_until;
+            self.chased = Some(newest);
         }
     }
 
@@ -95,7 +98,8 @@ mod tests {
 
     /// The moments at which a replica is close. Its leader commits an entry each millisecond.
     fn close_at(held: impl Fn(u64) -> u64) -> impl Iterator<Item = u64> {
-        let (mut lag, timing) = (Lag::default(), Timing::default());
+        let mut lag = Lag::default();
+        let timing = Timing::default();
         (10_000..30_000).filter(move |ms| {
             lag.hear(Term(1), Index(*ms), at(*ms), &timing);
             lag.reach(Index(held(*ms)), at(*ms), &timing);

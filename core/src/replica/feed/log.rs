@@ -74,7 +74,8 @@ impl LogFeed {
         if !waits || !context.wal.spot_of(partition, from).is_some_and(|spot| block.has(spot)) {
             return Ok(());
         }
-        let (last, flaw) = (raft.log.before(), context.flaw);
+        let last = raft.log.before();
+        let flaw = context.flaw;
         let entries = context.wal.take_entries(block, partition, &mut self.cursor, last, flaw)?;
         if !entries.is_empty() {
             let bytes: usize = entries.iter().map(|(_, entry)| entry.len()).sum();

@@ -325,7 +325,8 @@ impl Feed {
     /// Ends the copy if the follower has it, or if it is of no use any more.
     fn review_copy(&mut self, leader: &mut Leader<'_>, context: &mut Context<'_>) {
         let (Some(copy), Follower { partition, node }) = (&self.copy, self.to) else { return };
-        let (raft, store) = (&mut *leader.raft, &mut *leader.contents.store);
+        let raft = &mut *leader.raft;
+        let store = &mut *leader.contents.store;
         let follower = raft.follower(node).expect("a feed has a follower");
         // No newer copy could spare the follower the entries that are not committed.
         let after = |index| lacks(partition, raft, index, context.wal);
@@ -353,7 +354,8 @@ impl Feed {
 
     /// Gives up the log if a copy is cheaper.
     fn review_log(&mut self, leader: &mut Leader<'_>, context: &mut Context<'_>) {
-        let (Follower { partition, node }, store) = (self.to, &*leader.contents.store);
+        let Follower { partition, node } = self.to;
+        let store = &*leader.contents.store;
         let follower = *leader.raft.follower(node).expect("a feed has a follower");
         if follower.state == State::Files {
             // A feed that has begun gets more room, so that a burst of writes does not undo it.
@@ -404,10 +406,12 @@ impl Feed {
             State::Probe | State::Pipeline | State::Files | State::Snapshot => None,
         };
         let Some(source) = source else { return };
-        let (term, is_repair) = (leader.raft.term(), follower.state == State::Pipeline);
+        let term = leader.raft.term();
+        let is_repair = follower.state == State::Pipeline;
         *runs = runs.wrapping_add(1);
         self.copy = Some(Box::new(Copy::begin(self.to, term, *runs, source, is_repair, context)));
-        (self.needs_repair, self.has_copied) = (false, false);
+        self.needs_repair = false;
+        self.has_copied = false;
         self.flow = Flow::new(leader.raft, context);
     }
 
@@ -418,7 +422,9 @@ impl Feed {
         leader: &mut Leader<'_>,
         context: &mut Context<'_>,
     ) -> Option<Source> {
-        let (id, raft, limits) = (self.to.partition, &*leader.raft, &context.config.limits);
+        let id = self.to.partition;
+        let raft = &*leader.raft;
+        let limits = &context.config.limits;
         let data = leader.contents.store.live_memory() as u64;
         let small =
             part_of_share(leader.replicas, context).min(limits.log_bytes as u64 / SMALL_PART);
@@ -429,7 +435,8 @@ impl Feed {
         if !self.take_turn(context) {
             return None;
         }
-        let (wal, fresh) = (&*context.wal, (data / STALE_PART).max(limits.log_bytes as u64));
+        let wal = &*context.wal;
+        let fresh = (data / STALE_PART).max(limits.log_bytes as u64);
         let newest = wal.stored_snapshots(id).next().filter(|it| self.trusts(it.file_id()));
         let usable = newest.filter(|snapshot| {
             let (index, term) = snapshot.last();

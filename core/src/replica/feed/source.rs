@@ -38,7 +38,8 @@ impl Source {
         let (index, _) = leader.contents.settled?;
         let index_term = leader.raft.log.term(index)?;
         let chunks = Chunks::begin(Owner::Follower(to), &mut leader.contents, leader.raft);
-        let (bytes, way) = (leader.contents.store.live_memory() as u64, Way::Memory(chunks));
+        let bytes = leader.contents.store.live_memory() as u64;
+        let way = Way::Memory(chunks);
         Some(Self { index, index_term, bytes, count: 0, is_done: false, way })
     }
 

@@ -150,7 +150,8 @@ impl Answers {
         let mut streams = BTreeMap::new();
         for _ in 0..reader.u32()? {
             let node = NodeId(reader.u32()?);
-            let (life, last) = (Life(reader.u64()?), reader.u64()?);
+            let life = Life(reader.u64()?);
+            let last = reader.u64()?;
             let count = reader.u32()?;
             let lengths: VecDeque<u32> =
                 (0..count).map(|_| reader.u32()).collect::<Result<_, _>>()?;

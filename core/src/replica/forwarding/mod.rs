@@ -135,7 +135,8 @@ pub(crate) fn receive(
     } else {
         Fate::Done
     };
-    let (term, leader) = (replica.raft.term(), replica.raft.leader());
+    let term = replica.raft.term();
+    let leader = replica.raft.leader();
     let receiver = replica.receivers.entry(from).or_default();
     match receiver.arrive((life, attempt), forward.place, context.config.bug) {
         Arrival::Next if fate == Fate::Done => receiver.take(id),

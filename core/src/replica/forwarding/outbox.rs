@@ -100,7 +100,8 @@ impl Outbox {
     /// Whether its limits keep a command out. Costly writes leave half of the places to others.
     #[inline]
     pub(crate) fn busy(&self, spec: &Spec, config: &EngineConfig) -> bool {
-        let (limits, queue) = (&config.limits, &self.queue);
+        let limits = &config.limits;
+        let queue = &self.queue;
         queue.len() >= limits.outbox
             || queue.bytes() >= limits.outbox_bytes
             || spec.rereads && 2 * queue.costly() >= limits.outbox
@@ -126,7 +127,8 @@ impl Outbox {
     /// Takes a command, to send at the end of the turn.
     pub(crate) fn push(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
         context.counts.forwarded += 1;
-        let (patience, bug) = (context.config.timing.patience, context.config.bug);
+        let patience = context.config.timing.patience;
+        let bug = context.config.bug;
         let patience = planted!(patience, bug, GivesUpEarly => Span(patience.0 / 10));
         let deadline = context.now.mono.plus(patience);
         let before = self.queue.bytes();
@@ -192,7 +194,8 @@ impl Outbox {
     fn send(&mut self, id: PartitionId, replica: Option<&Replica>, context: &mut Context<'_>) {
         self.restart_if_quiet(context);
         if let Some(leader) = self.unreached.take_if(|it| context.peers.connected(it.0)) {
-            (self.hint, self.pause_until) = (self.hint.or(Some(leader)), None);
+            self.hint = self.hint.or(Some(leader));
+            self.pause_until = None;
         }
         let paused = self.pause_until.is_some_and(|until| context.now.mono < until);
         let target = match replica.filter(|replica| replica.learns_leader(context)) {
@@ -243,7 +246,8 @@ impl Outbox {
                 args: &item.args,
             };
             context.forward(target.0, forward, is_first);
-            (self.sent_to, self.place) = (Some(target.0), self.place + 1);
+            self.sent_to = Some(target.0);
+            self.place = self.place + 1;
             self.probes.note_sent(context.now.mono);
         }
     }
@@ -252,7 +256,8 @@ impl Outbox {
     /// budget by one, because the leader may hold all other commands until it comes.
     fn has_room(&mut self, context: &Context<'_>) -> bool {
         let budget = context.config.limits.forwarded_bytes;
-        let (flying, answers) = (self.queue.unpaced(), self.answer_budget);
+        let flying = self.queue.unpaced();
+        let answers = self.answer_budget;
         let waits = self.queue.awaits_long_write(context) || self.window.holds(&self.queue);
         (answers.fits(flying, 0, budget) && !waits)
             || (answers.fits(flying.saturating_sub(1), 0, budget) && self.queue.is_woken_next())
@@ -307,7 +312,8 @@ impl Outbox {
     fn aim(&mut self, target: (NodeId, Term), context: &Context<'_>) {
         self.unreached = None;
         if self.target != Some(target) {
-            (self.target, self.aimed_at) = (Some(target), context.now.mono);
+            self.target = Some(target);
+            self.aimed_at = context.now.mono;
             self.pause_until = None;
             self.quiet_rounds = 0;
             self.queue.rewind();
@@ -378,7 +384,8 @@ impl Outbox {
         if context.peers.large {
             replicas.clone().chain(self.hint()).for_each(|node| context.need(node));
         }
-        let (peers, bug) = (&*context.peers, context.config.bug);
+        let peers = &*context.peers;
+        let bug = context.config.bug;
         let answers =
             |node: NodeId| planted!(peers.connected(node), bug, DeafNodeAsked => peers.alive(node));
         if let Some(hint) = self.hint {
@@ -524,8 +531,11 @@ impl Outbox {
     ) -> Vec<StoredRequest> {
         self.queue.rewind();
         self.refuse_unrepeatable(id, Resend::default(), false, context);
-        let (node, life, settled) = (context.config.node, context.life, self.queue.settled());
-        let (mut all, mut buffer) = (Vec::new(), ArgsBuffer::default());
+        let node = context.config.node;
+        let life = context.life;
+        let settled = self.queue.settled();
+        let mut all = Vec::new();
+        let mut buffer = ArgsBuffer::default();
         while let Some(item) = self.queue.item(self.queue.first()) {
             let sequence = item.number.map(|number| Sequence { life, number, settled });
             let forwarded =

@@ -239,7 +239,8 @@ impl Queue {
     /// The same, but a write gets a number only if it `needs_number`.
     pub(super) fn take_next(&mut self, attempt: u64, needs_number: bool) -> Option<(u64, &Item)> {
         let (id, at) = loop {
-            let (id, at) = (self.next, (self.next - self.first) as usize);
+            let id = self.next;
+            let at = (self.next - self.first) as usize;
             if !self.items.get(at)?.done {
                 break (id, at);
             }
@@ -332,7 +333,8 @@ impl Queue {
         if attempt < item.least_attempt && !is_next {
             return false;
         }
-        (item.is_answered, self.newest_answer) = (true, self.newest_answer.max(attempt));
+        item.is_answered = true;
+        self.newest_answer = self.newest_answer.max(attempt);
         true
     }
 
@@ -395,7 +397,8 @@ impl Queue {
     /// Marks all commands to be sent again.
     pub(super) fn rewind(&mut self) {
         self.rewound = true;
-        (self.next, self.flying) = (self.first, 0);
+        self.next = self.first;
+        self.flying = 0;
         self.paced.clear();
     }
 
@@ -467,7 +470,8 @@ impl Queue {
                 assert_eq!(number, self.numbered, "numbers rise along the queue");
                 self.numbered -= 1;
             }
-            (item.before, item.precedes_write) = (None, false);
+            item.before = None;
+            item.precedes_write = false;
             self.reached -= 1;
         }
     }

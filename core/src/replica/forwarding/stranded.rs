@@ -141,7 +141,8 @@ impl Stranded {
     /// Asks for outcomes. Returns the commands of the partitions with no write in doubt, in order.
     #[cold]
     pub(crate) fn go_on(&mut self, context: &mut Context<'_>) -> Vec<(PartitionId, StoredRequest)> {
-        let (now, mut ready) = (context.now.mono, Vec::new());
+        let now = context.now.mono;
+        let mut ready = Vec::new();
         let again = now.plus(context.config.timing.retry_pause());
         self.waiting.retain(|id, waiting| {
             if waiting.ask_at <= now {
@@ -170,7 +171,8 @@ impl Waiting {
     ) {
         self.nodes.iter().for_each(|node| context.need(*node));
         let next = self.nodes.iter().position(|node| context.peers.connected(*node));
-        let (to, mut buffer) = (next.map(|at| self.nodes[at]), ArgsBuffer::default());
+        let to = next.map(|at| self.nodes[at]);
+        let mut buffer = ArgsBuffer::default();
         self.nodes.rotate_left(next.map_or(0, |at| at + 1));
         for (id, place) in (0..).zip(&mut self.commands) {
             let Some((write, name)) = place.as_ref().zip(name_of(place.as_ref())) else { continue };

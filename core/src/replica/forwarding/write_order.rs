@@ -37,8 +37,10 @@ impl WriteOrder {
 
     #[cold]
     fn has_turn(&self, node: NodeId, has_room: bool, context: &Context<'_>) -> bool {
-        let (now, patience) = (context.now.mono, context.config.timing.resend_every);
-        let (due, until) = (now.plus(patience), now.plus(Span(2 * patience.0)));
+        let now = context.now.mono;
+        let patience = context.config.timing.resend_every;
+        let due = now.plus(patience);
+        let until = now.plus(Span(2 * patience.0));
         let mut line = self.0.borrow_mut();
         line.retain(|it| now < it.until);
         if !has_room {

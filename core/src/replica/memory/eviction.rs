@@ -88,7 +88,8 @@ impl Replica {
     /// Follows the policies of the nodes with a replica. Returns the largest of their demands.
     pub(crate) fn eviction_demand(&mut self, context: &mut Context<'_>) -> Option<Demand> {
         self.tell_accesses(context);
-        let (leads, context) = (self.raft.leads(), &*context);
+        let leads = self.raft.leads();
+        let context = &*context;
         self.eviction.untold = (!leads && self.leader_wants_accesses(context)).then(Vec::new);
         if !(leads || planted!(ReplicaEvictsAlone, context.config.bug))
             || !context.partitioning.has(self.id)
@@ -134,7 +135,8 @@ impl Replica {
     /// Proposes to evict keys, unless an earlier round has not shown its effect yet. Returns
     /// whether it did.
     pub(crate) fn evict(&mut self, demand: Demand, context: &mut Context<'_>) -> bool {
-        let (now, config) = (context.now.mono, context.config);
+        let now = context.now.mono;
+        let config = context.config;
         let is_same_report = self.eviction.served.is_some_and(|(node, used, at)| {
             (node, used) == (demand.node, demand.room.used.memory)
                 && now.since(at) < config.timing.resend_every
@@ -154,7 +156,8 @@ impl Replica {
             let expiring = if expires { self.store.overdue_memory(self.clock(context)) } else { 0 };
             self.eviction.round = Round::beside(expiring);
         }
-        let (index, mut operation) = (self.batch_index(), Vec::new());
+        let index = self.batch_index();
+        let mut operation = Vec::new();
         let Eviction { victims, round, .. } = &mut self.eviction;
         let mut victims = victims.choose(&self.store, &demand.room, round, context);
         if let Some(locked) = self.participant.locks() {
@@ -169,7 +172,8 @@ impl Replica {
             self.touched.note(victim.key.name, index);
         }
         self.push_operation(|entry| entry.extend_from_slice(&operation));
-        (self.eviction.last, self.eviction.cause) = (index, Some(demand.room));
+        self.eviction.last = index;
+        self.eviction.cause = Some(demand.room);
         true
     }
 
@@ -188,7 +192,8 @@ impl Replica {
         let round = &mut Round::default();
         let victims = self.eviction.victims.choose(&self.store, &demand.room, round, context);
         let Some(Candidate { key, .. }) = victims.first() else { return false };
-        let (keyspace, name) = (key.keyspace, key.name.to_vec());
+        let keyspace = key.keyspace;
+        let name = key.name.to_vec();
         let version = version_of(self.applied, u16::MAX.into()).max(self.store.changes().last());
         self.store.evict(Key { keyspace, name: &name }, version);
         true
@@ -235,7 +240,8 @@ impl Replica {
         context: &mut Context<'_>,
         list: impl FnOnce(&Store, &mut dyn FnMut(Key<'_>)),
     ) {
-        let (Self { eviction, store, .. }, secret) = (&mut *self, context.config.secret);
+        let Self { eviction, store, .. } = &mut *self;
+        let secret = context.config.secret;
         if eviction.tracks_accesses() {
             list(store, &mut |key| eviction.note(command::access_hash(key, secret), context));
         }

@@ -102,7 +102,8 @@ impl Replica {
         if self.participant.locks().is_some() {
             return;
         }
-        let (leader, replicas) = ((self.id, self.raft.term()), self.memory.portion.replicas);
+        let leader = (self.id, self.raft.term());
+        let replicas = self.memory.portion.replicas;
         if let Some(bytes) = self.memory.retention.news(leader, replicas, &self.store, context) {
             self.push_operation(|entry| command::encode_retention(bytes, entry));
         }
@@ -111,7 +112,9 @@ impl Replica {
     /// The quota of a write that joins the batch now, if it gets one.
     #[inline(never)]
     pub(super) fn grant_quota(&mut self, spec: &Spec, context: &mut Context<'_>) -> Option<Quota> {
-        let (now, config, level) = (context.now.mono, context.config, context.ring.level());
+        let now = context.now.mono;
+        let config = context.config;
+        let level = context.ring.level();
         let is_covered = level >= Level::RELEASE_0_4 || spec.ceiling() != Some(Ceiling::HardLimit);
         let free = self.free_memory(context).filter(|_| is_covered)?;
         let mut bytes = self.part_of(free);
@@ -172,7 +175,8 @@ impl Replica {
     /// The least memory that a node of the partition has below its hard limit. `None` if writes get
     /// no quotas.
     fn free_memory(&self, context: &Context<'_>) -> Option<u64> {
-        let (ring, rooms) = (context.ring, &context.peers.rooms);
+        let ring = context.ring;
+        let rooms = &context.peers.rooms;
         let has_quotas = ring.level() >= Level::RELEASE_0_3 && ring.has(self.id);
         let own = rooms.storable.filter(|_| has_quotas)?;
         // A follower that lags will have at least the keys that are here.

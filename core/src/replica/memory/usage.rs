@@ -24,7 +24,8 @@ impl CatchUp {
     /// The leader has named its commit index, while the log here ended at `last`.
     #[inline]
     pub(in crate::replica) fn hear(&mut self, commit: Index, last: Index, context: &Context<'_>) {
-        let (now, timeout) = (context.now.mono, context.config.timing.election_timeout);
+        let now = context.now.mono;
+        let timeout = context.config.timing.election_timeout;
         let before = self.heard.replace((commit, now));
         self.is_done &= commit <= last || before.is_some_and(|(_, at)| now.since(at) < timeout);
     }

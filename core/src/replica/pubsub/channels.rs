@@ -147,7 +147,8 @@ impl Channels {
         if let Some(known) = self.nodes.get_mut(&node).filter(|known| number >= known.number) {
             let taken = self.subscribers.take_sums(node, sums);
             if taken.is_ok() {
-                (known.listed, known.number) = (true, number);
+                known.listed = true;
+                known.number = number;
             }
             self.count_for_others(me);
             return taken;
@@ -194,7 +195,9 @@ impl Channels {
         }
         let counted = core::mem::replace(&mut known.number, number);
         if number > counted + 1 {
-            (known.listed, known.ask_at, known.asked_since) = (false, now, now);
+            known.listed = false;
+            known.ask_at = now;
+            known.asked_since = now;
             known.wait_until = now.plus(PATIENCE);
             return false;
         }
@@ -241,7 +244,8 @@ impl Replica {
             self.end_events(context);
             return self.give_back(waiting, outbox, context);
         }
-        let (now, term) = (context.now.mono, self.raft.term());
+        let now = context.now.mono;
+        let term = self.raft.term();
         if self.channels.term != term {
             let events = core::mem::take(&mut self.channels.events);
             self.channels = Channels { term, events, ..Channels::default() };
@@ -263,7 +267,8 @@ impl Replica {
             if let Origin::Peer { node, .. } = command.origin {
                 // A node that does not hear this one gets no answer. It sends the command again,
                 // unless that is a message. After a cut, those arrive ahead of its next heartbeat.
-                let (peers, bug) = (&*context.peers, context.config.bug);
+                let peers = &*context.peers;
+                let bug = context.config.bug;
                 let stays = peers.connected(node)
                     || command.spec.scope == Scope::Publish && peers.alive(node);
                 if !planted!(stays, bug, DeafSubscriberWaits => peers.alive(node)) {
@@ -300,8 +305,11 @@ impl Replica {
 
     /// Asks the nodes whose subscribers are unknown.
     fn ask_for_subscribers(&mut self, context: &mut Context<'_>) {
-        let (partition, now, channels) = (self.id, context.now.mono, &mut self.channels);
-        let (term, me) = (channels.term, context.config.node);
+        let partition = self.id;
+        let now = context.now.mono;
+        let channels = &mut self.channels;
+        let term = channels.term;
+        let me = context.config.node;
         let strangers = context.ring.nodes().take_while(|_| context.peers.large);
         for node in strangers.filter(|it| !channels.nodes.contains_key(it)).collect::<Vec<_>>() {
             context.need(node);
@@ -347,7 +355,9 @@ impl Replica {
             listeners.term = term;
             let mut sums = Vec::new();
             listeners.engines.put_sums(&mut sums);
-            let (life, listed, number) = (Life(0), false, 0);
+            let life = Life(0);
+            let listed = false;
+            let number = 0;
             let known =
                 Known { life, listed, number, asked_since: now, wait_until: now, ask_at: now };
             channels.nodes.insert(me, known);
@@ -379,7 +389,8 @@ impl Replica {
     fn run_channel_command(&mut self, command: &WaitingRead, context: &mut Context<'_>) -> bool {
         let mut buffer = ArgsBuffer::default();
         let args = buffer.decode(&command.args).expect("it was encoded here");
-        let (origin, proto) = (command.origin, command.proto);
+        let origin = command.origin;
+        let proto = command.proto;
         if self.store.is_sealed() {
             context.answer(self.id, origin, proto, |reply| reply.error(SEALED));
             return true;
@@ -410,7 +421,8 @@ impl Replica {
             context.answer(self.id, origin, proto, |reply| reply.count(reached));
             return true;
         }
-        let (subscribers, ring) = (&self.channels.subscribers, context.ring);
+        let subscribers = &self.channels.subscribers;
+        let ring = context.ring;
         context.answer(self.id, origin, proto, |reply| {
             subscribers.describe(command.spec, &args, self.id, ring, reply);
         });
@@ -425,7 +437,8 @@ impl Replica {
         [channel, message]: [&[u8]; 2],
         context: &mut Context<'_>,
     ) -> u64 {
-        let (mut reached, mut nodes) = (0, BTreeSet::new());
+        let mut reached = 0;
+        let mut nodes = BTreeSet::new();
         for (_, counts) in self.channels.subscribers.matching(shard, channel) {
             for (node, count) in counts {
                 reached += u64::from(*count);
@@ -433,7 +446,8 @@ impl Replica {
             }
         }
         let term = self.channels.term;
-        let (partition, number) = (self.id, 0);
+        let partition = self.id;
+        let number = 0;
         let published = Published { partition, term, number, shard, event, channel, message };
         if nodes.remove(&context.config.node) {
             context.pass_on(&published);
@@ -472,7 +486,9 @@ pub(in crate::replica) fn repeat_latest_change(
     let latest = context.sessions.channels.listeners(id).number(context.life, context.flaw);
     let is_latest = args.at(1) == latest.to_le_bytes();
     if planted!(is_latest, context.config.bug, LeavingUnreported => false) {
-        let (origin, keyspace, proto) = (Origin::None, Keyspace(0), Proto::Resp2);
+        let origin = Origin::None;
+        let keyspace = Keyspace(0);
+        let proto = Proto::Resp2;
         let request =
             Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
         outbox.push(&request, context);

@@ -87,7 +87,8 @@ impl Replica {
     /// Publishes events to the subscribers that are known.
     pub(super) fn publish_events(&mut self, context: &mut Context<'_>) {
         for (place, event) in core::mem::take(&mut self.channels.events) {
-            let (keyspace, name) = (event.keyspace.0, event.event.as_bytes());
+            let keyspace = event.keyspace.0;
+            let name = event.event.as_bytes();
             if event.classes.by_key() {
                 let mut channel = format!("__keyspace@{keyspace}__:").into_bytes();
                 channel.extend_from_slice(&event.name);

@@ -45,7 +45,8 @@ impl LeaseFit {
         if Span(shortest.0 << fewer) < needed {
             self.needed_at = now;
         } else if now.since(self.needed_at) >= calm {
-            (self.doublings, self.needed_at) = (fewer, now);
+            self.doublings = fewer;
+            self.needed_at = now;
         }
     }
 }
@@ -94,7 +95,8 @@ impl Replica {
     /// Appends an entry if half of the lease is over and reads are dense: more of them are likely,
     /// and a lease makes them free.
     pub(in crate::replica) fn renew_lease(&mut self, context: &mut Context<'_>) {
-        let (raft, now) = (&self.raft, context.now.mono);
+        let raft = &self.raft;
+        let now = context.now.mono;
         self.read_pace.end_round(raft.term(), || raft.confirmed_round(), now);
         if !self.read_pace.end_turn(now, context.shortest_lease) {
             return;
@@ -114,7 +116,8 @@ mod tests {
 
     #[test]
     fn a_lease_grows_at_once_and_shrinks_after_a_calm_time() {
-        let (mut fit, bounds) = (LeaseFit::default(), (Span::millis(100), Span::millis(350)));
+        let mut fit = LeaseFit::default();
+        let bounds = (Span::millis(100), Span::millis(350));
         // The second of a commit, its milliseconds, and the lease afterwards.
         let table = [
             (1, 33, 100),

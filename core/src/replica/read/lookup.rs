@@ -36,7 +36,8 @@ impl Replica {
             return Found::Overdue;
         }
         let chance = if spec.is_random { context.chance.bits() } else { 0 };
-        let (found, log) = (Cell::new(command::Found::default()), self.applied_at());
+        let found = Cell::new(command::Found::default());
+        let log = self.applied_at();
         let reading = Reading {
             log,
             // Without deadlines, the time matters only for idle times in streams, and for scripts.
@@ -103,7 +104,8 @@ impl Replica {
         reply: &mut Bounded<'_>,
         context: &mut Context<'_>,
     ) -> Outcome {
-        let (&Request { spec, keyspace, ref args, .. }, store) = (request, &self.store);
+        let &Request { spec, keyspace, ref args, .. } = request;
+        let store = &self.store;
         if spec.scope == Scope::Scan {
             return scan(self.id, store, keyspace, args, reading, context, reply);
         }

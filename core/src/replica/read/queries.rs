@@ -75,7 +75,8 @@ impl Replica {
         let waits = !matches!(question, Question::Elements { .. } | Question::Received { .. });
         let full = waits && !self.has_room_for(from, query, context.config.limits.waiting_reads);
         if !self.serves() || full {
-            let (term, leader) = (self.raft.term(), self.raft.leader());
+            let term = self.raft.term();
+            let leader = self.raft.leader();
             let finding = Finding::NotLeader { question, term, leader };
             return context.answer_query(from, &query.reply(finding));
         }
@@ -105,7 +106,8 @@ impl Replica {
         let lease = context.config.reads == Reads::Lease
             && self.raft.lease_holds(context.now.mono, context.config, context.flaw);
         let round = if lease { 0 } else { self.round_of_turn() };
-        let (index, until) = (self.raft.log.last(), context.now.mono.plus(hold));
+        let index = self.raft.log.last();
+        let until = context.now.mono.plus(hold);
         let may_lack_piece =
             self.participant.locks().is_some() || self.batch.synced && self.store.has_locks();
         let piece = (may_lack_piece && matches!(question, Question::Replicas { .. }))
@@ -153,7 +155,8 @@ impl Replica {
             let is_taken =
                 |piece| piece == AwaitedPiece::Taken || self.participant.locks().is_none();
             if waiting.piece.is_some_and(is_taken) && !self.is_proposing() {
-                (waiting.piece, waiting.index) = (None, self.raft.log.last());
+                waiting.piece = None;
+                waiting.index = self.raft.log.last();
             }
             let over = waiting.until <= context.now.mono;
             let confirmed = leads && waiting.round <= self.raft.confirmed_round();
@@ -227,7 +230,8 @@ impl Replica {
     /// How far the entries of a term are known to be committed. `None` while the one at `index` may
     /// still become so.
     pub(crate) fn kept(&self, term: Term, index: Index) -> Option<Index> {
-        let (log, commit) = (&self.raft.log, self.raft.commit());
+        let log = &self.raft.log;
+        let commit = self.raft.commit();
         let is_decided = commit >= index || log.term(commit) > Some(term);
         is_decided.then(|| log.last_of(term).unwrap_or_default().min(commit))
     }

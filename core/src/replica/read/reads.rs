@@ -580,7 +580,8 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        let (term, leader) = (self.raft.term(), self.raft.leader());
+        let term = self.raft.term();
+        let leader = self.raft.leader();
         let mut buffer = ArgsBuffer::default();
         let sent = outbox.commands().sent_reads();
         for read in waiting.into_iter().filter(|read| read.in_outbox.is_none()) {
@@ -599,7 +600,8 @@ impl Replica {
                         context.answer(self.id, origin, proto, |reply| reply.error(text));
                         continue;
                     }
-                    let (forwarded, local) = (None, false);
+                    let forwarded = None;
+                    let local = false;
                     let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
                     if !self.recalled.add(&request, context) {
                         outbox.push(&request, context);

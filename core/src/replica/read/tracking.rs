@@ -50,7 +50,8 @@ impl Replica {
             return false;
         }
         // The history of the next leader may begin at a snapshot behind the last change.
-        let (last, term) = (version_of(self.applied, u16::MAX.into()).0, self.raft.term());
+        let last = version_of(self.applied, u16::MAX.into()).0;
+        let term = self.raft.term();
         let since = |after| keys_since(Version(after), self.store.changes(), context.flaw);
         let keys = after.map_or(Err(Unlisted::Unknown), since);
         let is_flush = keys == Err(Unlisted::Flushed) && context.ring.level() >= Level::RELEASE_0_3;
@@ -77,7 +78,9 @@ impl Replica {
     #[cold]
     fn send_version(&mut self, origin: Origin, version: Version, context: &mut Context<'_>) {
         self.authors.0.retain(|(_, until)| context.now.mono < *until);
-        let (own, term, version) = (context.config.engine, self.raft.term(), version.0);
+        let own = context.config.engine;
+        let term = self.raft.term();
+        let version = version.0;
         let written = |ticket| Finding::Written { ticket, term, version };
         let (node, life, engine, finding) = match origin {
             Origin::None => return,

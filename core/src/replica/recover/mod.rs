@@ -67,7 +67,8 @@ impl Reading {
     fn after(index: Index, term: Term, snapshot: &Snapshot, settings: &Config, bug: Bug) -> Self {
         let by_settings = planted!(MajorityBySettings, bug);
         let voters = if by_settings { settings } else { &snapshot.config };
-        let (log, configs) = (Log::after(index, term), Configs::new(index, voters.clone()));
+        let log = Log::after(index, term);
+        let configs = Configs::new(index, voters.clone());
         Self { log, configs, stamp: snapshot.stamp, by_settings }
     }
 
@@ -84,7 +85,8 @@ impl Reading {
     /// Adds entries with gaps between them. Empty entries fill the gaps, so that each entry keeps
     /// its index. Returns the number of missing entries.
     fn add_with_gaps(&mut self, entries: &Entries) -> u64 {
-        let (mut missing, mut nothing) = (0, Vec::new());
+        let mut missing = 0;
+        let mut nothing = Vec::new();
         for (term, index, bytes) in entries.iter() {
             while self.log.last().next() < index {
                 entry::begin(&mut nothing, Kind::Open, self.stamp);
@@ -202,7 +204,8 @@ impl Restore {
             self.state = Snapshot::empty(config, self.settings.clone());
             return;
         }
-        (self.corrupt, self.snapshot) = (!self.state.has_right_keys(), index);
+        self.corrupt = !self.state.has_right_keys();
+        self.snapshot = index;
         self.reading = Reading::after(index, term, &self.state, &self.settings, config.bug);
     }
 
@@ -255,8 +258,11 @@ impl Restore {
             damaged = is_salvaged;
         }
         let Reading { log, configs, .. } = reading;
-        let (me, now, applied) = (config.node, now.mono, log.before());
-        let (hard_state, vote_floor) = (found.hard_state, found.vote_floor);
+        let me = config.node;
+        let now = now.mono;
+        let applied = log.before();
+        let hard_state = found.hard_state;
+        let vote_floor = found.vote_floor;
         let start = Start { partition: id, me, hard_state, vote_floor, log, configs, damaged, now };
         let mut raft = Raft::new(start);
         raft.may_be_new = planted!(ring.row(id).is_new(), config.bug, PartitionBeginsTwice => true);
@@ -310,7 +316,8 @@ impl Replica {
     pub(crate) fn is_lost(&self, config: &EngineConfig, ring: &Ring) -> bool {
         // A replica that the ring has created counts as damaged until its bootstrap is on disk.
         let new = self.raft.is_unborn() && ring.epoch() > Epoch(0);
-        let (me, members) = (config.node, self.raft.config());
+        let me = config.node;
+        let members = self.raft.config();
         let is_alone = ring.holds_alone(me, self.id) && members.is_alone();
         // The receivers of a move may have nothing yet, and a start drops all behind the damage.
         let is_source = ring.votes_alone(me, self.id) && members.voters == [me];

@@ -59,7 +59,8 @@ fn apply_batch(
     config: &EngineConfig,
 ) {
     let Snapshot { store, answers, stamp, .. } = state;
-    let (mut reader, mut buffer) = (Reader::new(batch), ArgsBuffer::default());
+    let mut reader = Reader::new(batch);
+    let mut buffer = ArgsBuffer::default();
     let mut answer = Vec::new();
     for place in 0..u32::MAX {
         prefetch(place, &batch[batch.len() - reader.len()..], store);
@@ -72,7 +73,9 @@ fn apply_batch(
         let most = config.limits.result_bytes;
         let reply = &mut forwarded
             .map_or(Bounded::nowhere(), |it| Bounded::new(&mut answer, it.proto, most));
-        let (now, version, visited) = (stamp.wall(), version_of(index, place), &Cell::new(0));
+        let now = stamp.wall();
+        let version = version_of(index, place);
+        let visited = &Cell::new(0);
         let applying = Applying { now, version, steps: usize::MAX, visited, bug: config.bug };
         let applied =
             command::apply_within(bytes, applying, (store, &mut buffer), reply, &mut |_, _| ());

@@ -102,7 +102,8 @@ impl Replica {
 
     /// Takes the digest at the entry where all replicas compare.
     pub(in crate::replica) fn note_digest(&mut self, index: Index, context: &mut Context<'_>) {
-        (self.scrub.index, self.scrub.digest) = (index, self.store.digest());
+        self.scrub.index = index;
+        self.scrub.digest = self.store.digest();
         self.scrub.others.clear();
         self.tell_digest(context);
     }
@@ -177,7 +178,8 @@ impl Replica {
             let mut budget = VERIFIED_A_TURN.within(&context.config.limits);
             self.verify_keys(&mut budget, context);
         }
-        let (sought_at, pause) = (self.scrub.sought_at, context.config.timing.resend_every);
+        let sought_at = self.scrub.sought_at;
+        let pause = context.config.timing.resend_every;
         if !self.scrub.corrupt || sought_at.is_some_and(|at| at.plus(pause) > context.now.mono) {
             return;
         }
@@ -226,7 +228,8 @@ impl Replica {
     /// The keys have made room for a snapshot. If that fails, the replica asks for a repair.
     pub(in crate::replica) fn note_keys_dropped(&mut self, now: Instant) {
         self.set_corrupt(true);
-        (self.scrub.dropped_at, self.scrub.sought_at) = (Some(now), Some(now));
+        self.scrub.dropped_at = Some(now);
+        self.scrub.sought_at = Some(now);
     }
 
     pub(in crate::replica) fn accept_keys(&mut self) {
@@ -255,7 +258,8 @@ impl Replica {
     /// Finds the replicas with wrong keys, from the digests that have arrived.
     fn compare(&mut self, context: &Context<'_>) {
         let own = self.scrub.digest;
-        let (me, config) = (context.config.node, self.raft.config());
+        let me = context.config.node;
+        let config = self.raft.config();
         let others = &self.scrub.others;
         let majority = |digest: u128| {
             let says = |node| (node == me && own == digest) || others.contains(&(node, digest));

@@ -20,7 +20,8 @@ impl Replica {
     /// This replica has won an unclean election, and has added no entry yet.
     pub(in crate::replica) fn report_loss(&self, context: &mut Context<'_>) {
         assert!(self.raft.leads() && self.raft.term().is_unclean(), "all replicas have agreed");
-        let (partition, last) = (self.id, self.raft.log.last());
+        let partition = self.id;
+        let last = self.raft.log.last();
         let written = self.last_stamp().wall();
         context.out.events.push(Event::LeadsUnclean { partition, last, written });
         context.out.events.extend(self.loss.map(|loss| loss.event(partition)));
@@ -39,7 +40,8 @@ impl Replica {
 /// Whether all nodes that store keys run, and none is known to have a later ring. By an old ring, a
 /// partition may seem lost while it lives on other nodes.
 fn is_ring_sure(context: &Context<'_>) -> bool {
-    let (ring, config) = (context.ring, context.config);
+    let ring = context.ring;
+    let config = context.config;
     let mut stores = ring.members().iter().filter(|(member, state)| {
         member.role != NodeRole::Gateway && matches!(state, State::In | State::Draining)
     });

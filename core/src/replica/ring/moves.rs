@@ -44,7 +44,8 @@ impl Replica {
 
     /// Takes the next step towards the target in the ring.
     pub(in crate::replica) fn follow_ring(&mut self, context: &mut Context<'_>) {
-        let (row, config) = (context.ring.row(self.id), self.raft.config());
+        let row = context.ring.row(self.id);
+        let config = self.raft.config();
         if !row.is_moving() && row.epoch == config.epoch && !config.is_joint() {
             return;
         }
@@ -69,7 +70,9 @@ impl Replica {
     ///
     /// Its own log is never a reason: a learner reads old configurations that do not name it.
     pub(crate) fn is_left_out(&self, context: &Context<'_>) -> bool {
-        let (ring, me, bug) = (context.ring, context.config.node, context.config.bug);
+        let ring = context.ring;
+        let me = context.config.node;
+        let bug = context.config.bug;
         let named = planted!(ring.holds(me, self.id), bug, DeletedByTarget => {
             ring.row(self.id).target.contains(&me)
         });

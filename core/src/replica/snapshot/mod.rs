@@ -54,13 +54,15 @@ impl Snapshots {
     /// Requests a snapshot even if no entry is newer than the last one.
     pub(super) fn want_again(&mut self) {
         if self.saving.is_none() && self.taking.is_none() {
-            (self.wanted, self.rewrites) = (true, true);
+            self.wanted = true;
+            self.rewrites = true;
         }
     }
 
     /// Requests a snapshot that replaces the damaged one up to `index`.
     pub(crate) fn replace(&mut self, index: Index) {
-        (self.wanted, self.newest) = (true, index);
+        self.wanted = true;
+        self.newest = index;
     }
 
     /// Whether one is wanted or under way.

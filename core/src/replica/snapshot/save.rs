@@ -32,7 +32,9 @@ impl Snapshots {
         let is_due = |index: &Index| self.may_begin() && *index >= first.max(least);
         let Some(index) = contents.settled.map(|(index, _)| index).filter(is_due) else { return };
         let Some(term) = raft.log.term(index).filter(|_| self.saving.is_none()) else { return };
-        (self.wanted, self.newest, self.replay_items) = (false, index, 0);
+        self.wanted = false;
+        self.newest = index;
+        self.replay_items = 0;
         let id = contents.partition;
         // Two files of one index are the most, so the last one has to be durable first.
         let rewrites = core::mem::take(&mut self.rewrites) && context.wal.is_settled(id);

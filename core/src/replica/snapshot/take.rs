@@ -276,7 +276,8 @@ impl Taking {
     /// Whether snapshots reach into the reserve of the disk. The log may use that, because it may
     /// have to wait for this one. A small one goes on anyway, and so does one that will free room.
     fn fills_disk(&self, context: &Context<'_>) -> bool {
-        let (wal, config) = (&*context.wal, context.config);
+        let wal = &*context.wal;
+        let config = context.config;
         let harmless = wal.snapshot_bytes_of(self.partition).max(config.limits.segment_bytes);
         let is_full = |room: &Occupancy| {
             let under_way = wal.bytes_under_way() + context.peers.rooms.under_way.elsewhere();
@@ -325,7 +326,8 @@ impl Taking {
     /// Asks the sender for the next chunk, once the disk has room for it.
     fn ask_for_more(&mut self, context: &mut Context<'_>) {
         if self.owes && (self.complete || context.wal.snapshot_has_room(self.partition)) {
-            (self.owes, self.asked) = (false, self.next);
+            self.owes = false;
+            self.asked = self.next;
             self.ask(self.next, context);
         }
     }
@@ -368,7 +370,8 @@ impl Silence {
         if self.until(context.config) <= context.now.mono {
             let in_reach = context.peers.connected(sender);
             self.periods_in_reach = if in_reach { self.periods_in_reach + 1 } else { 0 };
-            (self.since, self.periods) = (context.now.mono, self.periods + 1);
+            self.since = context.now.mono;
+            self.periods = self.periods + 1;
         }
         self.periods >= MOST_PERIODS || self.periods_in_reach >= MOST_PERIODS_IN_REACH
     }

@@ -38,7 +38,8 @@ enum Place {
 
 impl Drafting {
     pub(in crate::replica) fn new(draft: Draft) -> Self {
-        let (draft, last) = (Place::Here(draft.into()), Ran::Done(Vec::new()));
+        let draft = Place::Here(draft.into());
+        let last = Ran::Done(Vec::new());
         Self {
             draft,
             rounds: 0,
@@ -69,8 +70,11 @@ impl Drafting {
             && number == self.rounds
         {
             draft.begin(calls.clone());
-            (self.results, self.times_sent) = (Rope::default(), 0);
-            (self.rounds, self.last, self.travel_until) = (number + 1, Ran::Long, Instant(0));
+            self.results = Rope::default();
+            self.times_sent = 0;
+            self.rounds = number + 1;
+            self.last = Ran::Long;
+            self.travel_until = Instant(0);
         }
     }
 
@@ -87,7 +91,8 @@ impl Drafting {
         if let Ran::Done(results) = &mut self.last {
             self.results = Bytes::from(core::mem::take(results)).into();
         }
-        let (others, room) = (&mut context.peers.rooms.long_drafts, context.sessions.room.share());
+        let others = &mut context.peers.rooms.long_drafts;
+        let room = context.sessions.room.share();
         if matches!(self.last, Ran::Long) && others.admit(partition, draft.most(), room / 2) {
             draft.prepare(store);
             let number = long.begin(context);
@@ -126,7 +131,8 @@ impl Drafting {
         store: &Store,
         context: &Context<'_>,
     ) -> Report<'_> {
-        let (locks, now) = (store.locks().expect("they are applied"), context.now.mono);
+        let locks = store.locks().expect("they are applied");
+        let now = context.now.mono;
         let batch = locks.batch;
         match &self.last {
             Ran::Failed(error) => Report::Failed { batch, error },

@@ -75,7 +75,8 @@ impl Asker {
     const QUESTION: Question<'static> = Question::Transaction(Order::Probe);
 
     fn own(partition: PartitionId, context: &Context<'_>) -> Self {
-        let (engine, life) = (context.config.engine, context.life);
+        let engine = context.config.engine;
+        let life = context.life;
         Self(context.config.node, Query { partition, engine, life, question: Self::QUESTION })
     }
 
@@ -187,15 +188,18 @@ pub(in crate::replica) fn take(
     context: &mut Context<'_>,
 ) {
     let asker = Asker(from, Query { question: Asker::QUESTION, ..*query });
-    let (may_lock, own) = (replica.serves() && !replica.is_held(), &mut replica.participant);
+    let may_lock = replica.serves() && !replica.is_held();
+    let own = &mut replica.participant;
     match order {
         Order::Round { batch, number, locks, calls } if replica.id != PartitionId::RING => {
             if own.round.as_ref().is_some_and(|it| (it.batch, it.number) >= (batch, number)) {
                 let runs = own.drafting().is_some_and(Drafting::is_running);
                 return asker.tell(Report::Working { batch, runs }, context);
             }
-            let (locks, calls) = (locks.to_vec(), calls.to_bytes());
-            (own.round, own.is_active) = (Some(Round { asker, batch, number, locks, calls }), true);
+            let locks = locks.to_vec();
+            let calls = calls.to_bytes();
+            own.round = Some(Round { asker, batch, number, locks, calls });
+            own.is_active = true;
         }
         Order::Finish { batch, piece } => {
             own.round.take_if(|round| round.batch == batch);
@@ -255,7 +259,8 @@ pub(in crate::replica) fn lock(
     else {
         return;
     };
-    let (batch, is_first) = (round.batch, round.number == 0 && LockSet(&round.locks).is_valid());
+    let batch = round.batch;
+    let is_first = round.number == 0 && LockSet(&round.locks).is_valid();
     let is_new = batch > replica.store.last_batch().max(*proposed);
     if !is_first || !is_new || replica.store.is_sealed() || replica.is_held() {
         return refuse(replica, context);
@@ -304,9 +309,11 @@ pub(in crate::replica) fn serve(replica: &mut Replica, context: &mut Context<'_>
         refuse(replica, context);
         return replica.participant = Participant::default();
     };
-    let (now, is_sound) = (context.now.mono, !replica.is_corrupt());
+    let now = context.now.mono;
+    let is_sound = !replica.is_corrupt();
     let has_inherited = replica.applied >= leading.inherited;
-    let (own, applied) = (&mut replica.participant, replica.store.locks());
+    let own = &mut replica.participant;
+    let applied = replica.store.locks();
     own.has_fewer_locks = false;
     let is_applied = |batch| applied.is_some_and(|locks| Some(locks.batch) == batch);
     // A seal before the locks has made them void.
@@ -342,7 +349,8 @@ pub(in crate::replica) fn serve(replica: &mut Replica, context: &mut Context<'_>
 
 /// Runs a round whose locks are applied. It stays while the draft needs another thread.
 fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
-    let (store, limits) = (&replica.store, replica.draft_limits(context));
+    let store = &replica.store;
+    let limits = replica.draft_limits(context);
     let Participant { locked: Some(locked), round: Some(round), .. } = &mut replica.participant
     else {
         unreachable!("the round is of the locked batch");

@@ -77,7 +77,8 @@ pub(crate) fn is_settled(replica: &Replica) -> bool {
 
 /// Proposes the changes of the ring that no transaction is ahead of.
 pub(crate) fn release_others(replica: &mut Replica, context: &mut Context<'_>) {
-    let (mut own, mut buffer) = (core::mem::take(&mut replica.submissions), ArgsBuffer::default());
+    let mut own = core::mem::take(&mut replica.submissions);
+    let mut buffer = ArgsBuffer::default();
     while own.waiting.front().is_some_and(|first| first.spec.scope != Scope::Exec) {
         replica.accept_write(&own.pop().request(&mut buffer), context);
     }
@@ -92,7 +93,8 @@ pub(crate) fn offer(
     mut take: impl FnMut(&Request<'_>, bool) -> bool,
 ) {
     assert!(is_settled(replica), "no numbered write is on its way into the log");
-    let (mut answers, mut buffer) = (replica.answers.without_replies(), ArgsBuffer::default());
+    let mut answers = replica.answers.without_replies();
+    let mut buffer = ArgsBuffer::default();
     replica.submissions.has_batch = true;
     for command in replica.submissions.waiting.iter().take_while(|it| it.spec.scope == Scope::Exec)
     {
@@ -156,7 +158,8 @@ pub(crate) fn reassure(replica: &Replica, context: &mut Context<'_>) {
 /// Returns the transactions to their senders, if this replica can decide them no longer.
 pub(in crate::replica) fn return_if_deposed(replica: &mut Replica, context: &mut Context<'_>) {
     if !replica.raft.leads() || replica.is_corrupt() {
-        let (term, leader) = (replica.raft.term(), replica.raft.leader());
+        let term = replica.raft.term();
+        let leader = replica.raft.leader();
         for command in core::mem::take(&mut replica.submissions).waiting {
             context.not_taken(replica.id, command.origin, Fate::Overwritten, term, leader);
         }

@@ -119,8 +119,8 @@ impl Backlog {
 
     #[inline(never)]
     fn measure(&mut self, reached: Position, context: &Context<'_>) {
-        let (Running { position, visited, since }, now) =
-            (core::mem::take(&mut self.running), context.now.mono);
+        let Running { position, visited, since } = core::mem::take(&mut self.running);
+        let now = context.now.mono;
         self.running.position = Some(reached);
         while let Some(write) = self.writes.pop_front_if(|write| write.position < reached) {
             let steps = context.config.limits.steps.max(1) as u64;

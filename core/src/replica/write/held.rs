@@ -233,7 +233,8 @@ impl Replica {
 
     #[cold]
     fn hold(&mut self, request: &Request<'_>, is_next: bool, context: &mut Context<'_>) -> bool {
-        let (sender, now) = (Sender::of(request.origin), context.now.mono);
+        let sender = Sender::of(request.origin);
+        let now = context.now.mono;
         if request.spec.waits_for_element() {
             return self.hold_taking(request, is_next, context);
         }
@@ -265,7 +266,8 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> bool {
         let Origin::Peer { node, .. } = request.origin else { return false };
-        let (held, sender) = (&mut self.held, Sender::Node(node));
+        let held = &mut self.held;
+        let sender = Sender::Node(node);
         let ahead = held.commands.iter().take_while(|it| it.spec.waits_for_element()).count();
         let Some(at) = held.first_write(sender, ahead) else {
             let waits = held.first_write(sender, 0).is_some()
@@ -314,7 +316,8 @@ impl Replica {
             return;
         }
         cold_path();
-        let (now, mut buffer) = (context.now.mono, ArgsBuffer::default());
+        let now = context.now.mono;
+        let mut buffer = ArgsBuffer::default();
         self.held.returned.retain(|_, returned| now.since(returned.since) < MOST_HELD);
         while let Some(first) = self.held.commands.front().filter(|_| self.may_release()) {
             let is_first = !self.held.awaits_returned();
@@ -338,7 +341,8 @@ impl Replica {
     /// The log has no room for the first command, a costly write. Returns the commands of its
     /// sender to their outbox, where clients take turns. Fails if their attempt has ended already.
     fn send_back(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) -> bool {
-        let (origin, mut buffer) = (self.held.commands[0].origin, ArgsBuffer::default());
+        let origin = self.held.commands[0].origin;
+        let mut buffer = ArgsBuffer::default();
         let Origin::Peer { node, life, attempt, .. } = origin else {
             for command in self.held.remove_all(Sender::of(origin)) {
                 outbox.accept(self.id, &command.request(&mut buffer), context);
@@ -364,7 +368,8 @@ impl Replica {
             return Some(now);
         }
         let first = self.held.commands.front().filter(|_| self.may_release())?;
-        let (mut buffer, is_first) = (ArgsBuffer::default(), !self.held.awaits_returned());
+        let mut buffer = ArgsBuffer::default();
+        let is_first = !self.held.awaits_returned();
         let request = &first.request(&mut buffer);
         if self.participant.delays(request, context) {
             return None;
@@ -375,8 +380,9 @@ impl Replica {
 
     /// Passes the held commands on to the next leader.
     pub(super) fn return_held(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        let (term, leader, mut buffer) =
-            (self.raft.term(), self.raft.leader(), ArgsBuffer::default());
+        let term = self.raft.term();
+        let leader = self.raft.leader();
+        let mut buffer = ArgsBuffer::default();
         for command in core::mem::take(&mut self.held).commands {
             if let Origin::Peer { .. } = command.origin {
                 context.not_taken(self.id, command.origin, Fate::Overwritten, term, leader);

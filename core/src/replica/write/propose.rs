@@ -120,7 +120,9 @@ impl Batch {
     fn clear(&mut self, portion: &Portion) {
         self.entry.clear();
         self.entry.shrink_to(KEPT.min(portion.spare_buffer));
-        (self.cut, self.awaited, self.synced) = (None, false, false);
+        self.cut = None;
+        self.awaited = false;
+        self.synced = false;
     }
 
     /// Whether parts of it are in the log. Then no more writes can join it.
@@ -202,7 +204,8 @@ impl Replica {
     /// Parts cost several copies.
     #[inline]
     fn fills_entry(&self, args: &Args<'_>, config: &EngineConfig) -> bool {
-        let (bytes, most) = (self.batch.bytes(), config.limits.entry_bytes);
+        let bytes = self.batch.bytes();
+        let most = config.limits.entry_bytes;
         (most / 2..=most).contains(&bytes)
             && bytes + args.encoded_len() + BESIDE_ARGUMENTS > most
             && self.may_propose_part(config)

@@ -96,7 +96,8 @@ impl Recalled {
             return false;
         };
         if !self.has(place.0) {
-            (self.has_new, self.is_due) = (true, true);
+            self.has_new = true;
+            self.is_due = true;
         }
         let command = self.store(request, context);
         assert!(self.unsent.insert(place, command).is_none(), "a command is in one place");
@@ -125,7 +126,8 @@ impl Recalled {
         context: &mut Context<'_>,
     ) {
         assert!(!self.has_new, "their later commands have left the outbox");
-        let (logged, mut buffer) = (&self.logged, ArgsBuffer::default());
+        let logged = &self.logged;
+        let mut buffer = ArgsBuffer::default();
         let is_free = |place: &Place| logged.range(all_of(place.0)).next().is_none();
         for (_, command) in self.unsent.extract_if(.., |place, _| is_free(place)) {
             self.bytes -= size(&command);
@@ -160,7 +162,8 @@ impl Recalled {
         let mut reader = Reader::new(batch);
         let mut operations: Vec<_> =
             core::iter::from_fn(|| entry::take_operation(&mut reader).ok()?).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         for (origin, proto) in waiters.rev() {
             let operation = operations.pop().expect("each waiter has an operation");
             let place = place_of(origin).filter(|place| !self.logged.contains_key(place));

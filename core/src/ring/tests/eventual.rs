@@ -49,7 +49,8 @@ fn founders_give_eventual_keyspaces_partitions_of_their_own() {
 
 #[test]
 fn no_node_holds_an_eventual_partition_before_the_cluster_is_founded() {
-    let (mut ring, id) = (first_ring().with_eventual(FIRST), PartitionId(3));
+    let mut ring = first_ring().with_eventual(FIRST);
+    let id = PartitionId(3);
     assert!(ring.has(id) && !ring.holds(NodeId(1), id));
     ring.apply(&Change::Reached(PartitionId::RING, Epoch(0)), Bug::None);
     assert!(ring.holds(NodeId(1), id));
@@ -58,7 +59,8 @@ fn no_node_holds_an_eventual_partition_before_the_cluster_is_founded() {
 
 #[test]
 fn a_drain_ends_only_after_the_handover() {
-    let (mut ring, leaver) = (founded_with(4, FIRST), NodeId(1));
+    let mut ring = founded_with(4, FIRST);
+    let leaver = NodeId(1);
     ring.set_state(leaver, State::Draining).unwrap();
     let (id, epoch, stays) = loop {
         ring.apply(&ring.plan(&Silent::default(), Bug::None).unwrap(), Bug::None);
@@ -96,7 +98,8 @@ fn with_two_copies_only_eventual_partitions_replace_a_dead_node() {
     let consensus = |ring: &Ring| {
         ring.partitioning().each_partition().filter(|id| ring.holds(NodeId(3), *id)).count()
     };
-    let (stuck, dead) = (consensus(&ring), Silent { nodes: nodes(&[3]), overdue: nodes(&[3]) });
+    let stuck = consensus(&ring);
+    let dead = Silent { nodes: nodes(&[3]), overdue: nodes(&[3]) };
     // The dead node reports nothing, so no move may wait for it.
     while let Some(plan) = ring.plan(&dead, Bug::None) {
         ring.apply(&plan, Bug::None);
@@ -124,7 +127,8 @@ fn resharding_leaves_eventual_partitions_alone() {
 
 #[test]
 fn a_ring_of_an_unknown_level_or_with_a_part_of_its_last_section_is_malformed() {
-    let (section, mut bytes) = (ring_of(3).encode().len(), founded_with(3, FIRST).encode());
+    let section = ring_of(3).encode().len();
+    let mut bytes = founded_with(3, FIRST).encode();
     assert!((section + 1..bytes.len()).all(|length| Ring::decode(&bytes[..length]).is_err()));
     for level in [Level::FIRST.0, Level::SPOKEN.0 + 1] {
         bytes[section] = level;

@@ -30,7 +30,8 @@ fn closing() -> (Ring, Epoch) {
 
 #[test]
 fn at_the_first_level_no_kind_changes_the_ring() {
-    let (mut ring, before) = (ring_of(3), ring_of(3));
+    let mut ring = ring_of(3);
+    let before = ring_of(3);
     assert!(set(&mut ring, "kind.3", "eventual").is_err());
     assert_eq!(set(&mut ring, "kind.3", "consensus"), Ok(()));
     apply(&mut ring, Change::Raise(Epoch(before.epoch().0 - 1), Level::EVENTUAL));

@@ -34,7 +34,8 @@ fn founded_with(count: u32, eventual: KeyspaceSet) -> Ring {
 
 /// Carries out all plans while some nodes are dead. Returns the number of replicas moved.
 fn settle(ring: &mut Ring, dead: &[u32]) -> u64 {
-    let (silent, before) = (Silent { nodes: nodes(dead), overdue: nodes(dead) }, ring.moved());
+    let silent = Silent { nodes: nodes(dead), overdue: nodes(dead) };
+    let before = ring.moved();
     loop {
         let open = ring.rows().find(|(_, row)| !row.reached);
         let report = open.map(|(id, row)| match row.leavers().next() {

@@ -27,7 +27,8 @@ fn a_new_number_moves_replicas_and_keeps_the_balance() {
     let mut ring = upgraded(founded_with(6, KeyspaceSet(2)));
     let founded = replica_sets(&ring);
     for count in ["1", "1024", "150", "128"] {
-        let (before, moved) = (replica_sets(&ring), set(&mut ring, count));
+        let before = replica_sets(&ring);
+        let moved = set(&mut ring, count);
         let after = replica_sets(&ring);
         let needed: usize = after.iter().zip(&before).map(|(new, old)| (new - old).len()).sum();
         assert!(moved > 0 && moved == needed as u64, "{count}: {moved} moves for {needed}");

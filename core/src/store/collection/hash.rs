@@ -38,11 +38,14 @@ impl<'a> Field<'a> {
     /// Reads an item of unknown origin.
     #[inline]
     pub(in crate::store) fn parse(item: &'a [u8]) -> Option<Self> {
-        let (mut number, mut shift, mut rest) = (0_u64, 0, item);
+        let mut number = 0_u64;
+        let mut shift = 0;
+        let mut rest = item;
         loop {
             let (&byte, later) = rest.split_first().filter(|_| shift < 35)?;
             number |= u64::from(byte & 127) << shift;
-            (rest, shift) = (later, shift + 7);
+            rest = later;
+            shift = shift + 7;
             if byte < 128 {
                 break;
             }

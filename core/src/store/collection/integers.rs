@@ -117,7 +117,8 @@ impl Integers {
 
     /// The rank of a member with this hash, or else the rank that it would get.
     fn search(&self, hash: u64, member: &[u8]) -> Result<usize, usize> {
-        let (mut ranks, mut hashes) = (0..self.numbers.len(), 0..1 << Hashed::KEY_BITS);
+        let mut ranks = 0..self.numbers.len();
+        let mut hashes = 0..1 << Hashed::KEY_BITS;
         let mut step = 0;
         while !ranks.is_empty() {
             // Each step writes digits, so there should be few. Snapshots add members in order.

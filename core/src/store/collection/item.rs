@@ -22,10 +22,12 @@ impl Item<'_> {
     /// The decimal text of a number.
     #[inline]
     pub(super) fn of_number(mut number: u64) -> Self {
-        let (mut digits, mut start) = ([0; MOST_DIGITS], MOST_DIGITS as u8);
+        let mut digits = [0; MOST_DIGITS];
+        let mut start = MOST_DIGITS as u8;
         for digit in digits.iter_mut().rev() {
             *digit = b'0' + (number % 10) as u8;
-            (number, start) = (number / 10, start - 1);
+            number = number / 10;
+            start = start - 1;
             if number == 0 {
                 break;
             }

@@ -339,7 +339,8 @@ impl Named {
         wanted: impl FnOnce(Option<&[u8]>) -> bool,
     ) -> bool {
         let name = name_of(self.kind, item);
-        let (key, kind) = (self.key(name), self.kind);
+        let key = self.key(name);
+        let kind = self.kind;
         let found = self.items.find(key, |other| name_of(kind, other).cmp(name));
         if !wanted(found.item) {
             return false;

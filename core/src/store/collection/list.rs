@@ -16,7 +16,8 @@ const INVERSE: u128 = inverse(BASE);
 
 /// The inverse of an odd number modulo 2^128. Each step doubles the number of right bits.
 const fn inverse(number: u128) -> u128 {
-    let (mut found, mut bits) = (number, 3);
+    let mut found = number;
+    let mut bits = 3;
     while bits < 128 {
         found = found.wrapping_mul(2_u128.wrapping_sub(number.wrapping_mul(found)));
         bits *= 2;
@@ -117,7 +118,8 @@ impl List {
     /// first and the last rank, and the shorter end of the list.
     pub(super) fn remove_each(&mut self, ranks: &[usize]) {
         let (Some(&first), Some(&last)) = (ranks.first(), ranks.last()) else { return };
-        let (end, kept) = (last + 1, last + 1 - first - ranks.len());
+        let end = last + 1;
+        let kept = last + 1 - first - ranks.len();
         let (before, behind) = self.parts(first..end, self.hash_of(first..end));
         ranks.iter().rev().for_each(|&rank| self.items.remove(&self.items.place(rank)));
         self.power = self.power.wrapping_mul(power(INVERSE, ranks.len()));

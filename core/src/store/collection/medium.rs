@@ -66,7 +66,8 @@ impl Medium {
     /// The items in the order of the hashes of their names, from a hash on.
     pub(super) fn by_hash(&self, from: u64) -> impl Iterator<Item = (u64, &[u8])> {
         let hashed = |item| (self.hash_and_name(item), item);
-        let (mut sorted, mut ranks) = (Vec::new(), 0..0);
+        let mut sorted = Vec::new();
+        let mut ranks = 0..0;
         if self.kind == Kind::SortedSet {
             sorted.extend(self.items.few().map(hashed).filter(|((hash, _), _)| *hash >= from));
             sorted.sort_unstable();

@@ -70,8 +70,10 @@ impl Comparison {
             while self.skip(old.shared_from(new, self.ranks)) {}
             self.ends = old.next_shared(new, self.ranks);
         }
-        let ([from, rank], [until, end]) = (self.ranks, self.ends);
-        let (mut elements, mut count) = (Vec::new(), 0);
+        let [from, rank] = self.ranks;
+        let [until, end] = self.ends;
+        let mut elements = Vec::new();
+        let mut count = 0;
         for (_, element) in new.walk(rank..end) {
             put_short(&mut elements, element);
             count += 1;
@@ -93,7 +95,8 @@ impl Comparison {
         most: usize,
         out: &mut Vec<u8>,
     ) -> usize {
-        let (start, mut cost) = (out.len(), 0);
+        let start = out.len();
+        let mut cost = 0;
         let order = |(hash, item)| (hash, name_of(kind, item));
         while self.ranks != [old.len(), new.len()] && out.len() - start + cost < most.max(1) {
             while self.skip(old.shared_from(new, self.ranks)) {}
@@ -148,9 +151,13 @@ pub(super) fn put_change(out: &mut Vec<u8>, is_put: bool, bytes: &[u8]) {
 impl Edit<'_> {
     /// Applies a body, up to its first malformed part. Returns the number of its items.
     pub(in crate::store) fn patch(&mut self, body: &[u8]) -> Result<usize, Malformed> {
-        let (mut reader, kind, mut count) = (Reader::new(body), self.items().kind(), 0);
+        let mut reader = Reader::new(body);
+        let kind = self.items().kind();
+        let mut count = 0;
         if kind == Kind::List {
-            let (rank, removed, mut elements) = (reader.u64()?, reader.u64()?, Vec::new());
+            let rank = reader.u64()?;
+            let removed = reader.u64()?;
+            let mut elements = Vec::new();
             let end = rank.checked_add(removed).filter(|end| *end <= self.items().len() as u64);
             let ranks = rank as usize..end.ok_or(Malformed)? as usize;
             while !reader.is_empty() {

@@ -252,7 +252,9 @@ impl<'a> Items<'a> {
         seed: u64,
         from: u64,
     ) -> impl Iterator<Item = (u64, &'a [u8])> {
-        let (mut sorted, mut of_medium, mut walk) = (Vec::new(), None, None);
+        let mut sorted = Vec::new();
+        let mut of_medium = None;
+        let mut walk = None;
         match self.form {
             Form::Packed(bytes) => {
                 let hashed = |(_, item)| (key_of(name_of(self.kind, item), seed), item);

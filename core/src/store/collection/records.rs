@@ -49,7 +49,8 @@ impl Records {
         item: &[u8],
         wanted: impl FnOnce(Option<&[u8]>) -> bool,
     ) -> bool {
-        let (name, len) = (name_of(Kind::Stream, item), self.items.len());
+        let name = name_of(Kind::Stream, item);
+        let len = self.items.len();
         // New entries come last, and need no search.
         let is_last = self.items.get(len.saturating_sub(1)).is_none_or(|last| last < name);
         let found = (!is_last).then(|| self.find(name));
@@ -64,7 +65,8 @@ impl Records {
             Some((place, false)) => self.items.insert(place, 0, item),
             Some((place, true)) => self.items.replace(&place, item),
         }
-        (self.sum, self.before_entries) = (sum, before_entries);
+        self.sum = sum;
+        self.before_entries = before_entries;
         true
     }
 

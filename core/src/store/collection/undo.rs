@@ -107,7 +107,8 @@ impl<'c> Undo<'c> {
         ranks: Range<usize>,
         added: usize,
     ) -> bool {
-        let (is_list, old) = (items.kind() == Kind::List, items.range(ranks.clone()));
+        let is_list = items.kind() == Kind::List;
+        let old = items.range(ranks.clone());
         // If elements move within a list, up to half of it is hashed again.
         let is_slow = is_list && ranks.len() != added && 0 < ranks.start && ranks.end < items.len();
         if is_slow || !self.has_room_for(old.clone()) {

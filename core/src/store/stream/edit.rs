@@ -45,7 +45,8 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
     pub fn add<'w>(&mut self, id: StreamId, pairs: impl Iterator<Item = [&'w [u8]; 2]> + Clone) {
         self.change_head(|head| {
             assert!(id > head.last_id, "the ids of a stream rise");
-            (head.last_id, head.entries_added) = (id, head.entries_added.wrapping_add(1));
+            head.last_id = id;
+            head.entries_added = head.entries_added.wrapping_add(1);
         });
         let shape = self.shape_for(id, pairs.clone().map(|[field, _]| field));
         self.0.put(&Record::of_entry(id, shape, pairs));
@@ -98,7 +99,8 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
 
     /// Adds a consumer to a group. No other one of the group may have its name.
     pub fn add_consumer(&mut self, group: ConsumerGroup, name: &[u8], now: WallTime) -> Consumer {
-        let (group, number) = (group.number, self.next_number());
+        let group = group.number;
+        let number = self.next_number();
         let consumer = Consumer { group, number, seen_at: now, active_at: None };
         self.0.put(&Record::within(group, CONSUMER_NAME).number(number).rest(name));
         self.set_consumer(name, consumer);
@@ -133,7 +135,8 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
         deliveries: u64,
     ) {
         let Consumer { group, number: owner, .. } = consumer;
-        let (pending, mut before) = (Pending { id, owner, delivered_at, deliveries }, None);
+        let pending = Pending { id, owner, delivered_at, deliveries };
+        let mut before = None;
         self.0.put_if(&Record::of_pending(group, pending), |old| {
             before = old.and_then(record::pending).map(|old| old.owner);
             true

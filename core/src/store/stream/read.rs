@@ -71,7 +71,8 @@ impl<'a> Stream<'a> {
 
     /// The ranks of the entries from one id up to another, both included.
     pub fn ranks(self, first: StreamId, last: StreamId) -> Range<usize> {
-        let (start, rank) = (self.start(), |id| self.0.rank_by_name(&Record::new().id(id)));
+        let start = self.start();
+        let rank = |id| self.0.rank_by_name(&Record::new().id(id));
         let from = if first == StreamId::MIN { start } else { rank(first) };
         let end = last.next().map_or_else(|| self.0.len(), rank);
         from - start..end.max(from) - start
@@ -87,7 +88,8 @@ impl<'a> Stream<'a> {
         self,
         ranks: Range<usize>,
     ) -> impl DoubleEndedIterator<Item = StreamEntry<'a>> + ExactSizeIterator {
-        let (start, mut known) = (self.start(), (0, None));
+        let start = self.start();
+        let mut known = (0, None);
         let records = self.0.range(start + ranks.start..start.saturating_add(ranks.end));
         records.map(move |record| {
             let (id, shape, values) = record::entry(record).expect(SOUND);

@@ -86,7 +86,8 @@ impl<'a> Word<'a> {
             Self::Number(mut rest) => {
                 let digits = &mut digits[..self.size()];
                 for digit in digits.iter_mut().rev() {
-                    (*digit, rest) = (b'0' + (rest % 10) as u8, rest / 10);
+                    *digit = b'0' + (rest % 10) as u8;
+                    rest = rest / 10;
                 }
                 digits
             }
@@ -150,7 +151,8 @@ impl Record {
         let Some(shape) = shape else {
             return pairs.flatten().fold(Self::new().id(id).number(0), Self::word);
         };
-        let (values, count) = (pairs.clone().map(|[_, value]| value), pairs.count());
+        let values = pairs.clone().map(|[_, value]| value);
+        let count = pairs.count();
         let bare = values.clone().last().filter(|last| matches!(Word::of(last), Word::Bytes(_)));
         let start = Self::new().id(id).number(2 * shape + u64::from(bare.is_some()));
         let words = values.take(count - usize::from(bare.is_some()));
@@ -289,8 +291,10 @@ impl<'a> Iterator for Parts<'a> {
 
 pub(super) fn head(record: &[u8]) -> Option<StreamHead> {
     let mut parts = Parts(record.strip_prefix(&[HEAD])?);
-    let (last_id, max_deleted_id) = (parts.id()?, parts.id()?);
-    let (entries_added, numbered) = (parts.number()?, parts.number()?);
+    let last_id = parts.id()?;
+    let max_deleted_id = parts.id()?;
+    let entries_added = parts.number()?;
+    let numbered = parts.number()?;
     Some(StreamHead { last_id, max_deleted_id, entries_added, numbered })
 }
 
@@ -303,7 +307,8 @@ pub(super) fn shape(record: &[u8]) -> Option<(u64, u64, Parts<'_>)> {
 pub(super) fn group(record: &[u8]) -> Option<(&[u8], ConsumerGroup)> {
     let mut parts = Parts(record);
     parts.skip_name()?;
-    let (number, last_id) = (parts.number()?, parts.id()?);
+    let number = parts.number()?;
+    let last_id = parts.id()?;
     let entries_read = parts.number()?.checked_sub(1);
     Some((parts.0, ConsumerGroup { number, last_id, entries_read }))
 }
@@ -312,7 +317,8 @@ pub(super) fn consumer(record: &[u8]) -> Option<(&[u8], Consumer)> {
     let mut parts = Parts(record);
     let (group, _) = parts.within()?;
     parts.skip_name()?;
-    let (number, seen_at) = (parts.number()?, WallTime(parts.number()?));
+    let number = parts.number()?;
+    let seen_at = WallTime(parts.number()?);
     let active_at = parts.number()?.checked_sub(1).map(WallTime);
     Some((parts.0, Consumer { group, number, seen_at, active_at }))
 }
@@ -320,7 +326,8 @@ pub(super) fn consumer(record: &[u8]) -> Option<(&[u8], Consumer)> {
 pub(super) fn pending(record: &[u8]) -> Option<Pending> {
     let mut parts = Parts(record);
     parts.within()?;
-    let (id, owner) = (parts.id()?, parts.number()?);
+    let id = parts.id()?;
+    let owner = parts.number()?;
     Some(Pending {
         id,
         owner,
@@ -361,7 +368,8 @@ pub(super) fn owned(record: &[u8]) -> Option<StreamId> {
 /// The id of an entry, its shape, and its words.
 pub(super) fn entry(record: &[u8]) -> Option<(StreamId, Shape, Parts<'_>)> {
     let mut parts = Parts(record);
-    let (id, shape) = (parts.id()?, parts.number()?);
+    let id = parts.id()?;
+    let shape = parts.number()?;
     Some((id, Shape { number: shape >> 1, ends_bare: shape & 1 == 1 }, parts))
 }
 

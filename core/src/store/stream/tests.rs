@@ -52,7 +52,8 @@ fn words_read_back_as_they_were_written() {
 #[test]
 fn any_bytes_are_a_record_or_none() {
     let mut chance = Chance::new(Seed::from_number(1), 0);
-    let (bytes, mut sound) = ([0, 0, 1, 2, 3, 4, 5, 6, 192, 240, 242, 249, 255], 0);
+    let bytes = [0, 0, 1, 2, 3, 4, 5, 6, 192, 240, 242, 249, 255];
+    let mut sound = 0;
     for _ in 0..50_000 {
         let len = chance.up_to(12);
         let record: Vec<u8> = (0..len).map(|_| bytes[chance.up_to(12) as usize]).collect();
@@ -69,9 +70,11 @@ fn any_bytes_are_a_record_or_none() {
 fn entries_keep_their_fields_in_any_layout() {
     for (packed, page) in [(0, 96), (1024, 4096)] {
         let [mut store, mut copy] = [page, 2 * page].map(|it| Store::with_layout(1, packed, it));
-        let (mut chance, mut model) = (Chance::new(Seed::from_number(2), 0), BTreeMap::new());
+        let mut chance = Chance::new(Seed::from_number(2), 0);
+        let mut model = BTreeMap::new();
         for round in 1..600 {
-            let (baseline, id) = (store.baseline(KEY), StreamId::new(round * 700, round % 300));
+            let baseline = store.baseline(KEY);
+            let id = StreamId::new(round * 700, round % 300);
             let pair = [
                 format!("f{}", round / 9 + chance.up_to(40)),
                 format!("{round}{}", ["", "x"][round as usize % 2]),
@@ -120,15 +123,17 @@ fn a_group_takes_all_its_records_along() {
 
 #[test]
 fn a_journal_undoes_the_changes_of_all_records() {
-    let (mut store, mut chance) =
-        (Store::with_layout(1, 0, 512), Chance::new(Seed::from_number(3), 0));
+    let mut store = Store::with_layout(1, 0, 512);
+    let mut chance = Chance::new(Seed::from_number(3), 0);
     let records = |store: &Store| {
         let items = store.get(KEY).and_then(|it| it.items(Kind::Stream).ok()).expect("a stream");
         items.iter().map(<[u8]>::to_vec).collect::<Vec<_>>()
     };
     let mut change = |it: &mut StreamEdit<'_, '_>| {
-        let (last, name) = (it.stream().head().last_id.millis, [chance.up_to(2) as u8]);
-        let (id, now) = (StreamId::new(last.saturating_sub(chance.up_to(5)), 0), WallTime(last));
+        let last = it.stream().head().last_id.millis;
+        let name = [chance.up_to(2) as u8];
+        let id = StreamId::new(last.saturating_sub(chance.up_to(5)), 0);
+        let now = WallTime(last);
         let group = it.stream().group(&name);
         let consumer = group.and_then(|group| it.stream().consumer(group, b"c"));
         match (chance.up_to(19), group, consumer) {
@@ -145,7 +150,8 @@ fn a_journal_undoes_the_changes_of_all_records() {
     };
     for round in 0..400 {
         (0..3).for_each(|_| edit(&mut store, &mut change));
-        let (before, digest) = (records(&store), store.digest());
+        let before = records(&store);
+        let digest = store.digest();
         store.open_journal(Version(0));
         store.save(KEY);
         (0..=round % 12).for_each(|_| edit(&mut store, &mut change));

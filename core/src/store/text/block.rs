@@ -105,7 +105,8 @@ impl Block {
         if self.bytes.capacity() / 2 > bytes.len() {
             self.bytes.shrink_to_fit();
         }
-        (self.is_sparse, self.hash) = (false, xxh3_128(bytes));
+        self.is_sparse = false;
+        self.hash = xxh3_128(bytes);
     }
 
     /// Overwrites the bytes from `from` on, which must not leave a gap. The block is dense
@@ -149,7 +150,8 @@ impl Block {
     /// Makes the block dense.
     pub(super) fn expand(&mut self) {
         if self.is_sparse {
-            (self.bytes, self.is_sparse) = (self.expanded(), false);
+            self.bytes = self.expanded();
+            self.is_sparse = false;
         }
     }
 

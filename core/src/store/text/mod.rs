@@ -58,7 +58,8 @@ impl<'a> Text<'a> {
 
     /// The bytes from `start` up to `end`, in contiguous pieces.
     pub fn range(self, start: usize, end: usize) -> impl Iterator<Item = &'a [u8]> {
-        let (mut start, end) = (start, end.min(self.len()));
+        let mut start = start;
+        let end = end.min(self.len());
         core::iter::from_fn(move || {
             let piece = (start < end).then(|| self.piece(start, end))?;
             start += piece.len();
@@ -113,7 +114,8 @@ impl<'a> Text<'a> {
         match self {
             Self::Whole(bytes) => &bytes[start..end],
             Self::Blocks(blocks) => {
-                let (block, from) = (&blocks.list[start / BLOCK], start % BLOCK);
+                let block = &blocks.list[start / BLOCK];
+                let from = start % BLOCK;
                 let piece = block.as_ref().map_or(Err(BLOCK - from), |block| block.piece(from));
                 let piece = piece.unwrap_or_else(|zeros| &ZEROS[..zeros]);
                 &piece[..piece.len().min(end - start)]
@@ -150,7 +152,8 @@ impl Ord for Text<'_> {
             }
             _ => {}
         }
-        let (mut start, common) = (0, self.len().min(other.len()));
+        let mut start = 0;
+        let common = self.len().min(other.len());
         while start < common {
             let theirs = other.piece(start, common);
             let own = self.piece(start, start + theirs.len());
@@ -301,7 +304,8 @@ impl Blocks {
                 None => *block = Some(Arc::new(Block::new(piece))),
             }
         }
-        (self.len, self.is_sparse) = (bytes.len(), false);
+        self.len = bytes.len();
+        self.is_sparse = false;
         self.held = bytes.len() + count * OVERHEAD;
     }
 
@@ -309,16 +313,19 @@ impl Blocks {
     pub(crate) fn splice(&mut self, at: usize, bytes: &[u8]) {
         let former_last = self.list.len().checked_sub(1).filter(|_| at + bytes.len() > self.len);
         self.grow(at);
-        let (mut end, mut rest) = (at, bytes);
+        let mut end = at;
+        let mut rest = bytes;
         while !rest.is_empty() {
-            let (number, from) = (end / BLOCK, end % BLOCK);
+            let number = end / BLOCK;
+            let from = end % BLOCK;
             let (piece, later) = rest.split_at(rest.len().min(BLOCK - from));
             if number < self.list.len() {
                 self.edit(number, |block| block.write(from, piece));
             } else {
                 self.set(number, Some(Block::new(piece)));
             }
-            (end, rest) = (end + piece.len(), later);
+            end = end + piece.len();
+            rest = later;
         }
         self.len = self.len.max(end);
         for number in former_last.into_iter().chain(at / BLOCK..end.div_ceil(BLOCK)) {
@@ -331,7 +338,8 @@ impl Blocks {
         if len <= self.len {
             return;
         }
-        let (last, filled) = (self.len / BLOCK, self.len % BLOCK);
+        let last = self.len / BLOCK;
+        let filled = self.len % BLOCK;
         if filled > 0 {
             let missing = (BLOCK - filled).min(len - self.len);
             self.edit(last, |block| block.write(filled, &ZEROS[..missing]));
@@ -364,7 +372,9 @@ impl Blocks {
 
     /// Panics if an invariant is violated.
     pub(super) fn check(&self) {
-        let (mut sum, mut held, count) = (0, 0, self.list.len());
+        let mut sum = 0;
+        let mut held = 0;
+        let count = self.list.len();
         for (number, block) in self.list.iter().enumerate() {
             let len = block.as_deref().map_or(BLOCK, Block::len);
             assert!(len == BLOCK || number + 1 == count, "only the last block may be partly full");
@@ -374,7 +384,8 @@ impl Blocks {
                 let may_be_sparse = self.is_sparse && count > 1;
                 assert!(may_be_sparse || !block.stored().0, "a block must be dense");
             }
-            (sum, held) = (sum + len, held + held_by(block.as_deref()));
+            sum = sum + len;
+            held = held + held_by(block.as_deref());
         }
         assert_eq!(sum, self.len, "the length of a string is wrong");
         assert_eq!(held, self.held, "the memory count of a string is wrong");
@@ -396,7 +407,8 @@ mod tests {
     #[test]
     fn blocks_behave_like_a_vector() {
         let mut chance = Chance::new(Seed::from_number(1), 0);
-        let (mut blocks, mut model) = (Blocks::default(), Vec::new());
+        let mut blocks = Blocks::default();
+        let mut model = Vec::new();
         let mut held: Vec<(Blocks, Vec<u8>)> = Vec::new();
         for step in 0..600_u32 {
             let bytes = vec![step as u8; chance.up_to(3 * BLOCK as u64) as usize];
@@ -413,7 +425,8 @@ mod tests {
             }
             blocks.check();
             assert!(blocks.text() == Text::Whole(&model));
-            let (from, to) = (chance.up_to(model.len() as u64) as usize, model.len());
+            let from = chance.up_to(model.len() as u64) as usize;
+            let to = model.len();
             let range: Vec<u8> = blocks.text().range(from, to).flatten().copied().collect();
             assert_eq!(range, model[from..]);
             if chance.chance(1, 10) {

@@ -40,7 +40,8 @@ impl Store {
         version: Version,
     ) {
         let value = self.get(key).expect("the key exists");
-        let (text, expires_at) = (value.text().expect("it has a string"), value.expires_at);
+        let text = value.text().expect("it has a string");
+        let expires_at = value.expires_at;
         let len = parts.iter().map(|(at, part)| at + part.len()).fold(text.len(), usize::max);
         let Some(((last_at, last), earlier)) = parts.split_last() else { return };
         if len > BLOCK && text.sparse().is_none() {
@@ -50,7 +51,8 @@ impl Store {
             }
             return self.set_text(key, blocks.text(), expires_at, version);
         }
-        let (table, deadline) = (self.table_mut(key.keyspace), Deadline::new(expires_at));
+        let table = self.table_mut(key.keyspace);
+        let deadline = Deadline::new(expires_at);
         for (at, part) in earlier {
             table.splice(key.name, *at, part, deadline, version);
         }
@@ -129,10 +131,12 @@ impl Blocks {
             out.extend_from_slice(&content[offset.saturating_sub(HEAD)..]);
             if out.len() > end {
                 out.truncate(end);
-                (*number, *offset) = (current, *offset + end - start);
+                *number = current;
+                *offset = *offset + end - start;
                 return;
             }
-            (*number, *offset) = (current + 1, 0);
+            *number = current + 1;
+            *offset = 0;
         }
     }
 
@@ -147,12 +151,14 @@ impl Blocks {
         out: &mut Vec<u8>,
     ) -> Exported {
         let record = Record::begin(key, Part::Blocks, Kind::String, out);
-        let (mut next, mut cost) = (from, 0);
+        let mut next = from;
+        let mut cost = 0;
         for (number, head, content) in self.encoded(old, from / BLOCK) {
             out.extend_from_slice(&head);
             out.extend_from_slice(content);
             // The receiver hashes the whole block, however short it is here.
-            (next, cost) = ((number + 1) * BLOCK, cost + content.len().max(BLOCK / 8));
+            next = (number + 1) * BLOCK;
+            cost = cost + content.len().max(BLOCK / 8);
             if cost >= most {
                 break;
             }
@@ -166,10 +172,12 @@ impl Blocks {
     /// sparse afterwards, and never shorter.
     pub(in crate::store) fn load(&mut self, encoded: &[u8]) -> Result<usize, Malformed> {
         self.is_sparse = true;
-        let (mut all, mut loaded) = (Reader::new(encoded), 0);
+        let mut all = Reader::new(encoded);
+        let mut loaded = 0;
         while let Ok(bytes) = all.bytes() {
             let mut reader = Reader::new(bytes);
-            let (number, is_sparse) = (usize::from(reader.u16()?), reader.u8()? != 0);
+            let number = usize::from(reader.u16()?);
+            let is_sparse = reader.u8()? != 0;
             let mut block = Block::load(is_sparse, reader.rest())?;
             let end = number * BLOCK + block.len();
             if number >= BLOCKS_MOST || block.len() < BLOCK && end < self.len {
@@ -237,7 +245,9 @@ mod tests {
 
     /// The store after a snapshot, and the bytes of that.
     fn reloaded(store: &mut Store, budget: usize) -> (Store, usize) {
-        let (mut loaded, mut bytes, mut is_last) = (Store::new(1), 0, false);
+        let mut loaded = Store::new(1);
+        let mut bytes = 0;
+        let mut is_last = false;
         store.begin_snapshot(VERSION);
         while !is_last {
             let mut chunk = Vec::new();
@@ -250,7 +260,9 @@ mod tests {
 
     /// The store after a resharding, and the bytes of its records.
     fn resharded(store: &Store, most: usize) -> (Store, usize) {
-        let (mut copy, mut records, mut next) = (Store::new(1), Vec::new(), Some(0));
+        let mut copy = Store::new(1);
+        let mut records = Vec::new();
+        let mut next = Some(0);
         while let Some(from) = next {
             next = store.export(KEY, from, most, &mut records).rest;
         }
@@ -263,8 +275,8 @@ mod tests {
         let mut chance = Chance::new(Seed::from_number(1), 0);
         let [mut sparse, mut dense, mut patched] = [(); 3].map(|()| with_empty_string());
         for round in 0..300 {
-            let (old, before) =
-                (sparse.baseline(KEY).expect("it exists"), dense.part([KEY].into_iter()));
+            let old = sparse.baseline(KEY).expect("it exists");
+            let before = dense.part([KEY].into_iter());
             let at = chance.up_to(round * 1_000) as usize / [1, BLOCK][round as usize % 2];
             let at = at * [1, BLOCK][round as usize % 2];
             let len = [1, 1, 9, 3_000, BLOCK][chance.up_to(4) as usize];
@@ -298,7 +310,8 @@ mod tests {
         for number in 1..=1_000 {
             store.splice_sparse(KEY, &[(number * (512 << 20) / 1_000 - 1, vec![1])], VERSION);
         }
-        let (mut patch, mut records) = (store.patch_since(KEY, empty).expect("it grew"), vec![]);
+        let mut patch = store.patch_since(KEY, empty).expect("it grew");
+        let mut records = vec![];
         while !patch.export(KEY, 64 << 10, &mut records).1 {}
         let mut patched = with_empty_string();
         patched.import(&records, VERSION).expect("the records are well formed");

@@ -215,7 +215,8 @@ impl<S: Slot> Tree<S> {
 
     /// The leaf with the item at `rank`, and the rank of its first item.
     fn leaf_at(&self, rank: usize) -> (&Leaf<S>, usize) {
-        let (mut page, mut within) = (&self.root, rank);
+        let mut page = &self.root;
+        let mut within = rank;
         loop {
             match &**page {
                 Page::Leaf(leaf) => return (leaf, rank - within),

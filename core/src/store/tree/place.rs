@@ -40,7 +40,8 @@ impl Place {
 impl<S: Slot> Tree<S> {
     /// The number of items before a place.
     pub(in crate::store) fn rank(&self, place: &Place) -> usize {
-        let (mut page, mut rank) = (&self.root, 0);
+        let mut page = &self.root;
+        let mut rank = 0;
         for &step in place.steps() {
             match &**page {
                 Page::Leaf(_) => rank += usize::from(step),
@@ -57,7 +58,8 @@ impl<S: Slot> Tree<S> {
     /// The place of the item at `rank`.
     pub(in crate::store) fn place(&self, mut rank: usize) -> Place {
         assert!(rank < self.len().max(1), "there is no such item");
-        let (mut page, mut place) = (&self.root, Place::root());
+        let mut page = &self.root;
+        let mut place = Place::root();
         while let Page::Branch(branch) = &**page {
             let at;
             (at, rank) = branch.child_at(rank);

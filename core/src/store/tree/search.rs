@@ -24,7 +24,9 @@ impl<S: Sorted> Tree<S> {
         key: u64,
         mut compare: impl FnMut(&[u8]) -> Ordering,
     ) -> Found<'_> {
-        let (mut page, mut place, mut keys) = (&self.root, Place::root(), 0..1 << S::KEY_BITS);
+        let mut page = &self.root;
+        let mut place = Place::root();
+        let mut keys = 0..1 << S::KEY_BITS;
         loop {
             match &**page {
                 Page::Leaf(leaf) => {
@@ -107,7 +109,8 @@ fn partition_keys<S: Sorted, P>(
     key_of: impl Fn(&P) -> u64,
     mut before: impl FnMut(usize) -> bool,
 ) -> usize {
-    let (len, key_at) = (places.len(), |at: usize| key_of(&places[at]));
+    let len = places.len();
+    let key_at = |at: usize| key_of(&places[at]);
     if !S::EVEN {
         return partition(0..len, |at| match key_at(at).cmp(&key) {
             Ordering::Less => true,
@@ -124,7 +127,8 @@ fn partition_keys<S: Sorted, P>(
 
 /// Where a key is expected among `len` places, if `keys` are spread evenly over them.
 pub(in crate::store) fn expected(key: u64, keys: &Range<u64>, len: usize) -> usize {
-    let (below, all) = (key.saturating_sub(keys.start), keys.end.saturating_sub(keys.start));
+    let below = key.saturating_sub(keys.start);
+    let all = keys.end.saturating_sub(keys.start);
     (below.min(all) * len as u64 / all.max(1)) as usize
 }
 

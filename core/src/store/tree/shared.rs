@@ -26,7 +26,8 @@ impl<S: Slot> Tree<S> {
     /// The ranks at which the next leaf of both trees begins, or else their lengths. The search
     /// begins at a leaf of each, and goes about as far as the longer of the two distances.
     pub(in crate::store) fn next_shared(&self, other: &Self, mut ranks: [usize; 2]) -> [usize; 2] {
-        let (trees, ends) = ([self, other], [self.len(), other.len()]);
+        let trees = [self, other];
+        let ends = [self.len(), other.len()];
         // The ranks of the leaves so far. Addresses are only looked up, so they decide no result.
         let mut passed = BTreeMap::new();
         while ranks != ends {

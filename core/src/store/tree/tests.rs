@@ -61,9 +61,11 @@ fn a_sequence_of_mostly_one_length_behaves_like_a_vector() {
 fn check_against_vector(item: fn(&mut Chance, usize) -> Vec<u8>) {
     for (seed, room) in ROOMS.into_iter().enumerate() {
         let chance = &mut chance(seed as u64);
-        let (mut tree, mut model) = (Sequence::new(room), Vec::new());
+        let mut tree = Sequence::new(room);
+        let mut model = Vec::new();
         let mut held: Vec<(Sequence, Vec<Vec<u8>>)> = Vec::new();
-        let (mut bin, mut longest) = (Bin::default(), 0);
+        let mut bin = Bin::default();
+        let mut longest = 0;
         for step in 0..6000 {
             // Growth and shrinkage take turns.
             let growing = step / 1000 % 2 == 0;
@@ -130,7 +132,8 @@ fn check_sorted<S: Sorted>() {
             for step in 0..4000 {
                 let new = (chance.up_to(most), item(chance, room));
                 let found = tree.find(new.0, to(&new.1));
-                let (rank, place) = (tree.rank(&found.place), found.place);
+                let rank = tree.rank(&found.place);
+                let place = found.place;
                 match model.binary_search(&new) {
                     Ok(at) => assert_eq!((rank, found.item), (at, Some(&new.1[..]))),
                     Err(at) => {
@@ -182,7 +185,8 @@ fn neighbours_do_not_copy_a_long_item() {
 
 #[test]
 fn a_bin_frees_trees_in_steps() {
-    let (mut list, mut set) = (Sequence::new(40), Ordered::new(40));
+    let mut list = Sequence::new(40);
+    let mut set = Ordered::new(40);
     for number in 0..3000 {
         list.insert_at(list.len(), b"0123456789");
         set.insert(set.gap(set.len()), number, b"01");
@@ -205,7 +209,8 @@ fn a_bin_frees_trees_in_steps() {
 
 /// Bytes of memory for each of 100,000 items that arrive in random order.
 fn memory_of_items(len: usize) -> usize {
-    let (mut tree, mut chance) = (ByHash::new(PAGE), chance(1));
+    let mut tree = ByHash::new(PAGE);
+    let mut chance = chance(1);
     for _ in 0..100_000 {
         let key = chance.up_to((1 << Hashed::KEY_BITS) - 1);
         tree.insert(tree.find(key, |_| Ordering::Greater).place, key, &vec![0; len]);

@@ -25,7 +25,8 @@ fn updates() -> Vec<Update<'static>> {
 }
 
 fn messages() -> Vec<Message> {
-    let (sequence, target) = (u32::MAX, NodeId(3));
+    let sequence = u32::MAX;
+    let target = NodeId(3);
     let line = |node| Line { node: NodeId(node), incarnation: 5, liveness: Liveness::Dead, tag: 8 };
     vec![
         Message::Ping { sequence, target },

@@ -59,7 +59,8 @@ impl Bench {
     /// Restarts the process.
     fn restart(&mut self) {
         let (recovered, wal) = recover(&self.disk, self.segment_bytes, self.bug, self.fsync);
-        (self.recovered, self.wal) = (recovered, wal);
+        self.recovered = recovered;
+        self.wal = wal;
         self.read_again();
         self.flush();
     }

@@ -123,7 +123,8 @@ impl Model {
         } else if !self.log().is_empty() && self.installing.is_none() {
             let index = self.log().len();
             let term = self.log()[index - 1].0;
-            (self.committed, self.making) = (index as u64, Some(index as u64));
+            self.committed = index as u64;
+            self.making = Some(index as u64);
             bench.wal.begin_snapshot(self.partition, Index(index as u64), Term(term), false);
         }
     }
@@ -217,7 +218,9 @@ impl Model {
         assert!(self.hard_states.contains(&hard_state), "seed {seed}: this vote was never written");
         self.states.push((log, None));
         self.recovered = self.states.len() - 1;
-        (self.installing, self.making, self.committed) = (None, None, snapshot);
+        self.installing = None;
+        self.making = None;
+        self.committed = snapshot;
         self.ended = 0;
         self.hard_states.push(hard_state);
         self.term = self.term.max(hard_state.0) + 1;

@@ -416,7 +416,8 @@ fn repaired_damage_is_not_new_after_a_header_becomes_readable() {
     bench.restart();
     bench.settle();
     // Only the second header shows that the hole in the first segment is not a torn tail.
-    let (first, second) = (FileId::Segment(1), FileId::Segment(2));
+    let first = FileId::Segment(1);
+    let second = FileId::Segment(2);
     bench.disk.rot(first, start + 100, b"rot");
     for unreadable in [false, true] {
         if unreadable {

@@ -203,7 +203,8 @@ fn rots_again(seed: u64) {
             }
             bench.disk.cut_power(chance);
             bench.restart();
-            let (now, again) = (contents(bench), &bench.recovered.events);
+            let now = contents(bench);
+            let again = &bench.recovered.events;
             let damaged = (1..=PARTITIONS).any(|partition| bench.is_damaged(partition));
             assert!(!damaged, "seed {seed}: {events:?}, {again:?}");
             assert_eq!(found, now, "seed {seed}: {events:?}, {again:?}");
@@ -257,7 +258,8 @@ fn misdirects(seed: u64, bug: Bug) {
     }
     bench.settle();
     let file = FileId::Segment(1);
-    let (from, to) = (chance.up_to(2) as usize, chance.between(3, 5) as usize);
+    let from = chance.up_to(2) as usize;
+    let to = chance.between(3, 5) as usize;
     let length = (positions[1] - positions[0]) as usize;
     let from = positions[from] as usize;
     let bytes = bench.disk.read(file).bytes[from..from + length].to_vec();

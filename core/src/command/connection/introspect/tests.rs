@@ -76,7 +76,8 @@ fn row_of(name: &[u8]) -> &'static Spec {
 /// Checks COMMAND GETKEYSANDFLAGS.
 fn check(line: &str, wanted: &str) {
     let parts: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &parts);
     let found = shown(|reply| keys_of(row_of(parts[0]), true, &args, reply));
     assert_eq!(found.trim_end(), wanted, "{line}");
@@ -112,7 +113,8 @@ fn no_arguments_lead_past_the_end() {
         let count = chance.between(spec.arity.unsigned_abs().into(), 8);
         let word = |_| words[chance.up_to(words.len() as u64 - 1) as usize];
         let parts: Vec<&[u8]> = (0..count).map(word).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &parts);
         let found: Vec<usize> = spec.keys_in(&args).map(|(at, _)| at).collect();
         assert!(found.iter().all(|at| (1..args.len()).contains(at)), "{} {parts:?}", spec.name);

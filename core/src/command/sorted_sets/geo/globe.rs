@@ -60,7 +60,8 @@ impl Point {
     /// The middle of the cell that a score names.
     pub(super) fn of(score: Score) -> Self {
         let hash = (score.number() as i64).cast_unsigned();
-        let (east, north) = (even_bits(hash >> 1), even_bits(hash));
+        let east = even_bits(hash >> 1);
+        let north = even_bits(hash);
         Self { longitude: LONGITUDE.middle_of(east), latitude: LATITUDE.middle_of(north) }
     }
 

@@ -217,7 +217,8 @@ impl From<&'static str> for Wrong {
 }
 
 fn parse_point(longitude: &[u8], latitude: &[u8]) -> Result<Point, Wrong> {
-    let (longitude, latitude) = (parse_score(longitude)?, parse_score(latitude)?);
+    let longitude = parse_score(longitude)?;
+    let latitude = parse_score(latitude)?;
     let wrong =
         || Wrong(format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}"));
     Some(Point { longitude, latitude }).filter(|point| point.is_valid()).ok_or_else(wrong)

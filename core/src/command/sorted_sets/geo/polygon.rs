@@ -32,7 +32,8 @@ impl Polygon {
 
     /// The point above the mean of its vertices in space. Distances count from there.
     pub(super) fn center(&self) -> Point {
-        let (mut sum, mut count) = ([0.0; 3], 0.0);
+        let mut sum = [0.0; 3];
+        let mut count = 0.0;
         for vertex in &self.0 {
             let [east, north] = [vertex.longitude, vertex.latitude].map(|it| it * RADIANS_A_DEGREE);
             sum[0] += cos(north) * cos(east);
@@ -54,7 +55,8 @@ impl Polygon {
                 latitude: pick(corner.latitude, it.latitude),
             })
         };
-        let (least, most) = (corner(f64::min), corner(f64::max));
+        let least = corner(f64::min);
+        let most = corner(f64::max);
         let mut sizes = (0..=FINEST).rev().map(|bits| (least.cell(bits), most.cell(bits)));
         let fitting =
             sizes.find(|(from, to)| to.east <= from.east + 1 && to.north <= from.north + 1);
@@ -66,7 +68,8 @@ impl Polygon {
     /// Whether an odd number of edges lies east of a point.
     pub(super) fn contains(&self, Point { longitude, latitude }: Point) -> bool {
         let crossed = self.0.iter().cycle().skip(1).zip(&self.0).filter(|(from, to)| {
-            let (east, north) = (to.longitude - from.longitude, to.latitude - from.latitude);
+            let east = to.longitude - from.longitude;
+            let north = to.latitude - from.latitude;
             (from.latitude > latitude) != (to.latitude > latitude)
                 && longitude < east * (latitude - from.latitude) / north + from.longitude
         });

@@ -48,7 +48,8 @@ impl Syntax {
 
     /// The position of the key that GEORADIUS or GEORADIUSBYMEMBER stores. The last one counts.
     pub(super) fn destination(self, args: &Args<'_>) -> Option<usize> {
-        let (mut at, mut found) = (self.positions().1, None);
+        let mut at = self.positions().1;
+        let mut found = None;
         while at + 1 < args.len() {
             let is = |name: &[u8]| args.at(at).eq_ignore_ascii_case(name);
             if is(b"STORE") || is(b"STOREDIST") {
@@ -125,7 +126,8 @@ impl<'a> Query<'a> {
                 && let [count, vertices @ ..] = behind
             {
                 let polygon = query.polygon.insert(Polygon::parse(count, vertices)?);
-                (rest, query.unit) = (&vertices[2 * polygon.vertices()..], 1.0);
+                rest = &vertices[2 * polygon.vertices()..];
+                query.unit = 1.0;
                 continue;
             }
             rest = &behind[query.add_option(word, behind, (syntax, may_store), set)?..];
@@ -163,7 +165,8 @@ impl<'a> Query<'a> {
                 return Ok(1);
             }
             [name, ..] if (is(b"STORE") || is(b"STOREDIST")) && may_store && !searches => {
-                (self.destination, self.stores_distance) = (Some(name), is(b"STOREDIST"));
+                self.destination = Some(name);
+                self.stores_distance = is(b"STOREDIST");
                 return Ok(1);
             }
             [member, ..] if is(b"FROMMEMBER") && searches && !has_point => {

@@ -70,7 +70,8 @@ fn refusal(
     connection: &Connection,
     ring: &Ring,
 ) -> Option<Unmergeable> {
-    let (eventual, keyspace) = (ring.eventual_keyspaces(), keyspace_of(connection));
+    let eventual = ring.eventual_keyspaces();
+    let keyspace = keyspace_of(connection);
     let copies_into = || {
         command::crosses_keyspaces(spec)
             && command::keyspaces_of(spec, args, keyspace).any(|other| eventual.has(other))

@@ -74,7 +74,8 @@ impl RoomCheck {
             let refuses = !state.connection.is_of_node && refuses_read(spec, args, context);
             return if refuses { Err(Stop::Refuse(Bar::NoMemory)) } else { Ok(()) };
         }
-        let (now, timing) = (context.now.mono, &context.config.timing);
+        let now = context.now.mono;
+        let timing = &context.config.timing;
         let holders = holders(spec, args, &state.connection, partitions, context);
         if holders.is_empty() {
             self.deleters.insert(client, now.plus(Span(3 * timing.heartbeat_every.0)));
@@ -129,7 +130,9 @@ fn holders(
     partitions: &Partitions,
     context: &Context<'_>,
 ) -> BTreeSet<NodeId> {
-    let (ring, rooms, mut nodes) = (context.ring, &context.peers.rooms, BTreeSet::new());
+    let ring = context.ring;
+    let rooms = &context.peers.rooms;
+    let mut nodes = BTreeSet::new();
     // EXEC has the ack level of its connection's keyspace, whichever its commands use.
     let for_all = context.waits_for_all(connection, connection.keyspace);
     let holders_of = |id| context.holders_of(id, for_all);

@@ -59,7 +59,8 @@ impl OtherWriters {
         if context.ring.migration() == Migration::ReadOnly {
             return Err(Stop::Refuse(Bar::ReadOnly));
         }
-        let (now, epoch) = (context.now.mono, context.ring.epoch());
+        let now = context.now.mono;
+        let epoch = context.ring.epoch();
         self.wait.take_if(|(seen, until)| *seen != epoch || until.plus(REPORT_EVERY) <= now);
         let (_, until) =
             *self.wait.get_or_insert((epoch, now.plus(context.config.timing.patience)));
@@ -82,7 +83,8 @@ impl OtherWriters {
             return;
         }
         self.report_at = context.now.mono.plus(REPORT_EVERY);
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), alloc::vec::Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = alloc::vec::Vec::new();
         let words = ["ring", "set", MIGRATION, Migration::Written.name()].map(str::as_bytes);
         let args = buffer.compose(&mut bytes, &words);
         let asked = Asked::internal(Sender::Unanswered.ticket(0), args);

@@ -241,8 +241,9 @@ fn check_pause(
     partitions: &Partitions,
     context: &mut Context<'_>,
 ) -> Verdict {
-    let (pause, now, partitioning) =
-        (context.sessions.pause, context.now.mono, context.partitioning);
+    let pause = context.sessions.pause;
+    let now = context.now.mono;
+    let partitioning = context.partitioning;
     if !pause.lasts(now) {
         return Ok(());
     }

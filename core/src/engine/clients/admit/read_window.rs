@@ -24,7 +24,8 @@ pub(in crate::engine::clients) fn admits(
     partitions: &Partitions,
     context: &Context<'_>,
 ) -> bool {
-    let (window, room) = (context.config.limits.client_reads, &context.sessions.room);
+    let window = context.config.limits.client_reads;
+    let room = &context.sessions.room;
     client.reads < window
         || (client.reads / WIDENING < window
             && context.paces_replies()

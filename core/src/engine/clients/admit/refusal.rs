@@ -118,7 +118,8 @@ pub(in crate::engine::clients) fn refuse(
     refusals: &mut Refusals,
     context: &mut Context<'_>,
 ) {
-    let (Offered { client, spec, args, counting, .. }, kind) = (command, command.kind());
+    let Offered { client, spec, args, counting, .. } = command;
+    let kind = command.kind();
     let bar = match bar {
         Bar::Loading if awaits_founding(context) => Bar::NoFounding(Missing::of(context)),
         bar => bar,
@@ -127,7 +128,8 @@ pub(in crate::engine::clients) fn refuse(
         &mut context.sessions.client_mut(client).expect("it has just asked").connection;
     // Libraries send this command unasked, and expect an error from servers that lack it.
     let seems_unknown = matches!(bar, Bar::Denied(_)) && spec.name == "client|maint_notifications";
-    let (answers, proto) = (connection.begin_refused(spec, context.now), connection.proto);
+    let answers = connection.begin_refused(spec, context.now);
+    let proto = connection.proto;
     // Doors check a login in this way, for which a user needs no right.
     let checks_login = counting == Counting::Uncounted && spec.name == "echo";
     if let (Bar::Denied(denied), false) = (bar, seems_unknown || checks_login) {

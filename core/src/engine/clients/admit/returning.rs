@@ -55,7 +55,8 @@ impl Returning {
 
     #[cold]
     fn has_ring_or_gives_up(&mut self, context: &Context<'_>) -> bool {
-        let (now, timing) = (context.now.mono, &context.config.timing);
+        let now = context.now.mono;
+        let timing = &context.config.timing;
         let waited = now.since(*self.since.get_or_insert(now));
         // Each engine has links of its own, and another one may have brought the users.
         if waited < timing.election_timeout && !has_heard_majority(context) {

@@ -72,7 +72,8 @@ impl Incoming {
 
     /// The questions so far are overdue.
     pub(super) fn ask_again(&mut self) {
-        (self.asked, self.is_probing) = (0, true);
+        self.asked = 0;
+        self.is_probing = true;
     }
 
     /// Takes a page. Returns when it was first expected, if it is news.
@@ -98,7 +99,8 @@ impl Incoming {
         let Some(Slot::Here(page)) = self.slots.pop_front() else {
             panic!("its page has just left")
         };
-        (self.handed, self.asked) = (self.handed + 1, self.asked.saturating_sub(1));
+        self.handed = self.handed + 1;
+        self.asked = self.asked.saturating_sub(1);
         assert_eq!(page.head.number, self.handed, "pages leave in their order");
         page.head
     }

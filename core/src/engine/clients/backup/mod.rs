@@ -96,7 +96,8 @@ impl Backups {
         users: &Users,
         context: &mut Context<'_>,
     ) {
-        let (Asked { ticket, proto, .. }, now) = (*asked, context.now.mono);
+        let Asked { ticket, proto, .. } = *asked;
+        let now = context.now.mono;
         let state = self.readers.get(&ticket.client).map(|reader| &reader.state);
         let extent = extent_of(&asked.args);
         match (command, state) {
@@ -112,7 +113,8 @@ impl Backups {
                 return context.reply(ticket, proto, |reply| reply.error(NOT_EVENTUAL));
             }
             (BackupCommand::Begin, _) => {
-                let (state, users) = (State::Idle, users.clone());
+                let state = State::Idle;
+                let users = users.clone();
                 let reader = Reader { state, command: None, heard_at: now, extent, users };
                 self.readers.insert(ticket.client, reader);
             }
@@ -207,7 +209,8 @@ impl Reader {
         run.narrow_if_leaderless(partitions, context);
         run.retry_if_disturbed(partitions, context);
         run.advance(context)?;
-        let (now, ring) = (context.now.mono, context.ring);
+        let now = context.now.mono;
+        let ring = context.ring;
         match self.command.map(|(command, ..)| command) {
             Some(BackupCommand::Begin) if let Some(keys) = run.keys() => {
                 let users = (run.extent == Extent::Eventual).then_some(&self.users);

@@ -65,13 +65,15 @@ impl Part {
     /// Asks its first question only at this time.
     pub(super) fn postpone(&mut self, start: Instant) {
         assert_eq!(self.questions, 0, "it holds no write back meanwhile");
-        (self.since, self.ask_at) = (start, start);
+        self.since = start;
+        self.ask_at = start;
     }
 
     /// Begins a stage, if the present one is `from`.
     pub(super) fn go(&mut self, from: Stage, to: Stage, now: Instant) {
         if self.stage == from {
-            (self.stage, self.since) = (to, now);
+            self.stage = to;
+            self.since = now;
             self.ask_at = if self.waits() { now } else { self.ask_at };
         }
     }
@@ -95,7 +97,8 @@ impl Part {
         let was_idle = !self.waits();
         self.pages.expect(count, window.depart(context.now.mono));
         if was_idle && self.waits() {
-            (self.since, self.ask_at) = (context.now.mono, window.resend_at(context));
+            self.since = context.now.mono;
+            self.ask_at = window.resend_at(context);
         }
     }
 
@@ -127,18 +130,21 @@ impl Part {
         window: &mut Window,
         context: &Context<'_>,
     ) -> Result<(), BackupFailure> {
-        let (source, now) = ((answer.node, answer.shadow), context.now.mono);
+        let source = (answer.node, answer.shadow);
+        let now = context.now.mono;
         if self.source.is_some_and(|own| own != source) {
             return Ok(());
         }
         match answer.outcome {
             BackupOutcome::Ready => self.go(Stage::Probing, Stage::Ready, now),
             BackupOutcome::Held(keys) if self.is_eventual => {
-                (self.source, self.keys) = (Some(source), keys);
+                self.source = Some(source);
+                self.keys = keys;
                 self.go(Stage::Probing, Stage::Readable, now);
             }
             BackupOutcome::Held(keys) => {
-                (self.source, self.keys) = (Some(source), keys);
+                self.source = Some(source);
+                self.keys = keys;
                 self.go(Stage::Holding, Stage::Held, now);
             }
             BackupOutcome::Released => self.go(Stage::Releasing, Stage::Readable, now),
@@ -146,7 +152,8 @@ impl Part {
                 if let Some(departure) = self.pages.take(head, chunk) {
                     // A window counts pages, so each has the usual size there.
                     window.arrive(departure, context.config.limits.chunk_bytes, now);
-                    (self.since, self.ask_at) = (now, window.resend_at(context));
+                    self.since = now;
+                    self.ask_at = window.resend_at(context);
                 }
             }
             BackupOutcome::Failed(failure) => return Err(failure),
@@ -217,7 +224,9 @@ impl Part {
             None => (None, 0),
         };
         let question = Question::Backup(BackupQuestion { backup, node, shadow, step });
-        let (partition, engine, life) = (self.partition, context.config.engine, context.life);
+        let partition = self.partition;
+        let engine = context.config.engine;
+        let life = context.life;
         partitions.ask(&Query { partition, engine, life, question }, context);
     }
 

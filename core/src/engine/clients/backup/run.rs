@@ -184,7 +184,8 @@ impl Run {
                 let before = part.pages.len();
                 let ahead = if part.reads_ahead(context) { share.min(before + room) } else { 0 };
                 part.read(ahead.max((place < LEAST_READ.within(limits)).into()), window, context);
-                (left, room) = (left - share, room.saturating_sub(part.pages.len() - before));
+                left = left - share;
+                room = room.saturating_sub(part.pages.len() - before);
             }
         }
     }
@@ -197,7 +198,8 @@ impl Run {
     ) -> Result<Option<Instant>, String> {
         let mut due = None;
         for part in &mut self.parts {
-            let (PartitionId(number), gives_up_at) = (part.partition, part.gives_up_at(context));
+            let PartitionId(number) = part.partition;
+            let gives_up_at = part.gives_up_at(context);
             if !self.has_moment && !context.ring.has(part.partition) {
                 return Err(format!("other partitions have replaced partition {number}"));
             }

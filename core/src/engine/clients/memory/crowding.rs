@@ -38,14 +38,16 @@ impl Crowding {
         share: usize,
         context: &mut Context<'_>,
     ) {
-        let (room, now) = (&context.sessions.room, context.now.mono);
+        let room = &context.sessions.room;
+        let now = context.now.mono;
         if bytes <= share / 2 || Flaw::LeaderKeepsAllCopies.active(context.flaw) {
             self.bar = None;
         } else if self.ask_at <= now && context.ring.level() >= Level::RELEASE_0_4 {
             // Modest clients stay as long as the whole share has room for their copies.
             let least = if bytes <= share { room.small() } else { 0 };
             let bar = (self.bar.unwrap_or(share) / 4).max(least);
-            (self.bar, self.ask_at) = (Some(bar), now.plus(ASK_EVERY));
+            self.bar = Some(bar);
+            self.ask_at = now.plus(ASK_EVERY);
             for peer in context.peers.peers().iter().filter(|peer| peer.alive) {
                 message::send(&mut context.out.sends, peer.node.0, &Message::Crowded(bar as u64));
             }

@@ -116,7 +116,9 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (memory, room, now) = (&mut self.memory, &mut context.sessions.room, context.now.mono);
+        let memory = &mut self.memory;
+        let room = &mut context.sessions.room;
+        let now = context.now.mono;
         let before = core::mem::replace(&mut memory.commands, context.counts.commands);
         room.take(memory.commands.saturating_sub(before) as usize * COMMAND_BYTES);
         let is_due = now >= memory.due.0 || room.used() >= memory.due.1;
@@ -158,7 +160,9 @@ impl Clients {
 
     /// Counts what clients hold, here and in all partitions.
     fn count_memory(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let (mut held, mut spared, mut fixed) = (context.read_queue.holding(), 0, 0);
+        let mut held = context.read_queue.holding();
+        let mut spared = 0;
+        let mut fixed = 0;
         let mut queued = 0;
         for (_, client) in context.sessions.iter_mut() {
             queued += client.connection.transaction.as_ref().map_or(0, |it| it.memory());
@@ -176,7 +180,8 @@ impl Clients {
             held.output += context.sessions.channels.shared.bytes();
         }
         let audience = context.sessions.channels.audience.memory();
-        let (mut kept, mut for_others) = (context.sessions.room.portion(), audience.remote);
+        let mut kept = context.sessions.room.portion();
+        let mut for_others = audience.remote;
         partitions.each(context, |partition, _| {
             held.add(partition.count_for_clients(&mut kept));
             for_others += partition.replica.as_ref().map_or(0, Replica::held_for_others);
@@ -203,7 +208,9 @@ impl Clients {
         }
         self.memory.crowding.review(for_others, share, context);
         let heap = context.books.heap();
-        let (room, now, share) = (&mut context.sessions.room, context.now.mono, heap.shrink(share));
+        let room = &mut context.sessions.room;
+        let now = context.now.mono;
+        let share = heap.shrink(share);
         // No client here can free these copies, so they must not fill the share.
         held.sessions += copies.min(share / 2);
         // Only the budget of a whole process has room for an item that is larger than the share.
@@ -263,7 +270,8 @@ fn would_wait_in_vain(spec: &Spec, bytes: usize, context: &Context<'_>) -> bool 
 }
 
 fn is_node_full(context: &Context<'_>) -> bool {
-    let (config, now) = (context.config, context.now.mono);
+    let config = context.config;
+    let now = context.now.mono;
     matches!(
         context.peers.rooms.lack(config.node, now, config.timing.patience),
         Some(Lack::Full(_))
@@ -336,7 +344,9 @@ impl Memory {
 
     /// Whether commands have waited too long, while clients have read too little to make room.
     fn has_lost_patience(&mut self, context: &Context<'_>) -> bool {
-        let (room, now, unread) = (&context.sessions.room, context.now.mono, self.held.unread);
+        let room = &context.sessions.room;
+        let now = context.now.mono;
+        let unread = self.held.unread;
         let reads = || context.sessions.iter().any(|(_, client)| client.awaits_partition());
         let permits = &context.peers.rooms.permits;
         let waits = self.has_refused
@@ -348,7 +358,8 @@ impl Memory {
         }
         let (since, most) = self.waiting.get_or_insert((now, unread));
         if unread + room.portion() / 2 < *most && !room.is_tight_without_replies() {
-            (*since, *most) = (now, unread);
+            *since = now;
+            *most = unread;
         }
         *most = unread.max(*most);
         if room.is_tight() && permits.has_recent_command(&context.config.timing, now) {
@@ -360,7 +371,8 @@ impl Memory {
 
     /// Closes the clients that hold most, if that is due. Returns whether there were any.
     fn close_greedy(&mut self, context: &mut Context<'_>) -> bool {
-        let (is_overdue, room) = (self.has_lost_patience(context), &context.sessions.room);
+        let is_overdue = self.has_lost_patience(context);
+        let room = &context.sessions.room;
         if !is_overdue && self.held.total() <= room.most() {
             return false;
         }
@@ -380,7 +392,8 @@ impl Memory {
                 (it.connection.no_evict || bytes <= small, Reverse(bytes), id)
             })
             .collect();
-        let (mut used, before) = (self.held.total(), self.evicted);
+        let mut used = self.held.total();
+        let before = self.evicted;
         clients.sort_unstable();
         for (is_spared, _, id) in clients {
             // Waiting commands get much room at once, or each would have to wait as long again.
@@ -394,7 +407,8 @@ impl Memory {
                 break;
             }
             let bytes = context.evict(id);
-            (used, theirs) = (used.saturating_sub(bytes), theirs.saturating_sub(bytes));
+            used = used.saturating_sub(bytes);
+            theirs = theirs.saturating_sub(bytes);
             self.evicted += 1;
         }
         self.evicted > before
@@ -402,7 +416,9 @@ impl Memory {
 
     /// Tells the other engines and nodes whether to hold their large replies back.
     fn announce(&mut self, context: &mut Context<'_>) {
-        let (room, now, config) = (&context.sessions.room, context.now.mono, context.config);
+        let room = &context.sessions.room;
+        let now = context.now.mono;
+        let config = context.config;
         let own = self.wants_pause(room);
         let any = own || context.read_queue.is_sibling_behind(room.portion(), now);
         let before = core::mem::replace(&mut self.paused, (own, any));

@@ -41,7 +41,8 @@ impl Suspects {
 
     /// Closes the heaviest ones, if that is due. Returns their number.
     pub(in crate::engine::clients) fn close(&mut self, context: &mut Context<'_>) -> u64 {
-        let (heap, now) = (context.books.heap(), context.now.mono);
+        let heap = context.books.heap();
+        let now = context.now.mono;
         // Other causes get the benefit of the doubt until a quarter of the reserve is left.
         let has_time = heap.overdraft() < heap.reserve() / 4 * 3;
         let blames_keys = heap.booked.by(Holder::Keys) > context.books.budget().share(Holder::Keys);
@@ -77,7 +78,8 @@ impl Suspects {
             }
             context.evict(id);
             let weight = if recent > floor { recent } else { whole };
-            (wanted, closed) = (wanted.saturating_sub(weight), closed + 1);
+            wanted = wanted.saturating_sub(weight);
+            closed = closed + 1;
         }
         closed
     }

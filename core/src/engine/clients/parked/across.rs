@@ -136,8 +136,10 @@ pub(super) fn send(
     context: &mut Context<'_>,
 ) {
     let mut buffer = ArgsBuffer::default();
-    let (args, agreed) = (buffer.decode(words).expect("it was encoded here"), Agreed::default());
-    let (spec, keyspace) = (EXEC.spec(), Keyspace(0));
+    let args = buffer.decode(words).expect("it was encoded here");
+    let agreed = Agreed::default();
+    let spec = EXEC.spec();
+    let keyspace = Keyspace(0);
     let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
     router.ask(PartitionId::RING, &asked, 0, &args, partitions, context);
 }
@@ -170,7 +172,8 @@ impl Submitter {
         commands: Collected,
         context: &mut Context<'_>,
     ) {
-        let (Asked { ticket, proto, .. }, first) = (*asked, context.partitioning.first());
+        let Asked { ticket, proto, .. } = *asked;
+        let first = context.partitioning.first();
         context.sessions.crossings.note(&commands, context.partitioning, context.now.mono);
         let writes = crate::context::writes(asked.spec);
         if writes {
@@ -299,7 +302,9 @@ impl Submitter {
             _ => take_applied(ticket, &answer, context),
         }
         if let Some(Script { ticket, words }) = pipelined.pop() {
-            let (since, pause, is_left_over) = (None, FIRST_PAUSE, true);
+            let since = None;
+            let pause = FIRST_PAUSE;
+            let is_left_over = true;
             let next = Submission { ticket, words, since, pause, is_left_over, ..submission };
             self.park(next, context);
         }
@@ -314,9 +319,11 @@ impl Submission {
 
     /// Sends the next pass of its read, or else itself to the coordinator.
     fn send(&mut self, router: &Router, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let (&Self { ticket, proto, watched_under, .. }, ring) = (&*self, context.ring);
+        let &Self { ticket, proto, watched_under, .. } = &*self;
+        let ring = context.ring;
         let most = command::most_across(context.config.limits.result_bytes, ring.level());
-        let (first, mut buffer) = (context.partitioning.first(), ArgsBuffer::default());
+        let first = context.partitioning.first();
+        let mut buffer = ArgsBuffer::default();
         self.since.get_or_insert(context.now.mono);
         self.read.take_if(|read| read.placed_under() != first);
         if watched_under.is_some_and(|it| it != first) {
@@ -338,7 +345,8 @@ impl Submission {
             let words = self.pipelined.join(&self.words, most);
             return send((ticket, proto), &words, router, partitions, context);
         };
-        let (pass, agreed) = (read.pass(), Agreed::default());
+        let pass = read.pass();
+        let agreed = Agreed::default();
         let (spec, keyspace): (&Spec, _) = (ReadAcross::ROW, read.keyspace);
         let gather = context.sessions.split(ticket, Merge::Concat, proto, pass.len(), Vec::new());
         gather.expect("its client is connected").keep_apart(most);

@@ -112,7 +112,9 @@ impl Blocked {
     pub(in crate::engine) fn end(&mut self, client: ClientId, error: bool, now: Instant) -> bool {
         let Some(number) = self.clients.get(&client).copied() else { return false };
         let wait = self.waits.get_mut(&number).expect("its client waits");
-        (wait.until, wait.unblocked, wait.may_end) = (Some(now), error, true);
+        wait.until = Some(now);
+        wait.unblocked = error;
+        wait.may_end = true;
         if wait.state == State::Asked {
             self.set(number, State::Asked, Some(now));
         }
@@ -122,7 +124,8 @@ impl Blocked {
     /// Puts back the elements that were taken for a disconnected client.
     fn put_back(&mut self, number: u64, taken: Value<'_>, now: Instant) {
         let wait = self.waits.get_mut(&number).expect("its answer has come");
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let words = put_back(&wait.command.args(&mut buffer), taken);
         if wait.puts_back || words.is_empty() {
             self.remove(number);
@@ -139,7 +142,8 @@ impl Blocked {
     /// A command has found nothing, so the leader is asked. XREAD may have found the last ids.
     fn ask_next(&mut self, number: u64, last_ids: Option<&[u8]>, now: Instant) {
         let wait = self.waits.get_mut(&number).expect("its answer has come");
-        (wait.runs_first, wait.may_end) = (false, wait.may_end || wait.is_last_try);
+        wait.runs_first = false;
+        wait.may_end = wait.may_end || wait.is_last_try;
         if let Some(last_ids) = last_ids {
             let mut buffer = ArgsBuffer::default();
             let later = command::later_try(&wait.command.args(&mut buffer), last_ids);
@@ -194,10 +198,12 @@ impl Blocked {
             homes_of(spec, args, keyspace, context.partitioning)
                 .for_each(|id| client.written.add(id));
         }
-        let (now, runs_first) = (context.now.mono, spec.may_wait_for_entries());
+        let now = context.now.mono;
+        let runs_first = spec.may_wait_for_entries();
         self.last += 1;
         let number = self.last;
-        let (since, until) = (None, span.map(|span| now.plus(span)));
+        let since = None;
+        let until = span.map(|span| now.plus(span));
         let wait = Wait {
             command: StoredCommand::with_encoded(asked, command::first_try(spec, args)),
             homes,
@@ -276,7 +282,8 @@ impl Blocked {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (Parts { router, users, resharding }, now) = (parts, context.now.mono);
+        let Parts { router, users, resharding } = parts;
+        let now = context.now.mono;
         let wait = self.waits.get_mut(&number).expect("its timer was set");
         context.sessions.begin_now(wait.command.ticket, now);
         let has_moved = wait.puts_back || !context.partitioning.has(wait.homes.awaited[0]);
@@ -403,7 +410,8 @@ impl Blocked {
         context: &mut Context<'_>,
     ) {
         let Some(wait) = self.waits.get(&number) else { return };
-        let (now, ticket) = (context.now.mono, wait.command.ticket);
+        let now = context.now.mono;
+        let ticket = wait.command.ticket;
         let gone = !context.sessions.is_open(ticket);
         let answer = if wait.homes.is_across { across::only_reply(answer) } else { answer };
         let decoded = decode(answer).ok().flatten().map(|(value, _)| value);
@@ -491,6 +499,7 @@ fn send(
     let waited = wait.since.map_or(Span(0), |since| context.now.mono.since(since));
     let rank = wait.rank_for(partition, context);
     let question = Question::Elements { series, place, number, waited, rank, keyspace, args };
-    let (engine, life) = (context.config.engine, context.life);
+    let engine = context.config.engine;
+    let life = context.life;
     partitions.ask(&Query { partition, engine, life, question }, context);
 }

@@ -167,7 +167,8 @@ fn ask(
     partitions: &mut Partitions,
     context: &mut Context<'_>,
 ) {
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let spec = if context.ring.level() >= KEY_COUNTS.level { &KEY_COUNTS } else { DBSIZE.spec() };
     let args = buffer.compose(&mut bytes, &[spec.name.as_bytes()]);
     let ticket = Sender::Census.ticket(u64::from(id.0) << 8 | u64::from(keyspace.0));

@@ -67,8 +67,10 @@ pub(in crate::engine::clients) fn join_others(
     // The array, cut where the answers of the other commands belong.
     let mut pieces = vec![(ticket, Vec::new())];
     let mut others = core::mem::take(&mut transaction.others).into_iter().peekable();
-    let (mut rest, mut messages) = (VecDeque::new(), &answer[length..]);
-    let (mut on_keys, commands) = (0..answers.len(), answers.len() + others.len());
+    let mut rest = VecDeque::new();
+    let mut messages = &answer[length..];
+    let mut on_keys = 0..answers.len();
+    let commands = answers.len() + others.len();
     Reply::new(&mut pieces[0].1, Proto::Resp2).array(commands);
     for place in 0..commands {
         let piece = &mut pieces.last_mut().expect("there is a first one").1;
@@ -78,7 +80,8 @@ pub(in crate::engine::clients) fn join_others(
                 Reply::new(piece, Proto::Resp2).error(WRONG_LOGIN);
             }
             Some(other) => {
-                let (kind, id) = (kind_of(other.spec), Some(other.spec.id));
+                let kind = kind_of(other.spec);
+                let id = Some(other.spec.id);
                 rest.push_back((other, context.sessions.begin_behind(ticket, kind, id)));
                 pieces.push((context.sessions.begin_behind(ticket, Kind::Other, None), Vec::new()));
             }

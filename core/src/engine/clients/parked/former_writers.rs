@@ -44,7 +44,8 @@ impl FormerWriters {
     /// A writer has left. Returns false if there is no room for it.
     pub(super) fn add(&mut self, id: PartitionId, last: Dot, context: &mut Context<'_>) -> bool {
         self.last += 1;
-        let (number, mut oldest) = (self.last, self.last);
+        let number = self.last;
+        let mut oldest = self.last;
         for (_, client) in context.sessions.iter_mut() {
             if client.written.has(id) {
                 client.written.first_former.get_or_insert(number);
@@ -56,7 +57,8 @@ impl FormerWriters {
         self.list.retain(|it| it.number >= oldest && !is_covered(it));
         let has_room = self.list.len() < MOST;
         if has_room {
-            let (holders, until) = (BTreeSet::new(), Instant(0));
+            let holders = BTreeSet::new();
+            let until = Instant(0);
             self.list.push(Former {
                 number,
                 partition: id,
@@ -83,11 +85,15 @@ impl FormerWriters {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Option<Instant> {
-        let (now, engine, life) = (context.now.mono, context.config.engine, context.life);
+        let now = context.now.mono;
+        let engine = context.config.engine;
+        let life = context.life;
         for former in &mut self.list {
             if former.until <= now && former.concerns(client, context) {
-                (former.holders, former.until) = (BTreeSet::new(), now.plus(ROUND));
-                let (partition, question) = (former.partition, Question::Holds(former.last));
+                former.holders = BTreeSet::new();
+                former.until = now.plus(ROUND);
+                let partition = former.partition;
+                let question = Question::Holds(former.last);
                 partitions.ask(&Query { partition, engine, life, question }, context);
             }
         }

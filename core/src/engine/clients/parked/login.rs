@@ -178,7 +178,8 @@ impl Logins {
                     held.refuse(TOO_BUSY, users, context);
                     return None;
                 }
-                let (secrets, client) = (rules.secrets(&args), held.command.ticket.client);
+                let secrets = rules.secrets(&args);
+                let client = held.command.ticket.client;
                 if secrets.is_empty() {
                     let words = rules.words(&args, &[]);
                     return held.set_user(words, users, context);
@@ -198,7 +199,8 @@ impl Logins {
                     _ => None,
                 };
                 if found.is_none() && !*refreshed {
-                    let (tried, since) = (hashes.clone(), context.now.mono);
+                    let tried = hashes.clone();
+                    let since = context.now.mono;
                     self.held.push(Held { stage: Stage::Refreshing { tried, since }, ..held });
                     users.urgent = true;
                     return None;
@@ -225,7 +227,8 @@ impl Logins {
         let refreshed = match looked {
             // There is no such user; the leader may know of a new one.
             Looked::NotYet if hashes.is_empty() => {
-                let (tried, since) = (Vec::new(), context.now.mono);
+                let tried = Vec::new();
+                let since = context.now.mono;
                 self.hold(asked, Stage::Refreshing { tried, since }, context);
                 users.urgent = true;
                 return None;
@@ -239,7 +242,8 @@ impl Logins {
             Looked::Refreshed(_) => true,
             Looked::Right(_) | Looked::Wrong => unreachable!("the result is known"),
         };
-        let (given, against) = (Given::Password(password), hashes.clone());
+        let given = Given::Password(password);
+        let against = hashes.clone();
         let secrets = alloc::vec![Secret { given, against, make: false }];
         self.hand_out(asked, Stage::Checking { hashes, refreshed }, secrets, context);
         None
@@ -324,7 +328,8 @@ impl Logins {
             return true;
         }
         if *looked == Looked::NotYet {
-            let (tried, since) = (Vec::new(), context.now.mono);
+            let tried = Vec::new();
+            let since = context.now.mono;
             self.hold(asked, Stage::Refreshing { tried, since }, context);
             users.urgent = true;
             return false;

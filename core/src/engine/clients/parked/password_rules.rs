@@ -82,7 +82,8 @@ impl PasswordRules {
         outcomes: &[SecretOutcome],
     ) -> Option<Vec<Vec<u8>>> {
         let pins = places_of_pins(args, self.follows_settings);
-        let (mut words, mut outcomes) = (Vec::new(), outcomes.iter());
+        let mut words = Vec::new();
+        let mut outcomes = outcomes.iter();
         for (at, word) in args.iter().enumerate() {
             if pins.contains(&at) {
                 words.extend(self.pin.clone().map(String::into_bytes));

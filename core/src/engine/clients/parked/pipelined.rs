@@ -85,7 +85,8 @@ impl Pipelined {
 
     /// They were refused together, so each goes alone from now on.
     pub(super) fn separate(&mut self) {
-        (self.command, self.sent) = (None, 0);
+        self.command = None;
+        self.sent = 0;
     }
 
     /// Replies to the scripts that have run. An error concerns all that were sent.

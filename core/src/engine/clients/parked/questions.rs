@@ -145,7 +145,8 @@ impl Questions {
         self.compare_at = now.plus(COMPARE_EVERY);
         for (&partition, &Series { number: series, sent, .. }) in &self.series {
             let question = Question::Received { series, sent };
-            let (engine, life) = (context.config.engine, context.life);
+            let engine = context.config.engine;
+            let life = context.life;
             partitions.ask(&Query { partition, engine, life, question }, context);
         }
     }

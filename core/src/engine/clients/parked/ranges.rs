@@ -155,7 +155,8 @@ impl Scan {
         let gather =
             context.sessions.split(ticket, Merge::Concat, PROTO, self.in_flight, Vec::new());
         gather.expect("its client is connected").keep_apart(limits.result_bytes);
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         for (part, cursor) in self.cursors.range(..self.in_flight).enumerate() {
             let args = self.query.step(cursor.place, count, &mut buffer, &mut bytes);
             let spec = &KEYRANGE_STEP;

@@ -90,7 +90,8 @@ impl Clients {
         match next {
             Next::Run(looked) => self.on_connection(asked, &looked, partitions, context),
             Next::SetUser(words) => {
-                let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+                let mut buffer = ArgsBuffer::default();
+                let mut bytes = Vec::new();
                 let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
                 let args = buffer.compose(&mut bytes, &words);
                 self.router.ask_one(&Asked { args, ..*asked }, partitions, context);

@@ -54,7 +54,8 @@ impl Scans {
             && (partitioning_for(asked.agreed.eventual, context).partitions() > 1
                 || wanted > longest_step(context))
         {
-            let (command, until) = (StoredCommand::new(asked), context.now.mono.plus(LONGEST));
+            let command = StoredCommand::new(asked);
+            let until = context.now.mono.plus(LONGEST);
             context.sessions.room.take(command.memory());
             context.sessions.park(ticket, Parked::Scan);
             let page =
@@ -73,7 +74,9 @@ impl Scans {
         context: &mut Context<'_>,
     ) {
         let mut page = self.0.remove(&client).expect("it was parked here");
-        let (ticket, proto, now) = (page.command.ticket, page.command.proto, context.now.mono);
+        let ticket = page.command.ticket;
+        let proto = page.command.proto;
+        let now = context.now.mono;
         let fits = page.names.len() + step.len() <= context.config.limits.result_bytes;
         let is_added = fits && page.add(step, longest_step(context)).is_some();
         let has_room = page.has_room() && !context.books.heap().is_critical();
@@ -125,7 +128,8 @@ impl Page {
     }
 
     fn with_next_step(&self, ask: impl FnOnce(&Asked<'_>)) {
-        let (mut buffer, left) = (ArgsBuffer::default(), self.wanted.to_string());
+        let mut buffer = ArgsBuffer::default();
+        let left = self.wanted.to_string();
         let asked = self.command.asked(&mut buffer);
         // The last COUNT holds.
         let mut words: Vec<&[u8]> = asked.args.iter().chain([b"COUNT", left.as_bytes()]).collect();

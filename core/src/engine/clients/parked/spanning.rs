@@ -149,7 +149,8 @@ impl Job {
             self.unsent.reverse();
         }
         let Self { ticket, keyspace, agreed, .. } = *self;
-        let (proto, limits) = (Proto::Resp2, &context.config.limits);
+        let proto = Proto::Resp2;
+        let limits = &context.config.limits;
         // A stage takes no more room in the queues than a pipeline of its client could.
         let count = self.unsent.len().min(limits.client_reads.clamp(1, u16::MAX.into()));
         context.sessions.park(ticket, Parked::Stage);
@@ -171,7 +172,8 @@ impl Job {
     /// Runs a read on its copies. A long one goes to another thread.
     fn read(&mut self, context: &mut Context<'_>) -> Option<Vec<u8>> {
         let mut command = self.command.take().expect("a read runs once");
-        let (ticket, steps) = (self.ticket, context.config.limits.steps);
+        let ticket = self.ticket;
+        let steps = context.config.limits.steps;
         // Each element of a dump has at least a byte.
         let reply = (self.bytes <= steps).then(|| command.read(steps)).flatten();
         if reply.is_none() {

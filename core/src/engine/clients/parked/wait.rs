@@ -139,7 +139,9 @@ impl Waits {
         let now = context.now.mono;
         for wait in self.counting.iter_mut().filter(|wait| !wait.is_for_all()) {
             if let Some(written) = wait.written.iter_mut().find(|it| it.partition == id) {
-                (written.ask_at, wait.of_former, self.due) = (now, 0, Some(now));
+                written.ask_at = now;
+                wait.of_former = 0;
+                self.due = Some(now);
             }
         }
     }
@@ -307,7 +309,8 @@ impl Waits {
         // The answer has freed a place at the leader.
         let mut all = self.counting.iter_mut().flat_map(|wait| &mut wait.written);
         if let Some(next) = all.find(|it| it.is_refused && it.partition == partition) {
-            (next.ask_at, next.is_refused) = (context.now.mono, false);
+            next.ask_at = context.now.mono;
+            next.is_refused = false;
         }
     }
 
@@ -324,7 +327,8 @@ impl Waits {
         let soon = context.now.mono.plus(context.config.timing.retry_pause());
         let wait = self.counting.iter_mut().filter(|wait| wait.ticket == ticket);
         for written in wait.flat_map(|it| &mut it.written).filter(|it| it.partition == partition) {
-            (written.ask_at, written.is_refused) = (written.ask_at.min(soon), true);
+            written.ask_at = written.ask_at.min(soon);
+            written.is_refused = true;
             self.due = self.due.into_iter().chain([soon]).min();
         }
     }
@@ -362,7 +366,9 @@ impl Waits {
     /// Asks whether the writes of level `local` are committed.
     #[cold]
     fn confirm(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let (now, engine, life) = (context.now.mono, context.config.engine, context.life);
+        let now = context.now.mono;
+        let engine = context.config.engine;
+        let life = context.life;
         if context.ring.pause().is_some() {
             context.sessions.unconfirmed.hurry(None, now);
         }
@@ -461,7 +467,9 @@ impl Wait {
 
     /// Asks the leaders that have not counted enough replicas. Returns when to ask again.
     fn ask(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
-        let (now, ticket, wanted) = (context.now.mono, self.ticket, self.wanted);
+        let now = context.now.mono;
+        let ticket = self.ticket;
+        let wanted = self.wanted;
         // Earlier writes of the client may not have reached their leader yet, or may still be lost.
         // Both `start` and `settle` make the wait due again.
         if self.is_behind
@@ -473,7 +481,8 @@ impl Wait {
         let half = |until: Instant| Span(until.since(now).0 / 2).clamp(LEAST_HOLD, HOLD);
         let hold = self.until.map_or(HOLD, half);
         let hold = if self.is_for_all() { context.config.timing.patience } else { hold };
-        let (engine, life) = (context.config.engine, context.life);
+        let engine = context.config.engine;
+        let life = context.life;
         let missing = self.written.iter_mut().filter(|written| written.reached < wanted);
         let mut next = None;
         for written in missing {
@@ -481,7 +490,8 @@ impl Wait {
                 let question = Question::Replicas { ticket, wanted, hold };
                 let partition = written.partition;
                 partitions.ask(&Query { partition, engine, life, question }, context);
-                (written.ask_at, written.is_refused) = (now.plus(LOST_AFTER), false);
+                written.ask_at = now.plus(LOST_AFTER);
+                written.is_refused = false;
             }
             next = next.into_iter().chain([written.ask_at]).min();
         }

@@ -55,7 +55,8 @@ impl Clients {
         if names.is_empty() {
             names = names_of(ticket.client, kind, context);
         }
-        let (mut bytes, mut changed) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut changed = Vec::new();
         let mut reply = Reply::new(&mut bytes, proto);
         for name in &names {
             let change = if joins {
@@ -142,8 +143,11 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (spec, keyspace, proto) = (kind.subscribe(), Keyspace(0), Proto::Resp2);
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let spec = kind.subscribe();
+        let keyspace = Keyspace(0);
+        let proto = Proto::Resp2;
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         for (part, (id, counts)) in (1..).zip(counts) {
             let mut words: Vec<&[u8]> = alloc::vec![spec.name.as_bytes()];
             let counts: Vec<([u8; 4], Vec<u8>)> =
@@ -182,7 +186,8 @@ pub(in crate::engine::clients) fn count_subscribers(
     let number = listeners.number(context.life, context.flaw).to_le_bytes();
     let mut words: Vec<&[u8]> = alloc::vec![request.spec.name.as_bytes(), &number];
     words.extend(sums.iter().flat_map(|(sum, name)| [sum.as_slice(), name]));
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &words);
     router::pass(id, &Request { args, ..*request }, partitions, context);
 }

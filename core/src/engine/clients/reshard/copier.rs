@@ -76,7 +76,9 @@ struct Pass {
 impl Copier {
     /// Begins an attempt, once each of its new partitions has had a leader.
     pub(super) fn begin(number: u64, replica: &mut Replica, context: &Context<'_>) -> Option<Self> {
-        let (source, from, to) = (replica.id, context.partitioning, context.ring.reshard()?.to);
+        let source = replica.id;
+        let from = context.partitioning;
+        let to = context.ring.reshard()?.to;
         // Under another list of prefixes, a key may go to any partition.
         let keeps_slots = from.colocation() == to.colocation()
             || Flaw::ColocatedKeysNotCopied.active(context.flaw);
@@ -198,7 +200,9 @@ impl Copier {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (from, source, attempt) = (*context.partitioning, self.source, self.attempt);
+        let from = *context.partitioning;
+        let source = self.source;
+        let attempt = self.attempt;
         let present = context.ring.reshard().expect("the attempt goes on").since;
         let has_more = !self.is_pass_over();
         for (id, stream) in &mut self.streams {
@@ -209,7 +213,8 @@ impl Copier {
                 let shifted = shifts_times(context).then(|| Import::shifted(shift, &batch.records));
                 let records = shifted.as_ref().unwrap_or(&batch.records);
                 let import = Import { from, source, since, attempt, number, sealed_at }.encode();
-                let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+                let mut buffer = ArgsBuffer::default();
+                let mut bytes = Vec::new();
                 let args = buffer.compose(&mut bytes, &[b"ring", b"import", &import, records]);
                 // The ticket has the lower halves of both numbers.
                 let sequence = attempt.1 << 32 | u64::from(number as u32);
@@ -251,7 +256,8 @@ impl Copier {
 
     /// Begins the next pass if it is time, or makes the last imports.
     fn end_pass(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
-        let (now, seal) = (context.now.mono, self.open_seal(replica, context));
+        let now = context.now.mono;
+        let seal = self.open_seal(replica, context);
         let since = seal.map(|(since, _)| since);
         let was_last = self.pass.seal.map(|(since, _)| since) == since && !self.is_mistimed;
         if seal.is_some() && planted!(was_last, context.config.bug, LastPassSkipped => true) {
@@ -288,7 +294,8 @@ impl Copier {
             if core::mem::take(&mut self.is_mistimed) {
                 self.repeats += 1;
                 context.drop_apart(core::mem::take(&mut self.exporter));
-                (self.pass.cursor, self.caught_up) = (Some((Keyspace(0), 0)), None);
+                self.pass.cursor = Some((Keyspace(0), 0));
+                self.caught_up = None;
             }
             if seal.is_some() && shifts_times(context) {
                 // Each shift is measured once more, even if no key has changed.

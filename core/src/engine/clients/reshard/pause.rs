@@ -105,7 +105,8 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (ring, earlier) = (context.ring, self.resharding.pause.take());
+        let ring = context.ring;
+        let earlier = self.resharding.pause.take();
         if before.is_some_and(|it| it.partitioning().first() != ring.partitioning().first()) {
             let counted = |it: &Pause| it.reshard.to == *ring.partitioning() && it.uncounted == 0;
             if !earlier.as_ref().is_some_and(counted) || !ring.had_paused(context.config.node) {

@@ -53,7 +53,8 @@ impl Rerouting {
 /// Sends the commands on that are known to have had no effect.
 #[cold]
 pub(super) fn go_on(router: &Router, partitions: &mut Partitions, context: &mut Context<'_>) {
-    let (mut buffer, agreed) = (ArgsBuffer::default(), Agreed::default());
+    let mut buffer = ArgsBuffer::default();
+    let agreed = Agreed::default();
     for (partition, stored) in partitions.stranded.go_on(context) {
         let Request { origin, spec, args, keyspace, proto, .. } = stored.request(&mut buffer);
         let goes_on = match origin {
@@ -155,7 +156,8 @@ fn divide(
         commands[share].1.extend((at..at + keys.step()).map(|at| args.at(at)));
         shares.push(share as u16);
     }
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     for (part, (home, words)) in
         context.sessions.divide(asked.ticket, &shares).into_iter().zip(commands)
     {

@@ -36,7 +36,8 @@ impl Shift {
         there: WallTime,
         drift_ppm: u64,
     ) -> bool {
-        let (least, most) = (there.ahead_of(answered.max(sent)), there.ahead_of(sent));
+        let least = there.ahead_of(answered.max(sent));
+        let most = there.ahead_of(sent);
         let error = |shift: i64| shift.abs_diff(shift.clamp(least, most));
         if self.chosen_at.is_some() && error(self.millis) <= TOLERANCE_MS {
             return false;

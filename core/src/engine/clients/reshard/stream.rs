@@ -194,7 +194,8 @@ impl Stream {
         has_more: bool,
         context: &Context<'_>,
     ) -> Option<Sending<'_>> {
-        let (now, place) = (context.now.mono, self.flying.len());
+        let now = context.now.mono;
+        let place = self.flying.len();
         let batch = self.batches.get(place).filter(|_| allowance.in_turn > 0)?;
         let is_growing = has_more
             && place + 1 == self.batches.len()
@@ -222,9 +223,11 @@ impl Stream {
             was_first: place == 0,
             is_in_window,
         });
-        (self.closed, self.awaited) = (self.closed.max(place + 1), self.awaited + copies);
+        self.closed = self.closed.max(place + 1);
+        self.awaited = self.awaited + copies;
         self.has_sent_records |= !batch.records.is_empty();
-        let (number, shift) = (self.number + place as u64, self.shift.millis());
+        let number = self.number + place as u64;
+        let shift = self.shift.millis();
         Some(Sending { batch, number, shift, copies })
     }
 
@@ -237,7 +240,8 @@ impl Stream {
         now: Instant,
     ) -> Result<usize, Refused> {
         self.awaited = self.awaited.checked_sub(1).expect("each import has one answer");
-        let (place, mut done) = (number.wrapping_sub(self.number as u32) as usize, 0);
+        let place = number.wrapping_sub(self.number as u32) as usize;
+        let mut done = 0;
         // An import that is not on its way was done by another copy, or before a later one.
         if let Some(&flight) = self.flying.get(place) {
             match Imported::of(answer) {

@@ -24,7 +24,9 @@ impl<'a> Asked<'a> {
     /// A command that the engine has made up, in the first keyspace.
     pub(in crate::engine::clients) fn internal(ticket: Ticket, args: Args<'a>) -> Self {
         let spec = command::resolve_sent(&args).expect("engines know it");
-        let (keyspace, proto, agreed) = (Keyspace(0), Proto::Resp2, Agreed::default());
+        let keyspace = Keyspace(0);
+        let proto = Proto::Resp2;
+        let agreed = Agreed::default();
         Self { spec, args, ticket, keyspace, proto, agreed, home: None }
     }
 }

@@ -57,7 +57,8 @@ impl Router {
             return false;
         }
         cold_path();
-        (self.changed, self.shard) = (true, None);
+        self.changed = true;
+        self.shard = None;
         match leader {
             Some(_) => self.vacant_since.remove(&partition),
             None => self.vacant_since.insert(partition, now),
@@ -109,7 +110,8 @@ impl Router {
     /// The partitions that a read of all keys covers. A client in cluster mode asks each shard for
     /// its part, and after READONLY it may ask a replica.
     pub(super) fn part_asked(&self, asked: &Asked<'_>, context: &Context<'_>) -> Part {
-        let (spec, client) = (asked.spec, context.sessions.client(asked.ticket.client));
+        let spec = asked.spec;
+        let client = context.sessions.client(asked.ticket.client);
         let is_whole = writes(spec) || spec.has(flag::PUBSUB) || spec.manages_scripts();
         match client.map(|it| &it.connection).filter(|it| it.in_cluster_mode && !is_whole) {
             None => Part::Whole,
@@ -273,7 +275,8 @@ impl Router {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = via_node(context.config.node, &asked.args, &mut buffer, &mut bytes);
         self.route(&Asked { spec: &FUNCTION_VIA, args, ..*asked }, partitions, context);
     }
@@ -341,7 +344,8 @@ impl Partitions {
         {
             return false;
         }
-        let (now, timing) = (context.now.mono, &context.config.timing);
+        let now = context.now.mono;
+        let timing = &context.config.timing;
         let most = timing.max_staleness;
         let age = replica.freshness.age(replica.applied(), now);
         // The next answer will be fresher, so the replica asks before this one is too old.
@@ -355,7 +359,8 @@ impl Partitions {
         context.counts.stale_reads += u64::from(answered);
         self.touch(id);
         if asks {
-            let (engine, life) = (context.config.engine, context.life);
+            let engine = context.config.engine;
+            let life = context.life;
             let question = Question::LastChange { asked: now };
             self.ask(&Query { partition: id, engine, life, question }, context);
         }

@@ -189,7 +189,8 @@ impl Clients {
         self.guards.generation = self.guards.generation.max(broken + 1);
         let Kept { spec, keyspace, proto, agreed, words, route } = kept;
         debug_assert!(route.may_leave || retry != Retry::Across, "a confined script has left");
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = match &words {
             Words::Command(words) => buffer.decode(words).expect("it was encoded here"),
             Words::Transaction(_) => buffer.compose(&mut bytes, &[b"exec"]),

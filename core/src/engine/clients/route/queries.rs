@@ -14,7 +14,8 @@ use crate::message::{self, BackupQuestion, Finding, Message, Query, QueryReply, 
 impl Partitions {
     /// Sends a query to the leader of its partition. It may get lost: the sender asks again.
     pub(in crate::engine) fn ask(&mut self, query: &Query<'_>, context: &mut Context<'_>) {
-        let (id, me) = (query.partition, context.config.node);
+        let id = query.partition;
+        let me = context.config.node;
         let engine = id.engine(context.config.engines);
         if context.is_long_locally(&Message::Query(*query)) {
             // A leader needs the payload in one piece of memory.
@@ -160,7 +161,8 @@ impl Clients {
                 Finding::LastChange { asked, index } => {
                     let partition = partitions.get_mut(reply.partition);
                     if let Some(replica) = partition.and_then(|found| found.replica.as_mut()) {
-                        let (bug, now) = (context.config.bug, context.now.mono);
+                        let bug = context.config.bug;
+                        let now = context.now.mono;
                         replica.freshness.take(planted!(asked, bug, FreshWhenTold => now), index);
                     }
                 }
@@ -180,7 +182,8 @@ impl Clients {
                 }
                 Finding::Queued { number, rank } => self.parked.blocked.note_rank(number, rank),
                 Finding::Received { series, sent, received, answered } => {
-                    let (id, numbers) = (reply.partition, [sent, received, answered]);
+                    let id = reply.partition;
+                    let numbers = [sent, received, answered];
                     let bug = context.config.bug;
                     self.parked.blocked.questions.compared(id, series, numbers, bug);
                 }

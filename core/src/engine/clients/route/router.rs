@@ -179,7 +179,8 @@ impl Router {
         if let Some(gather) = context.sessions.split(ticket, merge, proto, parts.len(), order) {
             gather.bound(context.config.limits.result_bytes, repeats);
         }
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         for (part, (partition, words)) in parts.iter().enumerate() {
             let own = buffer.compose(&mut bytes, words);
             self.ask(*partition, asked, part as u16, &own, partitions, context);
@@ -271,7 +272,8 @@ impl Router {
     /// the partitions of other leaders.
     fn scan(&self, asked: &Asked<'_>, partitions: &mut Partitions, context: &mut Context<'_>) {
         let partitioning = partitioning_for(asked.agreed.eventual, context);
-        let (named, first) = (partition_of_cursor(asked.args.at(1)), partitioning.first());
+        let named = partition_of_cursor(asked.args.at(1));
+        let first = partitioning.first();
         // A scan goes on in its partition, whichever node leads that now. The partition also
         // refuses malformed cursors.
         let begun = named.is_none() || is_within_partition(asked.args.at(1));
@@ -284,7 +286,8 @@ impl Router {
         match rest.find(|id| self.covers(part, *id, context)) {
             Some(id) if id == named => self.ask(id, asked, 0, &asked.args, partitions, context),
             Some(id) => {
-                let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+                let mut buffer = ArgsBuffer::default();
+                let mut bytes = Vec::new();
                 let cursor = cursor_of(id);
                 let mut words: Vec<&[u8]> = asked.args.iter().collect();
                 words[1] = &cursor;
@@ -336,7 +339,8 @@ impl Router {
         }
         let engine = id.engine(context.config.engines);
         if engine == context.config.engine {
-            let (origin, args) = (Origin::Client(ticket), *args);
+            let origin = Origin::Client(ticket);
+            let args = *args;
             let request = Request {
                 origin,
                 spec,
@@ -401,7 +405,8 @@ pub(in crate::engine::clients) fn refuses_copies(
     partitions: usize,
     context: &mut Context<'_>,
 ) -> bool {
-    let (args, most) = (&asked.args, context.config.limits.result_bytes);
+    let args = &asked.args;
+    let most = context.config.limits.result_bytes;
     // Any cluster takes short commands.
     let refuses = args.encoded_len() > SHORT_BYTES
         && (args.bytes_len() + args.len() * ARGUMENT_BYTES).saturating_mul(partitions) > most;

@@ -72,7 +72,8 @@ impl Hashed {
         if let Some(&sha) = self.texts.get(text) {
             return sha;
         }
-        let (sha, bytes) = (Sha::of(text), text.len() + TEXT_COST);
+        let sha = Sha::of(text);
+        let bytes = text.len() + TEXT_COST;
         if bytes <= most {
             if self.bytes + bytes > most {
                 *self = Self::default();
@@ -108,7 +109,8 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (Asked { spec, ref args, keyspace, .. }, partitioning) = (*asked, context.partitioning);
+        let Asked { spec, ref args, keyspace, .. } = *asked;
+        let partitioning = context.partitioning;
         let learned = &self.scripts.learned;
         let home = match partition_of(spec, args, keyspace, partitioning) {
             Ok(_)
@@ -125,7 +127,8 @@ impl Clients {
                 return context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
             }
         };
-        let (may_move, first) = (home.is_none(), partitioning.first());
+        let may_move = home.is_none();
+        let first = partitioning.first();
         let as_read = may_move || !writes(spec) || !learned.writes(args);
         let route = Route { as_read, may_move, ..Route::to(home.unwrap_or(first)) };
         self.send_script(asked, route, partitions, context);
@@ -216,7 +219,8 @@ impl Clients {
         let read_only = is_trial.then(|| [spec.name, "_ro"].concat());
         let mut words: Vec<&[u8]> = args.iter().chain([&envelope[..]]).collect();
         words[0] = read_only.as_deref().unwrap_or(spec.name).as_bytes();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         let spec =
             if is_trial { command::resolve(&args).expect("it is in the table") } else { spec };
@@ -305,7 +309,8 @@ impl Clients {
         context: &mut Context<'_>,
     ) -> Sha {
         let sha = self.scripts.hashed.learn(text, MOST_HASHED.within(&context.config.limits));
-        let (now, spread) = (context.now.mono, &mut self.scripts.spread);
+        let now = context.now.mono;
+        let spread = &mut self.scripts.spread;
         // All partitions keep the same texts, so any replica here can tell.
         let is_missing = || {
             let mut replicas = partitions.with_keys(context.partitioning);
@@ -320,7 +325,8 @@ impl Clients {
                 spread.clear();
             }
             spread.insert(sha, now);
-            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let mut buffer = ArgsBuffer::default();
+            let mut bytes = Vec::new();
             let asked = unanswered(buffer.compose(&mut bytes, &[b"script", b"cache", text]));
             for id in context.partitioning.each_partition() {
                 self.router.ask(id, &asked, 0, &asked.args, partitions, context);

@@ -17,7 +17,8 @@ use crate::time::Span;
 impl Clients {
     /// All facts except those of the partitions.
     pub(in crate::engine::clients) fn facts<'f>(&'f self, context: &'f Context<'_>) -> Facts<'f> {
-        let (config, server) = (context.config, &context.config.server);
+        let config = context.config;
+        let server = &context.config.server;
         let paused = context.sessions.paused(context.now.mono);
         Facts {
             run_id: &server.run_id,
@@ -63,7 +64,8 @@ impl Clients {
     /// The driver's measurements since the counters began. Only figures that count from the start
     /// of the process are reduced.
     fn measured_since_reset(&self) -> Measured {
-        let (now, before) = (self.measured, self.measured_before);
+        let now = self.measured;
+        let before = self.measured_before;
         Measured {
             input_bytes: now.input_bytes - before.input_bytes,
             output_bytes: now.output_bytes - before.output_bytes,

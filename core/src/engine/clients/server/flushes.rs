@@ -47,7 +47,8 @@ impl Flushes {
         let mut add = |spec: &'static Spec, keyspace| {
             if is_flush(spec) && context.extra.events.len() < MOST {
                 let user = String::from_utf8_lossy(connection.user()).into_owned();
-                let (at, address) = (context.now.wall, connection.address_or_unknown().into());
+                let at = context.now.wall;
+                let address = connection.address_or_unknown().into();
                 let flush = Flush { command: spec.name, keyspace, at, user, address };
                 context.extra.events.push(ExtraEvent::Flush(flush));
             }

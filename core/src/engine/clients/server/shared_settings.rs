@@ -52,7 +52,8 @@ impl Clients {
             words.extend([&b"config"[..], b"getshared"]);
             words.extend(others.flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]));
         }
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         let spec = command::resolve(&args).expect("it is in the table");
         self.router.route(&Asked { spec, args, ..*asked }, partitions, context);
@@ -72,7 +73,8 @@ impl Clients {
             b"" => b"nopass".to_vec(),
             password => [b">", password].concat(),
         };
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args =
             buffer.compose(&mut bytes, &[b"acl", b"setuser", b"default", b"resetpass", &rule]);
         let spec = command::resolve(&args).expect("it is in the table");

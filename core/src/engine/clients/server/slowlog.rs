@@ -168,7 +168,8 @@ fn is_meant_to_wait(spec: &Spec) -> bool {
 
 /// The encoded name of a command whose arguments are not known.
 fn name_of(slow: &Slow) -> Vec<u8> {
-    let (mut bytes, words) = (Vec::new(), slow.command.spec().name.split('|'));
+    let mut bytes = Vec::new();
+    let words = slow.command.spec().name.split('|');
     let mut reply = Reply::new(&mut bytes, Proto::Resp2);
     reply.array(words.clone().count());
     words.for_each(|word| reply.bulk(word.as_bytes()));

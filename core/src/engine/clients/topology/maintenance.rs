@@ -161,7 +161,8 @@ impl Router {
         if by_leader.is_empty() {
             return;
         }
-        (notices.announced, notices.quiet_until) = (false, context.now.mono.plus(PAUSE));
+        notices.announced = false;
+        notices.quiet_until = context.now.mono.plus(PAUSE);
         let notice = self.migrated(by_leader, context);
         let put = |_: &Connection, reply: &mut Reply<'_>| notice.put(reply);
         context.sessions.push(&mut context.out.replies, in_cluster_mode, put);

@@ -49,13 +49,17 @@ pub(in crate::engine) struct Topology<'a> {
 /// Nodes and leaders.
 impl<'a> Topology<'a> {
     pub(super) fn new(router: &'a Router, context: &'a Context<'_>) -> Self {
-        let (ring, peers, config) = (context.ring, &*context.peers, context.config);
+        let ring = context.ring;
+        let peers = &*context.peers;
+        let config = context.config;
         Self { router, ring, peers, config, now: context.now.mono }
     }
 
     /// The same between two turns.
     pub(in crate::engine) fn of(Engine { shared, clients, .. }: &'a Engine) -> Self {
-        let (ring, peers, config) = (&shared.ring, &shared.peers, &shared.config);
+        let ring = &shared.ring;
+        let peers = &shared.peers;
+        let config = &shared.config;
         Self { router: &clients.router, ring, peers, config, now: shared.now.mono }
     }
 
@@ -69,7 +73,8 @@ impl<'a> Topology<'a> {
     /// The leader of a partition, if it runs. Nodes without a contact and those of earlier releases
     /// do not announce themselves. So such a node is presumed to lead where it is preferred.
     pub(in crate::engine) fn leader(self, id: PartitionId) -> Option<NodeId> {
-        let (row, known) = (self.ring.row(id), self.router.leader(id).filter(|it| self.runs(*it)));
+        let row = self.ring.row(id);
+        let known = self.router.leader(id).filter(|it| self.runs(*it));
         let is_old = |node| self.peers.level(node) < Some(Level::RELEASE_0_5);
         if row.has(self.config.node) && known.is_some() || row.voters().contains(&self.config.node)
         {
@@ -103,7 +108,8 @@ impl<'a> Topology<'a> {
 
     /// The address that this node advertises. The one that the client has reached fills its gaps.
     fn own_address(self, connection: &Connection) -> NodeAddress {
-        let (node, clients) = (self.config.node, self.config.server.port);
+        let node = self.config.node;
+        let clients = self.config.server.port;
         let unknown = || NodeAddress { node, host: String::new(), port: 0, clients, node_port: 0 };
         let mut address = self.router.anywhere(node).cloned().unwrap_or_else(unknown);
         let (host, port) = connection.local.rsplit_once(':').unwrap_or_default();
@@ -133,7 +139,8 @@ impl Topology<'_> {
         let partitioning = self.ring.partitioning();
         let mut slots: Vec<(u16, u16, NodeId)> = Vec::new();
         for id in partitioning.each_partition() {
-            let (master, (first, last)) = (self.master(id), partitioning.slots_of(id));
+            let master = self.master(id);
+            let (first, last) = partitioning.slots_of(id);
             match slots.last_mut() {
                 Some((_, end, before)) if *before == master => *end = last,
                 _ => slots.push((first, last, master)),
@@ -146,7 +153,8 @@ impl Topology<'_> {
         let is_shown =
             |it: &NodeAddress| masters.contains(&it.node) || it.port > 0 && stays(it.node);
         let whole = self.failed_slots() == 0;
-        let (cluster, own) = (self.config.cluster, self.config.node);
+        let cluster = self.config.cluster;
+        let own = self.config.node;
         let nodes = self.nodes(connection, is_shown);
         ClusterFacts { cluster, own, epoch: self.ring.epoch().0, whole, nodes, slots }
     }
@@ -237,7 +245,8 @@ impl Topology<'_> {
     /// Whether this node can serve no key. A failover leaves it a majority, and a start or a reset
     /// of its connections is over within an election timeout.
     pub(in crate::engine) fn is_cut_off(self) -> bool {
-        let (peers, timeout) = (self.peers, self.config.timing.election_timeout);
+        let peers = self.peers;
+        let timeout = self.config.timing.election_timeout;
         let is_reached = |node| {
             node == self.config.node
                 || peers.seems(node, self.now, Peers::connected)
@@ -259,7 +268,8 @@ impl Topology<'_> {
         let is_written = |id: &PartitionId| {
             !in_cluster_mode || self.ring.is_eventual(*id) || self.master(*id) == own
         };
-        let (mut nodes, mut fewest) = (Vec::new(), usize::MAX);
+        let mut nodes = Vec::new();
+        let mut fewest = usize::MAX;
         for id in self.ring.partitioning_for(keyspace).each_partition().filter(is_written) {
             let voters = self.ring.row(id).voters().iter().copied();
             let fit = voters.filter(|node| *node == own || self.peers.seems_fit(*node, self.now));

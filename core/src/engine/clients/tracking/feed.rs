@@ -65,7 +65,8 @@ pub(super) enum News<'a> {
 /// The history.
 impl Feed {
     pub(super) fn new(now: Instant) -> Self {
-        let (readers, authors) = (BTreeMap::new(), BTreeMap::new());
+        let readers = BTreeMap::new();
+        let authors = BTreeMap::new();
         Self {
             place: None,
             as_of: now,
@@ -96,7 +97,9 @@ impl Feed {
     }
 
     pub(super) fn give_up_place(&mut self, now: Instant) {
-        (self.place, self.as_of, self.ask_at) = (None, now, now);
+        self.place = None;
+        self.as_of = now;
+        self.ask_at = now;
     }
 
     /// The next question differs from the last one, so it is due at once.
@@ -123,7 +126,8 @@ impl Feed {
         }
         let is_overdue = asked.since(self.as_of).0 > 2 * CHANGES_HOLD.0;
         let hold = if self.has_place() && !is_overdue { CHANGES_HOLD } else { Span(0) };
-        (self.asked_at, self.ask_at) = (asked, asked.plus(hold).plus(LATE));
+        self.asked_at = asked;
+        self.ask_at = asked.plus(hold).plus(LATE);
         let after = self.place.map(|(_, version)| version);
         let question = Question::Changes { asked, after, wants_authors };
         Some(Query { partition, engine: context.config.engine, life: context.life, question })

@@ -135,7 +135,8 @@ impl Tracking {
 
     #[cold]
     fn awaits_feeds(&mut self, command: Offered<'_>, context: &Context<'_>) -> bool {
-        let (mut waits, now) = (false, context.now.mono);
+        let mut waits = false;
+        let now = context.now.mono;
         each_use(&command, context, |_, home, is_written| {
             if let Some(id) = home.filter(|_| !is_written) {
                 let feed = self.feeds.entry(id).or_insert_with(|| Feed::new(now));
@@ -241,7 +242,8 @@ impl Tracking {
 
     /// Answers the clients whose CLIENT TRACKING ON waits no longer.
     fn admit(&mut self, context: &mut Context<'_>) {
-        let (has_places, now) = (self.feeds.values().all(Feed::has_place), context.now.mono);
+        let has_places = self.feeds.values().all(Feed::has_place);
+        let now = context.now.mono;
         // A feed that finds its place closes all clients in broadcast mode.
         let has_feeds = |it: &TrackingOptions| has_places || it.mode != TrackingMode::Broadcast;
         let is_ready = |it: &mut Joining| {

@@ -357,7 +357,8 @@ pub(super) fn deliver(id: ClientId, keys: &[u8], context: &mut Context<'_>) {
     if keys == UNKNOWN_KEYS {
         return client.hang_up(context.out);
     }
-    let (connection, mut bytes) = (&client.connection, Vec::new());
+    let connection = &client.connection;
+    let mut bytes = Vec::new();
     let words: &[&[u8]] = match connection.proto {
         Proto::Resp3 => &[b"invalidate"],
         Proto::Resp2 if connection.is_subscriber() => &[b"message", b"__redis__:invalidate"],

@@ -41,7 +41,8 @@ impl OpenWrites {
     /// The last command of a client may change tracked keys.
     pub(super) fn add(&mut self, client: ClientId, written: Written, context: &Context<'_>) {
         if let Some(state) = context.sessions.client(client) {
-            let (connection, command) = (state.connection.id, state.last_command());
+            let connection = state.connection.id;
+            let command = state.last_command();
             self.0.push(OpenWrite { client, connection, command, written });
         }
     }

@@ -210,7 +210,8 @@ impl Users {
     /// A command waits until the users are known. Its client needs a login, and the right to it.
     #[inline(always)]
     pub(super) fn check(&self, command: &Offered<'_>, context: &mut Context<'_>) -> Verdict {
-        let (&Offered { spec, args, eventual, .. }, config) = (command, context.config);
+        let &Offered { spec, args, eventual, .. } = command;
+        let config = context.config;
         let ready = self.admits((spec, args), eventual.is_some(), context.ring, config);
         wait_if(!ready && self.may_come(context.now.mono))?;
         wait_if(self.relogins.holds(command.client))?;
@@ -241,7 +242,8 @@ impl Users {
         ready: bool,
         config: &EngineConfig,
     ) -> Option<Bar> {
-        let (accounts, connection) = (&self.accounts, &client.connection);
+        let accounts = &self.accounts;
+        let connection = &client.connection;
         if spec.has(command::spec::flag::NO_AUTH) {
             return (!ready).then_some(Bar::Loading);
         }
@@ -272,7 +274,8 @@ impl Users {
         let may_be_barred = self.accounts.restricted() || read_only.is_some();
         let is_needed = may_be_barred && context.sessions.is_open(ticket);
         let client = context.sessions.client(ticket.client).filter(|_| is_needed)?;
-        let (mut buffer, mut error) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut error = Vec::new();
         let args = command.args(&mut buffer);
         let bar = read_only.or_else(|| self.bar(client, (spec, &args), true, context.config))?;
         let connection = &client.connection;
@@ -325,7 +328,8 @@ impl Users {
         let asked_at = *self.asked_at.get_or_insert(now);
         if now.since(asked_at) >= context.config.timing.patience {
             // There is no leader. Clients go on without its answer.
-            (self.asked_at, self.heard) = (None, Some(asked_at));
+            self.asked_at = None;
+            self.heard = Some(asked_at);
             self.ask_at = now.plus(ASK_AGAIN);
             return;
         }
@@ -334,7 +338,8 @@ impl Users {
         let question = Question::Users {
             known: Some(self.digest).filter(|_| self.follows(keeper) && !awaited),
         };
-        let (engine, life) = (context.config.engine, context.life);
+        let engine = context.config.engine;
+        let life = context.life;
         partitions.ask(&Query { partition: keeper, engine, life, question }, context);
     }
 
@@ -350,13 +355,14 @@ impl Users {
             && let Some(replica) = partitions.replica(keeper)
             && !replica.is_within_entry()
         {
-            let (as_of, digest) =
-                ((keeper, replica.applied()), replica.store.digest_of(Keyspace::USERS));
+            let as_of = (keeper, replica.applied());
+            let digest = replica.store.digest_of(Keyspace::USERS);
             let term = || Some(replica.applied_term());
             if digest != self.digest && !self.is_after(as_of, term()) {
                 self.load(as_of, term(), digest, kept_users(&replica.store), context);
             } else if self.term.is_none() && as_of >= self.as_of {
-                (self.as_of, self.term) = (as_of, term());
+                self.as_of = as_of;
+                self.term = term();
             }
         }
         // Only the engine with the first partition asks other nodes; it tells the engines here.
@@ -389,7 +395,8 @@ impl Users {
                 // An assumption that there are no users may have been wrong.
                 self.hearsay &= self.has_copy() || stored.kept.is_empty();
                 self.load(stored.as_of, None, stored.digest, stored.kept, context);
-                (self.uses_stored, self.urgent) = (true, true);
+                self.uses_stored = true;
+                self.urgent = true;
             }
         }
         if self.as_of.0 != PartitionId::RING && self.stored.lacks(self.digest, context) {
@@ -443,7 +450,8 @@ impl Users {
     /// with the stored one.
     pub(in crate::engine) fn answer(&self, to: NodeId, context: &mut Context<'_>) {
         if let Some(peer) = context.peers.peer(to).filter(|_| self.known) {
-            let (engine, life) = (context.config.engine, peer.life);
+            let engine = context.config.engine;
+            let life = peer.life;
             let question = Question::Users { known: None };
             self.tell(to, &Query { partition: self.as_of.0, engine, life, question }, context);
         } else {
@@ -455,7 +463,9 @@ impl Users {
     pub(super) fn tell(&self, to: NodeId, query: &Query, context: &mut Context<'_>) {
         let mut bytes = Vec::new();
         put_users(&self.kept, &mut bytes);
-        let ((partition, as_of), digest, users) = (self.as_of, self.digest, Some(bytes.as_slice()));
+        let (partition, as_of) = self.as_of;
+        let digest = self.digest;
+        let users = Some(bytes.as_slice());
         let term = self.term.filter(|_| context.ring.level() >= Level::RELEASE_0_3);
         let finding = Finding::Users(UserList { as_of, term, digest, confirmed: false, users });
         context.answer_query(to, &Query { partition, ..*query }.reply(finding));
@@ -487,7 +497,9 @@ impl Users {
         if !self.is_after(as_of, list.term) {
             // The same users have another digest in another partition.
             if list.digest == self.digest || users.as_ref() == Some(&self.kept) {
-                (self.as_of, self.term, self.digest) = (as_of, list.term, list.digest);
+                self.as_of = as_of;
+                self.term = list.term;
+                self.digest = list.digest;
             } else if let Some(users) = users {
                 self.load(as_of, list.term, list.digest, users, context);
             }
@@ -511,7 +523,9 @@ impl Users {
         let users = kept.iter().map(|(name, rules)| (name.clone(), user(rules)));
         let before = core::mem::replace(&mut self.accounts, access::Users::new(users));
         self.kept = kept;
-        (self.as_of, self.term, self.digest) = (as_of, term, digest);
+        self.as_of = as_of;
+        self.term = term;
+        self.digest = digest;
         let follows_settings =
             |it: &access::Users| *it.default_account().user.passwords() == Passwords::OfSettings;
         let reports = context.config.engine.0 == 0 && context.config.server.password.is_some();
@@ -574,7 +588,8 @@ pub(in crate::engine) fn news(partitions: &Partitions, context: &Context<'_>) ->
 
 /// Reads the names and rules in a [`UserList`].
 pub(super) fn pairs(bytes: &[u8]) -> Result<Kept, Malformed> {
-    let (mut reader, mut pairs) = (Reader::new(bytes), Vec::new());
+    let mut reader = Reader::new(bytes);
+    let mut pairs = Vec::new();
     while !reader.is_empty() {
         pairs.push((reader.bytes()?.to_vec(), reader.bytes()?.to_vec()));
     }

@@ -70,7 +70,9 @@ impl Clients {
         ticket: Ticket,
         context: &mut Context<'_>,
     ) -> bool {
-        let (mut caller, mut places, mut allows) = (connection(ticket, context).clone(), 0.., true);
+        let mut caller = connection(ticket, context).clone();
+        let mut places = 0..;
+        let mut allows = true;
         transaction.collected.each(|spec, _, args| {
             let Some(name) = places.next().and_then(|it| transaction.user_at(it)) else { return };
             caller.account = self.users.accounts.find(name).cloned();

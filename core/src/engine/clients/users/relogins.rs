@@ -63,8 +63,8 @@ impl Relogins {
                         let number =
                             numbers.entry((name, password.to_vec())).or_insert_with(|| {
                                 self.next += 1;
-                                let (number, given) =
-                                    (MARK | self.next, Given::Password(password.to_vec()));
+                                let number = MARK | self.next;
+                                let given = Given::Password(password.to_vec());
                                 let against = hashes.clone();
                                 let secrets = vec![Secret { given, against, make: false }];
                                 context.out.secrets.push(SecretWork { number, client, secrets });

@@ -42,11 +42,13 @@ impl Stored {
 
     fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
-        let (version, keeper) = (reader.u8()?, PartitionId(reader.u32()?));
+        let version = reader.u8()?;
+        let keeper = PartitionId(reader.u32()?);
         if version != VERSION || keeper == PartitionId::RING {
             return Err(Malformed);
         }
-        let (as_of, digest) = ((keeper, Index(reader.u64()?)), reader.u128()?);
+        let as_of = (keeper, Index(reader.u64()?));
+        let digest = reader.u128()?;
         Ok(Self { as_of, digest, kept: pairs(reader.rest())? })
     }
 }
@@ -111,7 +113,8 @@ impl UsersCopy {
     pub(super) fn receive(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
         let stored = Stored::decode(bytes)?;
         if self.newest.as_ref().is_none_or(|newest| newest.as_of < stored.as_of) {
-            (self.newest, self.is_news) = (Some(stored), true);
+            self.newest = Some(stored);
+            self.is_news = true;
         }
         Ok(())
     }
@@ -122,10 +125,12 @@ impl UsersCopy {
     }
 
     pub(in crate::engine::clients) fn save(&mut self, stored: Stored, context: &mut Context<'_>) {
-        let (index, disk) = (context.wal.snapshot_index(ID).next(), &mut context.out.disk);
+        let index = context.wal.snapshot_index(ID).next();
+        let disk = &mut context.out.disk;
         context.wal.begin_snapshot(ID, index, Term(0), true);
         context.wal.snapshot_chunk(ID, &stored.encode(), disk);
         context.wal.end_snapshot(ID, false, disk);
-        (self.saved, self.newest) = (Some(stored.digest), Some(stored));
+        self.saved = Some(stored.digest);
+        self.newest = Some(stored);
     }
 }

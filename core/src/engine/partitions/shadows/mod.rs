@@ -118,7 +118,9 @@ impl Shadows {
     /// slows writers down to the speed of the readers. A reader that stops then loses its backup,
     /// before writers lose their patience.
     fn may_keep(&mut self, bytes: u64, context: &Context<'_>) -> bool {
-        let (budget, config, now) = (context.books.budget(), context.config, context.now.mono);
+        let budget = context.books.budget();
+        let config = context.config;
+        let now = context.now.mono;
         if budget.process().is_none() {
             return bytes <= memory_for_shadows(context);
         }
@@ -313,7 +315,8 @@ impl Partitions {
         if self.shadows.all.is_empty() && self.shadows.remains.is_empty() {
             return;
         }
-        let (now, mut shadows) = (context.now.mono, core::mem::take(&mut self.shadows));
+        let now = context.now.mono;
+        let mut shadows = core::mem::take(&mut self.shadows);
         let kept_for = Span(KEPT_FOR * context.config.timing.patience.0);
         let is_stale = |_: &_, served: &mut Served| now.since(served.asked_at) >= kept_for;
         for ((id, _), mut served) in shadows.all.extract_if(.., is_stale) {

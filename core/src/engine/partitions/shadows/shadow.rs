@@ -50,8 +50,8 @@ enum Phase {
 impl Shadow {
     /// Begins the hold of a leader, or the scan of an eventual replica.
     pub(super) fn begin(partition: &mut Partition, context: &mut Context<'_>) -> Self {
-        let (id, until) =
-            (context.chance.bits(), context.now.mono.plus(context.config.longest_hold()));
+        let id = context.chance.bits();
+        let until = context.now.mono.plus(context.config.longest_hold());
         let (phase, term, keys) = if let Some(replica) = &mut partition.replica {
             replica.begin_hold(id);
             (Phase::Applying(None), replica.raft().term(), 0)
@@ -141,7 +141,8 @@ impl Shadow {
                 }
                 assert!(leader.is_held(), "no write has come after the last entry");
                 (self.head.now, self.head.skew) = leader.begin_shadow(self.id, context);
-                (self.phase, self.keys) = (Phase::Held, keys_in(&leader.store));
+                self.phase = Phase::Held;
+                self.keys = keys_in(&leader.store);
                 self.held()
             }
             Phase::Confirming(round) if *round <= leader.raft().confirmed_round() => {
@@ -165,7 +166,8 @@ impl Shadow {
             let mut chunk = Vec::new();
             match self.make_chunk(partition.as_deref_mut(), remains, &mut chunk, context) {
                 Some(end) => {
-                    let (is_cut, is_last) = (end == ChunkEnd::Cut, end == ChunkEnd::Last);
+                    let is_cut = end == ChunkEnd::Cut;
+                    let is_last = end == ChunkEnd::Last;
                     self.outgoing.push(PageHead { number, is_cut, is_last, ..self.head }, chunk);
                 }
                 None => self.fail(BackupFailure::Gone, partition),
@@ -208,7 +210,8 @@ impl Shadow {
             }
             _ => {}
         }
-        (self.phase, self.outgoing) = (Phase::Failed(failure), Outgoing::default());
+        self.phase = Phase::Failed(failure);
+        self.outgoing = Outgoing::default();
     }
 }
 

@@ -32,12 +32,14 @@ impl Outbox {
         {
             return;
         }
-        let (node, life) = (context.config.node, context.life);
+        let node = context.config.node;
+        let life = context.life;
         self.aim((node, replica.raft.term()), context);
         if !self.resolve_unrepeatable(replica.id, Some(replica), context) {
             return self.awaits_own_log = true;
         }
-        let (settled, mut buffer) = (self.queue.settled(), ArgsBuffer::default());
+        let settled = self.queue.settled();
+        let mut buffer = ArgsBuffer::default();
         let mut has_numbered = None;
         while !(replica.may_hold() && self.waits_for_claim(replica, context))
             && let Some((next, _)) = self.queue.peek()

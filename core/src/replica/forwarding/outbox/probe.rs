@@ -16,7 +16,8 @@ impl Outbox {
         if self.place == 0 || self.queue.flying() == 0 {
             return;
         }
-        let (oldest, bytes) = (self.queue.first(), self.queue.bytes());
+        let oldest = self.queue.first();
+        let bytes = self.queue.bytes();
         let sent = Unanswered { node, oldest, quiet_since: self.quiet_since, bytes };
         let Some(args) = self.probes.take_due(sent, context) else { return };
         let probe = Forward {

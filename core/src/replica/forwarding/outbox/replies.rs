@@ -34,7 +34,8 @@ impl Outbox {
         bytes: &[u8],
         context: &mut Context<'_>,
     ) -> bool {
-        let (room, most) = (&mut context.sessions.room, context.config.limits.forwarded_bytes);
+        let room = &mut context.sessions.room;
+        let most = context.config.limits.forwarded_bytes;
         let keeps = answer.id > self.queue.first()
             && self.early.is_early(answer.id, &self.queue)
             && self.early.bytes() + bytes.len() <= most.min(room.portion());
@@ -97,7 +98,8 @@ impl Outbox {
         length: usize,
         context: &mut Context<'_>,
     ) -> Option<Origin> {
-        let (oldest, length) = (self.queue.first(), self.queue.weight(id, length, context));
+        let oldest = self.queue.first();
+        let length = self.queue.weight(id, length, context);
         let origin = self.queue.finish(id)?;
         self.alone = false;
         self.window.widen(&self.queue);

@@ -43,18 +43,22 @@ impl Queue {
         Resend { attempt, is_same, checks_reads }: Resend,
         may_come: bool,
     ) -> Option<Vec<(u64, Proto, &'static str)>> {
-        let (mut written, mut refused) = (Written::default(), Vec::new());
+        let mut written = Written::default();
+        let mut refused = Vec::new();
         if !self.rewound {
             return Some(refused);
         }
-        let (mut buffer, mut answered) = (ArgsBuffer::default(), LatestReads::default());
-        let (mut next_writes, mut is_awaited) = (BTreeMap::new(), false);
+        let mut buffer = ArgsBuffer::default();
+        let mut answered = LatestReads::default();
+        let mut next_writes = BTreeMap::new();
+        let mut is_awaited = false;
         let mut unsent = self.items.range((self.reached - self.first) as usize..).rev();
         let awaited_from = if unsent.any(|item| !item.done) { self.overdue } else { self.first };
         for id in (self.next..self.reached).rev() {
             let item = &mut self.items[(id - self.first) as usize];
             let Some(client) = item.origin.client() else { continue };
-            let (args, mut error) = (buffer.decode(&item.args).expect("it was encoded here"), None);
+            let args = buffer.decode(&item.args).expect("it was encoded here");
+            let mut error = None;
             if let Some(number) = item.number {
                 written.add(client, item.spec, &args);
                 written.add_consulted(client, item.spec, &args);

@@ -8,12 +8,15 @@ use crate::message::Ticket;
 const RESEND: Resend = Resend { attempt: 2, is_same: false, checks_reads: false };
 
 fn push(queue: &mut Queue, words: &[&[u8]]) {
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, words);
     let Ok(spec) = crate::command::resolve(&args) else { panic!("it is a command") };
     let sequence = queue.first + queue.len() as u64;
     let ticket = Ticket { client: ClientId(1), generation: 1, sequence, part: 0 };
-    let (origin, keyspace, proto) = (Origin::Client(ticket), Keyspace(0), Proto::Resp2);
+    let origin = Origin::Client(ticket);
+    let keyspace = Keyspace(0);
+    let proto = Proto::Resp2;
     let request = Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
     queue.push(&request, Instant(9), &mut BufferPool::default());
 }

@@ -24,7 +24,8 @@ impl Queue {
         }
         let free = self.items.range((self.reached - self.first) as usize..);
         self.sorted_until = now.plus(Span(PAUSE_A_COMMAND.0 * free.len() as u64));
-        let (mut clients, mut subscribers) = (BTreeMap::new(), 0);
+        let mut clients = BTreeMap::new();
+        let mut subscribers = 0;
         let round_of = |item: &Item| {
             let client = item.origin.client().filter(|(_, id, _)| *id != ENGINE);
             let Some(client) = client else { return 0 };

@@ -75,7 +75,8 @@ impl Class {
     fn end(&mut self, took: Span, now: Instant) {
         self.time = Some(follow(self.time.unwrap_or_default(), took));
         if GROWTH * self.open >= self.window {
-            (self.window, self.window_until) = (GROWTH * self.open, now.plus(WINDOW_LASTS));
+            self.window = GROWTH * self.open;
+            self.window_until = now.plus(WINDOW_LASTS);
         }
         self.open -= 1;
     }

@@ -17,7 +17,8 @@ fn has_numbers(store: &Store) -> bool {
 
 /// The chunks of a snapshot, and the records of an export.
 fn written(store: &mut Store, version: u64) -> Vec<u8> {
-    let (mut out, mut rest) = (Vec::new(), Some(0));
+    let mut out = Vec::new();
+    let mut rest = Some(0);
     store.begin_snapshot(Version(version));
     let mut is_done = false;
     while !is_done {
@@ -36,7 +37,8 @@ fn written(store: &mut Store, version: u64) -> Vec<u8> {
 #[test]
 fn integers_give_the_results_of_text() {
     let mut chance = Chance::new(Seed::from_number(1), 0);
-    let (mut stores, mut forms) = ([store(16), store(320)], Vec::new());
+    let mut stores = [store(16), store(320)];
+    let mut forms = Vec::new();
     for step in 1..=2000 {
         let mut member = (chance.bits() >> chance.between(step / 40, 63)).to_string().into_bytes();
         if chance.chance(1, 100) {
@@ -48,7 +50,8 @@ fn integers_give_the_results_of_text() {
             let rank = chance.up_to(len as u64 - 1) as usize;
             member = items_of(&stores[1], Kind::Set).read_at(rank).expect("it exists").to_vec();
         }
-        let (is_undone, cursor) = (step > 1 && chance.chance(1, 8), chance.bits() >> 31);
+        let is_undone = step > 1 && chance.chance(1, 8);
+        let cursor = chance.bits() >> 31;
         let [of_text, of_numbers] = stores.each_mut().map(|store| {
             store.open_journal(Version(step));
             store.save(key(&0));
@@ -63,7 +66,8 @@ fn integers_give_the_results_of_text() {
             drop(store.close_journal());
             store.check();
             assert_ne!(store.verify(&mut 300), Some(false));
-            let (set, mut found) = (items_of(store, Kind::Set), Vec::new());
+            let set = items_of(store, Kind::Set);
+            let mut found = Vec::new();
             let next = set.read_step(cursor, 3, &mut |item| found.push(item.to_vec()));
             (set.find(&member).is_some(), next, found, store.digest(), written(store, step))
         });
@@ -124,7 +128,8 @@ fn lent_members_follow_each_change() {
 
 #[test]
 fn ids_of_nine_digits_take_four_bytes() {
-    let (mut store, mut chance) = (Store::new(1), Chance::new(Seed::from_number(1), 0));
+    let mut store = Store::new(1);
+    let mut chance = Chance::new(Seed::from_number(1), 0);
     for step in 1..=500 {
         let id = chance.between(100_000_000, 999_999_999).to_string();
         edit(&mut store, step, |set| set.put(id.as_bytes()));

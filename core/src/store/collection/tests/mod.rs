@@ -97,7 +97,8 @@ fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
     let kind = kind_of(name);
     let items = model.entry(name).or_default();
     let item = random_item(kind, chance);
-    let (from, what) = (chance.up_to(items.len() as u64) as usize, chance.up_to(11));
+    let from = chance.up_to(items.len() as u64) as usize;
+    let what = chance.up_to(11);
     let to = from + chance.up_to((items.len() - from) as u64).min(4) as usize;
     let mut run = |edit: &mut dyn FnMut(&mut Edit<'_>)| {
         for store in stores.iter_mut() {
@@ -147,12 +148,14 @@ fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
 
 /// Removes fields that have ended from all stores, and from the model those that are gone.
 fn expire(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut Model) {
-    let (now, most) = (WallTime(chance.up_to(9)), chance.between(1, 9) as u32);
+    let now = WallTime(chance.up_to(9));
+    let most = chance.between(1, 9) as u32;
     for store in stores.iter_mut() {
         assert_eq!(store.expire(now, most, Version(version)), 0, "no key has a deadline");
     }
     let left = contents(&stores[0]);
-    let (mut ended, mut removed) = (0, 0);
+    let mut ended = 0;
+    let mut removed = 0;
     model.retain(|name, items| {
         items.retain(|item| {
             let has_ended = kind_of(*name) == Kind::Hash && Field::of(item).has_ended(now);
@@ -206,7 +209,8 @@ fn a_snapshot_holds_collections_as_they_were() {
             for step in 1..=200 {
                 change(&mut chance, begun + step, &mut stores, &mut model);
             }
-            let (digest, moment) = (stores[0].digest(), model.clone());
+            let digest = stores[0].digest();
+            let moment = model.clone();
             stores[0].begin_snapshot(Version(begun + 200));
             let mut copy = store(1000);
             let mut step = 200;
@@ -232,7 +236,8 @@ fn a_snapshot_holds_collections_as_they_were() {
 
 /// Changes keys in ways that the journal does not notice.
 fn change_key(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut Model) {
-    let (name, version) = (chance.up_to(11) as u8, Version(version));
+    let name = chance.up_to(11) as u8;
+    let version = Version(version);
     let twin = (name + KINDS.len() as u8) % 12;
     let ends = chance.chance(1, 2).then(|| WallTime(chance.between(1, 9)));
     match (chance.up_to(2), model.get(&name).cloned()) {
@@ -261,7 +266,8 @@ fn write_with_journal(chance: &mut Chance, version: u64, stores: &mut [Store], m
     stores[1].forbid_patches();
     let rollback = if chance.chance(1, 3) { Rollback::Rewrite } else { Rollback::Exact };
     let digest = stores[0].digest();
-    let (at_start, mut at_savepoint) = (model.clone(), Model::new());
+    let at_start = model.clone();
+    let mut at_savepoint = Model::new();
     for _ in 0..chance.between(1, 2) {
         at_savepoint.clone_from(model);
         for store in stores.iter_mut() {
@@ -298,7 +304,8 @@ fn write_with_journal(chance: &mut Chance, version: u64, stores: &mut [Store], m
 fn patches_undo_a_write_as_copied_pages_do() {
     for (seed, page) in [(1, PAGE), (2, 300), (3, 1000)] {
         let mut chance = Chance::new(Seed::from_number(seed), 0);
-        let (mut stores, mut model) = ([store(page), store(page)], Model::new());
+        let mut stores = [store(page), store(page)];
+        let mut model = Model::new();
         for store in &mut stores {
             store.begin_tracing_removals(Version(0));
         }
@@ -307,7 +314,8 @@ fn patches_undo_a_write_as_copied_pages_do() {
             for version in moment - 19..=moment {
                 change(&mut chance, version, &mut stores, &mut model);
             }
-            let (digest, has_snapshot) = (stores[0].digest(), chance.chance(1, 3));
+            let digest = stores[0].digest();
+            let has_snapshot = chance.chance(1, 3);
             if has_snapshot {
                 stores[0].begin_snapshot(Version(moment));
             }
@@ -320,7 +328,8 @@ fn patches_undo_a_write_as_copied_pages_do() {
             let history = |at: usize| stores[at].changes().since(Version(moment));
             assert_eq!(history(0).map(Vec::from_iter), history(1).map(Vec::from_iter));
             if has_snapshot {
-                let (mut copy, mut chunk) = (store(page), Vec::new());
+                let mut copy = store(page);
+                let mut chunk = Vec::new();
                 assert!(stores[0].snapshot_chunk(&mut chunk, 1 << 20), "it takes one chunk");
                 copy.load_chunk(&chunk).expect("the chunk is well formed");
                 assert_eq!(copy.digest(), digest);
@@ -339,7 +348,8 @@ fn only_the_first_small_edits_of_a_journal_copy_no_page() {
     store.edit(key(&0), Kind::List, None, Version(1), &mut |list| {
         (0..2000_u32).for_each(|number| list.push(&number.to_le_bytes()));
     });
-    let (address, before) = (first(&store), contents(&store));
+    let address = first(&store);
+    let before = contents(&store);
     store.open_journal(Version(2));
     store.save(key(&0));
     let replace = |number: u32| {
@@ -357,12 +367,14 @@ fn only_the_first_small_edits_of_a_journal_copy_no_page() {
 fn spoilt_collections_are_found() {
     for (name, elements) in [(0, 3), (0, 300), (1, 3), (1, 300), (2, 3), (2, 300)] {
         for rehash in [false, true] {
-            let (mut store, mut chance) = (store(PAGE), Chance::new(Seed::from_number(1), 0));
+            let mut store = store(PAGE);
+            let mut chance = Chance::new(Seed::from_number(1), 0);
             let kind = kind_of(name);
             store.edit(key(&name), kind, None, Version(1), &mut |edit| {
                 for number in 0..elements {
                     let mut item = Vec::new();
-                    let (name, value) = (u32::to_le_bytes(number), [7]);
+                    let name = u32::to_le_bytes(number);
+                    let value = [7];
                     match kind {
                         Kind::Hash => {
                             Field { name: &name, value: &value, expires_at: None }.put(&mut item);
@@ -417,7 +429,9 @@ fn a_scan_finds_each_item_that_stays() {
     let items = |store: &Store, visit: &mut dyn FnMut(Items<'_>)| {
         visit(store.get(key(&1)).expect("the set exists").items(Kind::Set).expect("it is a set"));
     };
-    let (mut found, mut cursor, mut next) = (Vec::new(), Some(0), 300);
+    let mut found = Vec::new();
+    let mut cursor = Some(0);
+    let mut next = 300;
     while let Some(from) = cursor {
         items(&store, &mut |set| {
             cursor = set.scan(from, 10, &mut |item| found.push(item.to_vec()));
@@ -439,7 +453,8 @@ fn a_scan_finds_each_item_that_stays() {
 
 /// An item with this name. The number is its score or its value, if it has one.
 fn item_with(kind: Kind, name: &str, number: u32) -> Vec<u8> {
-    let (name, mut item) = (name.as_bytes(), Vec::new());
+    let name = name.as_bytes();
+    let mut item = Vec::new();
     match kind {
         Kind::Hash => {
             Field { name, value: format!("{number}").as_bytes(), expires_at: None }.put(&mut item);
@@ -456,7 +471,8 @@ fn items_of(store: &Store, kind: Kind) -> Items<'_> {
 
 /// The cursor and the items of each step of a scan.
 fn scan_steps(items: Items<'_>) -> Vec<(u64, Vec<&[u8]>)> {
-    let (mut steps, mut next) = (Vec::new(), Some(0));
+    let mut steps = Vec::new();
+    let mut next = Some(0);
     while let Some(cursor) = next {
         let mut found = Vec::new();
         next = items.scan(cursor, 7, &mut |item| found.push(item));
@@ -467,7 +483,8 @@ fn scan_steps(items: Items<'_>) -> Vec<(u64, Vec<&[u8]>)> {
 
 /// A store with other pages, from a snapshot.
 fn reloaded(source: &mut Store, page: usize, version: Version) -> Store {
-    let (mut copy, mut chunk) = (store(page), Vec::new());
+    let mut copy = store(page);
+    let mut chunk = Vec::new();
     source.begin_snapshot(version);
     assert!(source.snapshot_chunk(&mut chunk, 1 << 20), "it takes one chunk");
     copy.load_chunk(&chunk).expect("the chunk is well formed");
@@ -481,7 +498,8 @@ fn reloaded(source: &mut Store, page: usize, version: Version) -> Store {
 fn medium_collections_give_the_results_of_large_ones() {
     for (kind, page) in [(Kind::Set, 320), (Kind::Hash, 320), (Kind::SortedSet, 1280)] {
         let mut chance = Chance::new(Seed::from_number(1), 0);
-        let (mut stores, mut model) = ([store(16), store(page)], BTreeMap::new());
+        let mut stores = [store(16), store(page)];
+        let mut model = BTreeMap::new();
         let mut forms = Vec::new();
         for step in 1..=1000 {
             let name = format!("m{}", 100_000 + chance.up_to(70) - step / 500 * 5);

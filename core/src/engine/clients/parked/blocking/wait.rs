@@ -54,7 +54,8 @@ impl Homes {
     /// `Err` is the error to reply with.
     pub(super) fn of(asked: &Asked<'_>, context: &Context<'_>) -> Result<Self, &'static str> {
         let Asked { spec, ref args, keyspace, ticket, .. } = *asked;
-        let (partitioning, client) = (context.partitioning, context.sessions.client(ticket.client));
+        let partitioning = context.partitioning;
+        let client = context.sessions.client(ticket.client);
         match partition_of(spec, args, keyspace, partitioning) {
             Ok(home) => {
                 let awaited = [home.expect("the command names a key")].into();
@@ -103,7 +104,8 @@ impl Wait {
             Kind::SortedSet => b"zcard",
             _ => b"xlen",
         };
-        let (mut places, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut places = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         for name in awaited_keys(spec, &args) {
             let args = places.compose(&mut bytes, &[length, name]);
             let asked = Asked { keyspace, proto, ..Asked::internal(ticket, args) };
@@ -115,7 +117,8 @@ impl Wait {
 
     /// The command as the engine sends it. Its reply comes to the engine, from the leader.
     fn on_behalf<'a>(&'a self, number: u64, buffer: &'a mut ArgsBuffer) -> Asked<'a> {
-        let (ticket, agreed) = (Sender::Pop.ticket(number), Agreed::default());
+        let ticket = Sender::Pop.ticket(number);
+        let agreed = Agreed::default();
         Asked { ticket, agreed, ..self.command.asked(buffer) }
     }
 
