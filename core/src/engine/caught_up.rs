@@ -229,7 +229,7 @@ impl Case<'_> {
     fn of_consensus(&self, view: &ReplicaView<'_>, row: Row<'_>) -> Option<Shortfall> {
         let Shared { peers, now, .. } = &self.engine.shared;
         let replica = self.engine.partitions.replica(view.partition)?;
-        let gets_copy = replica.snapshot.received().is_some() || replica.raft().overruled();
+        let gets_copy = replica.snapshot.received().is_some() || replica.base.raft().overruled();
         if view.damaged || view.corrupt || gets_copy {
             return Some(Shortfall::Refilling);
         }

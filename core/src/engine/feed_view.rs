@@ -64,18 +64,20 @@ impl ReplicaView<'_> {
     /// Leader: the followers that need a copy or the log on disk, or that lack more committed
     /// entries than [`Limits::in_flight_bytes`](crate::config::Limits::in_flight_bytes).
     pub fn feeds(&self) -> impl Iterator<Item = Feed> {
-        let followers = self.replica.raft().leading().map_or(&[][..], |leading| &leading.progress);
+        let followers =
+            self.replica.base.raft().leading().map_or(&[][..], |leading| &leading.progress);
         followers.iter().filter_map(|follower| self.feed_of(follower))
     }
 
     /// Leader: the followers that get no entries, because they are out of disk.
     pub fn spared(&self) -> impl Iterator<Item = NodeId> {
-        let followers = self.replica.raft().leading().map_or(&[][..], |leading| &leading.progress);
+        let followers =
+            self.replica.base.raft().leading().map_or(&[][..], |leading| &leading.progress);
         followers.iter().filter(|follower| follower.is_spared()).map(|follower| follower.node)
     }
 
     fn feed_of(&self, follower: &Progress) -> Option<Feed> {
-        let raft = self.replica.raft();
+        let raft = self.replica.base.raft();
         let shared = &self.engine.shared;
         let node = follower.node;
         let standing = self.replica.feeds.standing(node).unwrap_or_default();

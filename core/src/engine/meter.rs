@@ -270,8 +270,8 @@ fn spare_full_disks(partitions: &mut Partitions, room: &Occupancy, context: &mut
 
 fn is_spared(partitions: &Partitions, context: &Context<'_>) -> bool {
     let me = context.config.node;
-    let mut own = partitions.replicas().filter(|it| context.ring.has(it.id));
-    context.is_out_of_disk(me) && own.all(|replica| context.spares(replica.id, me))
+    let mut own = partitions.replicas().filter(|it| context.ring.has(it.base.id));
+    context.is_out_of_disk(me) && own.all(|replica| context.spares(replica.base.id, me))
 }
 
 /// Lets eventual replicas sweep early. Returns whether any did.
@@ -291,7 +291,7 @@ fn eventual_replica(partition: &mut Partition) -> Option<&mut EventualReplica> {
 
 /// Notes the peak of the memory that INFO shows as used.
 fn note_peak(partitions: &Partitions, context: &mut Context<'_>) {
-    let own = partitions.with_keys(context.partitioning).map(|replica| replica.store.memory());
+    let own = partitions.with_keys(context.partitioning).map(|replica| replica.base.store.memory());
     let eventual = partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica());
     let used: usize = own.chain(eventual.map(|replica| replica.crdt().memory())).sum();
     context.counts.memory_peak = context.counts.memory_peak.max(used as u64);

@@ -217,7 +217,7 @@ impl Engine {
 
     /// The partitions this engine holds a replica of, in order. Partition 0 may be among them.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> {
-        self.partitions.replicas().map(|replica| replica.id)
+        self.partitions.replicas().map(|replica| replica.base.id)
     }
 
     /// The partitions that finished in the last turn. No other replica held here has changed.
@@ -266,7 +266,7 @@ impl Engine {
 
     /// Whether this engine leads any partition.
     pub fn leads(&self) -> bool {
-        self.partitions.replicas().any(|replica| replica.raft().role() == Role::Leader)
+        self.partitions.replicas().any(|replica| replica.base.raft().role() == Role::Leader)
     }
 
     /// Whether commands of this engine's clients wait for the leader of a partition.

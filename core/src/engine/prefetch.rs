@@ -28,7 +28,7 @@ impl Turn<'_> {
             if covered == 0 && command::lookup(args.at(0))?.scope != Scope::Read {
                 return None;
             }
-            let begun = partitions.replica(partitioning.home_of(key))?.store.prefetch(key)?;
+            let begun = partitions.replica(partitioning.home_of(key))?.base.store.prefetch(key)?;
             covered += used;
             Some(begun)
         });

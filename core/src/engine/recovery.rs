@@ -275,14 +275,14 @@ impl Recovery {
                 None => Replica::recover(id, &config, &ring, &own, now),
             });
             if let Some(replica) = &mut replica {
-                replica.note_damaged_files(&out.events);
-                if replica.is_lost(&config, &ring) {
+                replica.base.note_damaged_files(&out.events);
+                if replica.base.is_lost(&config, &ring) {
                     return Err(WalError::Lost(id));
                 }
-                if !replica.raft().is_salvaged() {
+                if !replica.base.raft().is_salvaged() {
                     out.events.extend(replica.loss().map(|loss| loss.event(id)));
                 }
-                if ring.is_fixed() && !replica.is_held_by(row.target) {
+                if ring.is_fixed() && !replica.base.is_held_by(row.target) {
                     out.events.push(Event::OtherVoters { partition: id });
                 }
             }
@@ -432,7 +432,7 @@ mod tests {
         let config = EngineConfig::new(ClusterId(7), me);
         let now = Now { mono: Instant(1), wall: WallTime(1) };
         let replica = Replica::recover(id, &config, &ring, &RecoveredPartition::default(), now);
-        assert_eq!(replica.raft().config().voters.len(), 3);
+        assert_eq!(replica.base.raft().config().voters.len(), 3);
     }
 
     #[test]

@@ -73,28 +73,28 @@ pub struct ReplicaView<'e> {
 impl<'e> ReplicaView<'e> {
     /// Term and bytes of an entry, if it is in memory.
     pub fn entry(&self, index: Index) -> Option<(Term, &'e [u8])> {
-        self.replica.raft().log.entry(index)
+        self.replica.base.raft().log.entry(index)
     }
 
     /// Whether its leader gets entries committed. A leader that does not cannot serve clients.
     pub fn commits(&self) -> bool {
         let Shared { now, config, .. } = &self.engine.shared;
-        self.replica.raft().commits(now.mono, config.timing.patience)
+        self.replica.base.raft().commits(now.mono, config.timing.patience)
     }
 
     /// Whether it is damaged, and its leader seems to lack a majority without it.
     pub fn awaits_majority(&self) -> bool {
-        self.replica.raft().awaits_majority()
+        self.replica.base.raft().awaits_majority()
     }
 
     /// Whether a working leader has just given way to another. Commands wait for the successor.
     pub fn is_in_handover(&self) -> bool {
-        self.replica.raft().is_in_handover(self.engine.shared.now.mono, self.applied)
+        self.replica.base.raft().is_in_handover(self.engine.shared.now.mono, self.applied)
     }
 
     /// Whether it has applied all entries of earlier terms. Until then, a leader answers no write.
     pub fn has_caught_up(&self) -> bool {
-        self.replica.raft().log.term(self.applied) == Some(self.term)
+        self.replica.base.raft().log.term(self.applied) == Some(self.term)
     }
 
     /// Whether it has a leader that answers writes, or one that is just handing over.
@@ -105,14 +105,14 @@ impl<'e> ReplicaView<'e> {
     /// Leader: the age of the entry that is its lease. `None` until an entry of its term is
     /// committed.
     pub fn lease_age(&self) -> Option<Span> {
-        self.replica.raft().lease_age(self.engine.shared.now.mono)
+        self.replica.base.raft().lease_age(self.engine.shared.now.mono)
     }
 
     /// Whether it would answer a linearizable read without a message, if one arrived at `now`.
     pub fn reads_by_lease(&self, now: Instant) -> bool {
         let Shared { config, flaw, .. } = &self.engine.shared;
         config.reads == Reads::Lease
-            && self.replica.raft().lease_holds(now, config, *flaw)
+            && self.replica.base.raft().lease_holds(now, config, *flaw)
             && (self.serves || planted!(ReadsAfterOrder, config.bug))
     }
 
@@ -143,7 +143,7 @@ impl<'e> ReplicaView<'e> {
 
     /// Leader: whether it has told another replica to take over.
     pub fn has_ordered(&self) -> bool {
-        self.replica.raft().leading().is_some_and(Leading::has_ordered)
+        self.replica.base.raft().leading().is_some_and(Leading::has_ordered)
     }
 
     /// Leader: whether a backup holds its writes back.
@@ -153,7 +153,8 @@ impl<'e> ReplicaView<'e> {
 
     /// Leader: the followers that do not count until they are repaired.
     pub fn damaged_followers(&self) -> impl Iterator<Item = NodeId> {
-        let followers = self.replica.raft().leading().map_or(&[][..], |leading| &leading.progress);
+        let followers =
+            self.replica.base.raft().leading().map_or(&[][..], |leading| &leading.progress);
         followers.iter().filter(|follower| follower.damaged).map(|follower| follower.node)
     }
 
@@ -164,7 +165,7 @@ impl<'e> ReplicaView<'e> {
 
     /// The configuration in force at an index that is in memory.
     pub fn config_at(&self, index: Index) -> &'e Config {
-        self.replica.raft().config_at(index)
+        self.replica.base.raft().config_at(index)
     }
 
     /// The bytes of the answers that it keeps for forwarded writes.
@@ -184,7 +185,7 @@ impl<'e> ReplicaView<'e> {
 
     /// The store of the replica.
     pub fn store(&self) -> &'e Store {
-        &self.replica.store
+        &self.replica.base.store
     }
 }
 
@@ -193,7 +194,7 @@ impl Engine {
     #[inline]
     pub fn view(&self, partition: PartitionId) -> Option<ReplicaView<'_>> {
         let replica = self.partitions.replica(partition)?;
-        let raft = replica.raft();
+        let raft = replica.base.raft();
         Some(ReplicaView {
             partition,
             role: raft.role(),
@@ -201,17 +202,17 @@ impl Engine {
             vote: raft.vote(),
             leader: raft.leader(),
             commit: raft.commit(),
-            applied: replica.applied(),
+            applied: replica.base.applied(),
             before: raft.log.before(),
             last: raft.log.last(),
             log_bytes: raft.log.bytes(),
             durable: raft.durable(),
             damaged: raft.damaged(),
-            serves: replica.serves(),
-            corrupt: replica.is_corrupt(),
+            serves: replica.base.serves(),
+            corrupt: replica.base.is_corrupt(),
             within_entry: replica.is_within_entry(),
-            digest: replica.store.digest(),
-            stamp_ms: replica.applied_at().0,
+            digest: replica.base.store.digest(),
+            stamp_ms: replica.base.applied_at().0,
             matched: raft.leading().map_or(&[], |leading| &leading.matched),
             config: raft.config(),
             engine: self,
@@ -312,12 +313,15 @@ impl Engine {
 
     /// The reads and writes that each replica with keys has taken as a leader.
     pub fn commands_by_partition(&self) -> impl Iterator<Item = (PartitionId, u64)> {
-        self.partitions.with_keys(self.shared.ring.partitioning()).map(|it| (it.id, it.commands))
+        self.partitions
+            .with_keys(self.shared.ring.partitioning())
+            .map(|it| (it.base.id, it.commands))
     }
 
     /// Keys in all replicas that are held here.
     pub fn keys(&self) -> u64 {
-        let stores = self.partitions.with_keys(self.shared.ring.partitioning()).map(|it| &it.store);
+        let stores =
+            self.partitions.with_keys(self.shared.ring.partitioning()).map(|it| &it.base.store);
         let stores = stores.chain(self.eventual_views().map(|view| view.crdt.view()));
         stores.flat_map(|store| (0..KEYSPACES).map(|it| store.len(Keyspace(it)))).sum()
     }
@@ -326,7 +330,7 @@ impl Engine {
     pub fn unapplied(&self) -> u64 {
         self.partitions
             .with_keys(self.shared.ring.partitioning())
-            .map(|replica| replica.raft().log.last().0 - replica.applied().0)
+            .map(|replica| replica.base.raft().log.last().0 - replica.base.applied().0)
             .sum()
     }
 
@@ -389,7 +393,9 @@ impl Engine {
     /// `follows` chooses the view instead of the records.
     pub fn spoil(&mut self, partition: PartitionId, key: Key<'_>, follows: bool) -> bool {
         match self.partitions.get_mut(partition) {
-            Some(Partition { replica: Some(replica), .. }) => replica.store.spoil(key, follows),
+            Some(Partition { replica: Some(replica), .. }) => {
+                replica.base.store.spoil(key, follows)
+            }
             Some(Partition { eventual: Some(eventual), .. }) => eventual.spoil(key, follows),
             Some(_) | None => false,
         }

@@ -20,6 +20,7 @@ use crate::context::{Context, Request};
 use crate::entry;
 use crate::ids::{Index, PartitionId};
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::replica::write::propose::encode_write;
 use crate::resp::ArgsBuffer;
 use crate::ring::Level;
@@ -48,7 +49,7 @@ pub(super) struct Noting {
     checked_at: Instant,
 }
 
-impl Replica {
+impl Base {
     /// The present time for the keys of this partition.
     pub(crate) fn clock(&self, context: &Context<'_>) -> WallTime {
         self.log_time(context).wall()
@@ -113,11 +114,13 @@ impl Replica {
         let unapplied = self.applied.0 + 1..=self.raft.log.last().0;
         unapplied.rev().find_map(offset_at).or_else(|| self.store.offset())
     }
+}
 
+impl Replica {
     /// Milliseconds by which the time of the log is ahead of Unix time.
     pub(super) fn skew(&self, context: &Context<'_>) -> i64 {
         let last = self.noting.last.and_then(|offset| offset.median).map(|median| median.skew);
-        let skew = context.peers.skew(self.clock(context), context.now, last);
+        let skew = context.peers.skew(self.base.clock(context), context.now, last);
         planted!(skew, context.config.bug, SkewIgnored => 0)
     }
 
@@ -160,8 +163,8 @@ impl Replica {
     #[inline]
     pub(super) fn note_offset(&mut self, context: &mut Context<'_>) {
         self.noting.lacks_level = false;
-        let matters = self.store.offset().is_some() || self.keeps_pace(context);
-        if matters || self.store.may_expire() {
+        let matters = self.base.store.offset().is_some() || self.base.keeps_pace(context);
+        if matters || self.base.store.may_expire() {
             self.propose_offset(matters, context);
         }
     }
@@ -169,9 +172,9 @@ impl Replica {
     /// A new leader has the time of its log from a message, which may have been delayed. Without an
     /// offset before them, its first writes would pass for older ones in a point-in-time recovery.
     pub(super) fn note_lost_time(&mut self, context: &mut Context<'_>) {
-        self.noting.last = self.last_offset();
-        let lags = self.clock(context).0 + OFFSET_STEP_MS <= context.now.wall.0;
-        if lags && self.id != PartitionId::RING && context.ring.level() >= OFFSETS {
+        self.noting.last = self.base.last_offset();
+        let lags = self.base.clock(context).0 + OFFSET_STEP_MS <= context.now.wall.0;
+        if lags && self.base.id != PartitionId::RING && context.ring.level() >= OFFSETS {
             self.propose_offset(true, context);
         }
     }
@@ -179,7 +182,7 @@ impl Replica {
     /// `matters`: whether the log needs it even without deadlines.
     #[inline]
     fn propose_offset(&mut self, matters: bool, context: &mut Context<'_>) {
-        let noted = self.store.offset();
+        let noted = self.base.store.offset();
         let logged = noted.map_or(0, Offset::skew);
         // Once the clocks agree again, nothing of a passing skew may stay.
         let is_near =
@@ -190,8 +193,8 @@ impl Replica {
             return;
         }
         cold_path();
-        let matters = matters || self.store.next_deadline().is_some();
-        if !matters || !self.may_log_offset() || self.noting.proposed > self.applied {
+        let matters = matters || self.base.store.next_deadline().is_some();
+        if !matters || !self.may_log_offset() || self.noting.proposed > self.base.applied {
             return;
         }
         if context.ring.level() < OFFSETS {
@@ -204,7 +207,7 @@ impl Replica {
     /// The offset to the wall clock here, unless the `noted` one is good enough.
     #[inline]
     fn new_millis(&self, noted: Option<Offset>, context: &Context<'_>) -> Option<i64> {
-        let millis = self.clock(context).ahead_of(context.now.wall);
+        let millis = self.base.clock(context).ahead_of(context.now.wall);
         let is_foreign = noted.is_some_and(|it| it.millis != 0 && it.node != context.config.node);
         let is_wrong = millis.abs_diff(noted.map_or(0, |it| it.millis)) >= OFFSET_STEP_MS;
         let is_wrong = is_wrong && !Flaw::OffsetNeverNoted.active(context.flaw);
@@ -214,36 +217,36 @@ impl Replica {
 
     /// The skew, if this log takes it.
     fn skew_to_log(&self, context: &Context<'_>) -> Option<i64> {
-        let takes = context.ring.level() >= Level::RELEASE_0_5 && self.id != PartitionId::RING;
+        let takes = context.ring.level() >= Level::RELEASE_0_5 && self.base.id != PartitionId::RING;
         takes.then(|| self.skew(context))
     }
 
     /// Locks freeze the offset, because a piece must translate Unix times as its draft did.
     fn may_log_offset(&self) -> bool {
-        self.serves() && self.participant.locks().is_none() && !self.is_proposing()
+        self.base.serves() && self.participant.locks().is_none() && !self.base.is_proposing()
     }
 
     #[cold]
     fn log_offset(&mut self, context: &mut Context<'_>) {
         assert!(self.may_log_offset(), "no offset changes under locks or a seal");
         let last = self.noting.last;
-        let now = self.clock(context);
+        let now = self.base.clock(context);
         let offset = Offset {
             node: context.config.node,
             millis: self.new_millis(last, context).or(last.map(|it| it.millis)).unwrap_or(0),
             median: self.skew_to_log(context).map(|skew| median_after(last, skew, now)),
         };
         self.propose_whole(context);
-        self.push_operation(|entry| command::encode_offset(offset, entry));
+        self.base.push_operation(|entry| command::encode_offset(offset, entry));
         self.propose_whole(context);
-        self.noting.proposed = self.raft.log.last();
+        self.noting.proposed = self.base.raft.log.last();
         self.noting.last = Some(offset);
     }
 
     /// The level that the cluster needs before this leader can note its offset.
     #[inline]
     pub(crate) fn wanted_level(&self) -> Option<Level> {
-        (self.noting.lacks_level && self.raft.leads()).then_some(OFFSETS)
+        (self.noting.lacks_level && self.base.raft.leads()).then_some(OFFSETS)
     }
 }
 

@@ -2,6 +2,7 @@
 //! wait for them.
 
 mod apply;
+mod base;
 mod blocking;
 mod clock;
 pub(crate) mod feed;
@@ -46,12 +47,11 @@ use crate::replica::transactions::participant;
 use crate::replica::transactions::submissions;
 use crate::replica::write::backlog;
 use crate::replica::write::held;
-use crate::replica::write::propose;
 use crate::replica::write::step_down;
 use crate::resp::Proto;
-use crate::store::Store;
-use crate::time::{Instant, LogClock, Span, Stamp, WallTime};
+use crate::time::{Instant, Span};
 
+pub(crate) use base::Base;
 pub(crate) use forwarding::Outbox;
 pub(crate) use read::changes::{anyone_tells, partition_of_changes};
 pub(crate) use read::queries::put_users;
@@ -74,9 +74,7 @@ use read::unapplied::Unapplied;
 /// One replica.
 #[derive(Debug)]
 pub(crate) struct Replica {
-    pub(crate) id: PartitionId,
-    raft: Raft,
-    pub(crate) store: Store,
+    pub(crate) base: Base,
     /// The size of its history of changes, in bytes.
     changes_bytes: usize,
     /// Bytes that this history may take at most, and so may the log of a follower.
@@ -86,21 +84,14 @@ pub(crate) struct Replica {
     pub(crate) answers: Answers,
     /// By node that forwards commands here.
     pub(crate) receivers: BTreeMap<NodeId, Receiver>,
-    applied: Index,
     applying: Applying,
     long_commands: LongCommands,
     scripts: scripts::Scripts,
-    /// See [`Replica::clock`].
-    log_clock: LogClock,
     catch_up: usage::CatchUp,
     pub(crate) lag: lag::Lag,
     noting: clock::Noting,
     /// The term whose leadership ends as soon as its events are published.
     retires_in: Option<Term>,
-    /// The largest stamp of the entries applied.
-    applied_stamp: Stamp,
-    /// Writes accepted in this turn: they become one entry, or several if they are large.
-    batch: propose::Batch,
     backlog: backlog::Backlog,
     lease_fit: lease::LeaseFit,
     read_pace: read_pace::ReadPace,
@@ -128,8 +119,6 @@ pub(crate) struct Replica {
     seal_proposed: (Term, Epoch),
     /// The same for the last operation that closes keyspaces.
     close_proposed: (Term, Epoch),
-    /// No entry of this leader's log after this one has a seal.
-    last_seal: Index,
     /// The reads and writes that it has taken as a leader.
     pub(crate) commands: u64,
     pub(crate) demand: demand::Demand,
@@ -155,23 +144,17 @@ struct Waiter {
 impl Replica {
     fn with(id: PartitionId, raft: Raft, snapshot: format::Snapshot, now: Instant) -> Self {
         Self {
-            id,
-            applied: raft.commit(),
+            base: Base::new(id, raft, snapshot.store, snapshot.stamp, now),
             changes_bytes: 0,
             spare_bytes: usize::MAX,
             memory: memory::Memory::default(),
             eviction: eviction::Eviction::default(),
-            raft,
-            store: snapshot.store,
             answers: snapshot.answers,
             receivers: BTreeMap::new(),
-            log_clock: LogClock::new(snapshot.stamp, now),
             catch_up: usage::CatchUp::default(),
             lag: lag::Lag::default(),
             retires_in: None,
             noting: clock::Noting::default(),
-            applied_stamp: snapshot.stamp,
-            batch: propose::Batch::default(),
             backlog: backlog::Backlog::default(),
             lease_fit: lease::LeaseFit::default(),
             read_pace: read_pace::ReadPace::default(),
@@ -196,7 +179,6 @@ impl Replica {
             expiry: expiry::Expiry::default(),
             seal_proposed: (Term(0), Epoch(0)),
             close_proposed: (Term(0), Epoch(0)),
-            last_seal: Index(0),
             commands: 0,
             demand: demand::Demand::default(),
             snapshot: snapshot::Snapshots::default(),
@@ -207,52 +189,21 @@ impl Replica {
         }
     }
 
-    /// The state of its consensus.
-    pub(crate) fn raft(&self) -> &Raft {
-        &self.raft
-    }
-
-    /// Whether exactly these nodes vote.
-    pub(crate) fn is_held_by(&self, nodes: &[NodeId]) -> bool {
-        self.raft.config().is_of(nodes)
-    }
-
-    pub(crate) fn applied(&self) -> Index {
-        self.applied
-    }
-
-    /// The time of the last entry applied, by which keys expire.
-    pub(crate) fn applied_at(&self) -> WallTime {
-        self.applied_stamp.wall()
-    }
-
-    /// The stamp of the last entry in the log.
-    fn last_stamp(&self) -> Stamp {
-        // Entries leave memory only after they are applied.
-        let stamp = self.raft.log.last_entry().map_or(self.applied_stamp, entry::stamp_of);
-        stamp.max(self.applied_stamp)
-    }
-
-    /// Whether this replica takes commands now.
-    pub(crate) fn accepts(&self) -> bool {
-        let leading = self.raft.leading();
-        leading.is_some_and(|leading| !leading.transferring()) && !self.is_corrupt()
-    }
-
-    /// Whether its keys are known to be wrong, so that it answers no command.
-    pub(crate) fn is_corrupt(&self) -> bool {
-        self.scrub.is_corrupt()
-    }
-
     /// Whether the applied state may lack a write that WAIT has confirmed, and that concerns a
     /// read. WAIT counts no learner, and an outgoing voter is not told when it stops counting.
     pub(crate) fn may_miss_write(&mut self, read: &Request<'_>, context: &Context<'_>) -> bool {
-        if !self.raft.config().voters.contains(&context.config.node) {
+        if !self.base.raft.config().voters.contains(&context.config.node) {
             return true;
         }
         let is_planted = Flaw::ReadPassesReceivedWrite.active(context.flaw)
             || planted!(ScriptSeenHalfDone, context.config.bug);
-        !is_planted && self.unapplied.concerns(read.spec, &read.args, &self.raft.log, self.applied)
+        !is_planted
+            && self.unapplied.concerns(
+                read.spec,
+                &read.args,
+                &self.base.raft.log,
+                self.base.applied,
+            )
     }
 
     /// Whether its limits keep a command of a node out. It takes no writes while it proposes a
@@ -263,8 +214,8 @@ impl Replica {
         let mut queued = self.held.bytes();
         // A read adds nothing to the log, but it may be held.
         if writes {
-            let open = self.raft.log.bytes_after(self.raft.commit());
-            queued += open as usize + self.batch.bytes() + self.submissions.bytes;
+            let open = self.base.raft.log.bytes_after(self.base.raft.commit());
+            queued += open as usize + self.base.batch.bytes() + self.submissions.bytes;
         }
         (writes && !self.memory.write_order.admits(from, self.has_log_room(), context))
             || queued > config.limits.uncommitted_bytes
@@ -281,7 +232,7 @@ impl Replica {
         message: &Message<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        let raft = &mut self.raft;
+        let raft = &mut self.base.raft;
         if !raft.screen(message) {
             return Ok(());
         }
@@ -320,7 +271,7 @@ impl Replica {
     ) -> Result<(), Malformed> {
         if self.snapshot.installing()
             || !self.has_turn_for(append, context)
-            || !sparing::takes(append, &self.raft, context)
+            || !sparing::takes(append, &self.base.raft, context)
         {
             return Ok(());
         }
@@ -328,25 +279,25 @@ impl Replica {
         while let Some((_, bytes)) = take_entry(&mut reader)? {
             verify(bytes)?;
         }
-        let last = self.raft.log.last();
-        if !self.waiters.is_empty() && self.raft.term() <= append.term {
+        let last = self.base.raft.log.last();
+        if !self.waiters.is_empty() && self.base.raft.term() <= append.term {
             step_down::copy_writes(self, context);
         }
-        self.raft.on_append(from, append, &mut context.raft())?;
-        if append.term == self.raft.term() {
+        self.base.raft.on_append(from, append, &mut context.raft())?;
+        if append.term == self.base.raft.term() {
             self.lag.hear(append.term, append.commit, context.now.mono, &context.config.timing);
         }
-        if append.term == self.raft.term() && self.raft.is_led_by(from) {
+        if append.term == self.base.raft.term() && self.base.raft.is_led_by(from) {
             let age = if Flaw::IdleTimeLost.active(context.flaw) { Span(0) } else { append.age };
-            let stamp = self.last_stamp();
-            let end = self.raft.log.last();
+            let stamp = self.base.last_stamp();
+            let end = self.base.raft.log.last();
             let is_overtaken =
-                stamp == self.log_clock.last() && end > append.previous.max(append.commit);
+                stamp == self.base.log_clock.last() && end > append.previous.max(append.commit);
             if append.commit <= end && !is_overtaken {
-                self.log_clock.follow(stamp, age, context.now.mono);
+                self.base.log_clock.follow(stamp, age, context.now.mono);
             } else {
                 // The age may be that of another entry than the last one here.
-                self.log_clock.replace(stamp, context.now.mono);
+                self.base.log_clock.replace(stamp, context.now.mono);
             }
             self.catch_up.hear(append.commit, last, context);
         }
@@ -355,10 +306,10 @@ impl Replica {
 
     /// The engine's timer for this partition has run out.
     pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
-        self.raft.await_news(context.ring, &mut context.raft());
-        self.raft.tick(&mut context.raft());
-        if self.raft.unclean_due(context.config).is_some_and(|at| at <= context.now.mono) {
-            self.campaign_unclean(context);
+        self.base.raft.await_news(context.ring, &mut context.raft());
+        self.base.raft.tick(&mut context.raft());
+        if self.base.raft.unclean_due(context.config).is_some_and(|at| at <= context.now.mono) {
+            self.base.campaign_unclean(context);
         }
         self.expire_if_due(context);
         self.scrub_if_due(context);
@@ -379,11 +330,11 @@ impl Replica {
         }
         self.renew_lease(context);
         self.propose_batch(context);
-        self.mark_damage(context);
-        self.raft.advance_commit(&mut context.raft());
+        self.base.mark_damage(context);
+        self.base.raft.advance_commit(&mut context.raft());
         self.apply(outbox, context);
         self.report_flush(context);
-        self.backlog.reach(reads::Position::after(self.applied), context);
+        self.backlog.reach(reads::Position::after(self.base.applied), context);
         if self.long_commands.has_write() || self.scripts.has_write() {
             self.backlog.note_long(context.now.mono);
         }
@@ -395,7 +346,7 @@ impl Replica {
         }
         if self.participant.is_active {
             participant::serve(self, context);
-        } else if self.id == PartitionId::RING {
+        } else if self.base.id == PartitionId::RING {
             submissions::return_if_deposed(self, context);
         }
         self.return_quota(context);
@@ -408,23 +359,24 @@ impl Replica {
         self.serve_queries(context);
         let now = context.now.mono;
         let timing = &context.config.timing;
-        if self.raft.leads() {
-            self.lag.hear(self.raft.term(), self.raft.commit(), now, timing);
-            self.follow_ring(context);
+        if self.base.raft.leads() {
+            self.lag.hear(self.base.raft.term(), self.base.raft.commit(), now, timing);
+            self.base.follow_ring(context);
             self.fit_lease(context);
             self.follow_reshard(context);
             self.follow_closing(context);
             self.note_offset(context);
         }
         brake::acknowledge(self, context);
-        self.raft.has_duties =
-            self.reads.needs_leader() || self.owes_events(context.flaw) || self.owes_parts(context);
-        self.raft.send_appends(&mut context.raft());
+        self.base.raft.has_duties = self.reads.needs_leader()
+            || self.owes_events(context.flaw)
+            || self.base.owes_parts(context);
+        self.base.raft.send_appends(&mut context.raft());
         self.continue_snapshot(context);
         self.follow_catch_up();
-        self.lag.reach(self.applied.min(self.raft.durable()), now, timing);
+        self.lag.reach(self.base.applied.min(self.base.raft.durable()), now, timing);
         self.release_log(context);
-        self.store.free(context.config.limits.freed_pages);
+        self.base.store.free(context.config.limits.freed_pages);
         self.reads.end_turn(context.flaw);
         step_down::all(self, outbox, context);
         if self.retires_in.is_some() {
@@ -437,21 +389,22 @@ impl Replica {
     fn pass_on_recalled(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         step_down::all(self, outbox, context);
         if self.recalled.is_due() {
-            self.recalled.pass_on(self.id, outbox, context);
+            self.recalled.pass_on(self.base.id, outbox, context);
         }
     }
 
     /// When this replica needs a turn even if nothing arrives.
     pub(crate) fn deadline(&self, context: &Context<'_>) -> Option<Instant> {
         let Context { now, config, .. } = *context;
-        let mut at = self.raft.deadline(now.mono, config, context.peers);
+        let mut at = self.base.raft.deadline(now.mono, config, context.peers);
         let mut sooner = |other: Instant| at = Some(at.map_or(other, |at| at.min(other)));
-        if self.accepts() {
+        if self.base.accepts() {
             if let Some(deadline) =
-                self.next_expiry(context).filter(|_| self.expiry.index <= self.applied)
+                self.next_expiry(context).filter(|_| self.expiry.index <= self.base.applied)
             {
                 // The wall clock may jump, so the wait has a limit.
-                let wait = (deadline.0 + 1).saturating_sub(self.clock(context).0).clamp(1, 10_000);
+                let wait =
+                    (deadline.0 + 1).saturating_sub(self.base.clock(context).0).clamp(1, 10_000);
                 // CLIENT PAUSE stops the removal of keys, and may end at any time.
                 let wait =
                     if context.sessions.pause.lasts(now.mono) { wait.max(100) } else { wait };
@@ -462,19 +415,19 @@ impl Replica {
             }
             // Nothing comes between the parts of a large batch.
             let scrub = self.scrub.deadline(now.mono, config);
-            if let Some(scrub) = scrub.filter(|_| !self.batch.is_cut()) {
+            if let Some(scrub) = scrub.filter(|_| !self.base.batch.is_cut()) {
                 sooner(scrub);
             }
         }
-        if let Some(look) = self.raft.unclean_due(config) {
+        if let Some(look) = self.base.raft.unclean_due(config) {
             sooner(look.max(Instant(now.mono.0 + 1)));
         }
-        if let Some(repair) = self.scrub.repair_deadline(now.mono, config) {
+        if let Some(repair) = self.scrub.repair_deadline(&self.base, now.mono, config) {
             sooner(repair);
         }
         let runs_script = self.scripts.has_reads() && !self.long_commands.holds_scripts();
         let has_work = runs_script || self.recalled.is_due() || self.is_behind();
-        if has_work || self.has_part_due(config) || self.store.has_waste() {
+        if has_work || self.base.has_part_due(config) || self.base.store.has_waste() {
             sooner(Instant(now.mono.0 + 1));
         }
         if let Some(report) = self.long_commands.deadline() {
@@ -512,39 +465,39 @@ impl Replica {
     /// log is too long, it does not wait for followers.
     fn release_log(&mut self, context: &Context<'_>) {
         let config = context.config;
-        let done = self.settled().0.min(self.raft.durable()).min(self.snapshot.hold());
+        let done = self.settled().0.min(self.base.raft.durable()).min(self.snapshot.hold());
         let most = config.limits.log_bytes.min(self.memory.portion.kept_log) as u64;
-        if !self.raft.leads() {
+        if !self.base.raft.leads() {
             // If this replica leads next, other replicas may need these entries.
             let most = most.min(self.spare_bytes as u64);
-            if self.raft.log.bytes() > most / 2 {
-                self.raft.log.shrink(most / 4, done);
+            if self.base.raft.log.bytes() > most / 2 {
+                self.base.raft.log.shrink(most / 4, done);
             }
             return;
         }
-        let most = self.feeds.log_to_hold(most, &self.store, context);
-        let too_long = self.raft.log.bytes() > most;
+        let most = self.feeds.log_to_hold(most, &self.base.store, context);
+        let too_long = self.base.raft.log.bytes() > most;
         if planted!(too_long, config.bug, LogKeptForAll => false) {
-            self.raft.log.shrink(most / 2, done);
+            self.base.raft.log.shrink(most / 2, done);
         }
-        let needed = self.raft.needed_from().min(done);
+        let needed = self.base.raft.needed_from().min(done);
         // A few entries more than needed spare a follower that was just replaced a snapshot.
         // A follower with a full disk may need a copy instead, which memory must not hold up.
-        let keeps_more = self.memory.portion.keeps_spare_log && !self.raft.spares_any();
+        let keeps_more = self.memory.portion.keeps_spare_log && !self.base.raft.spares_any();
         let spare = if keeps_more { 64 } else { 0 };
-        self.raft.log.release(Index(needed.0.saturating_sub(spare)));
+        self.base.raft.log.release(Index(needed.0.saturating_sub(spare)));
     }
 
     /// Panics if an invariant is broken.
     pub(crate) fn check(&self) {
-        self.raft.check();
-        assert!(self.applied <= self.raft.commit(), "only what is committed is applied");
-        assert!(self.applied >= self.raft.log.before(), "what is not applied is held");
+        self.base.raft.check();
+        assert!(self.base.applied <= self.base.raft.commit(), "only what is committed is applied");
+        assert!(self.base.applied >= self.base.raft.log.before(), "what is not applied is held");
         assert!(
-            self.applied_stamp <= self.log_clock.last(),
+            self.base.applied_stamp <= self.base.log_clock.last(),
             "the newest stamp is at least the newest applied"
         );
-        let taken = self.batch.is_empty() || self.batch.is_cut();
+        let taken = self.base.batch.is_empty() || self.base.batch.is_cut();
         assert!(taken, "between turns every write taken is in the log, or a part of it");
     }
 }

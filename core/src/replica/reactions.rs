@@ -1,7 +1,6 @@
 //! What a replica does when its engine reports an event: of another node, of the disk, or of this
 //! node. A method that returns `bool` says whether the replica has to finish in this turn.
 
-use crate::config::Flaw;
 use crate::context::Context;
 use crate::event::StepDown;
 use crate::ids::{Index, NodeId, Term};
@@ -12,22 +11,22 @@ use crate::wal::Durable;
 impl Replica {
     /// A node has been silent for too long.
     pub(crate) fn peer_lost(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
-        let lost = self.raft.leader() == Some(node);
-        let led = self.raft.leads();
+        let lost = self.base.raft.leader() == Some(node);
+        let led = self.base.raft.leads();
         if lost {
-            self.raft.leader_lost(&mut context.raft());
+            self.base.raft.leader_lost(&mut context.raft());
         }
         self.forget_clients(node, context);
         // Nothing is sent to the node until it is heard again.
-        self.raft.peer_reset(node, context.now.mono);
-        self.raft.check_quorum(&mut context.raft());
+        self.base.raft.peer_reset(node, context.now.mono);
+        self.base.raft.check_quorum(&mut context.raft());
         lost || led
     }
 
     /// A node that was silent is heard again.
     pub(crate) fn peer_heard(&mut self, context: &mut Context<'_>) -> bool {
-        self.raft.node_heard(&mut context.raft());
-        self.raft.leads() || self.raft.leader().is_none()
+        self.base.raft.node_heard(&mut context.raft());
+        self.base.raft.leads() || self.base.raft.leader().is_none()
     }
 
     /// A node has begun a new life.
@@ -40,24 +39,24 @@ impl Replica {
 
     /// A node cannot lead, so this replica stops following it.
     pub(crate) fn peer_unfit(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
-        let lost = self.raft.leader() == Some(node);
+        let lost = self.base.raft.leader() == Some(node);
         if lost {
-            self.raft.leader_lost(&mut context.raft());
+            self.base.raft.leader_lost(&mut context.raft());
         }
         lost
     }
 
     /// A node does not hear this one any more, so it gets no entries either.
     pub(crate) fn peer_deaf(&mut self, context: &mut Context<'_>) -> bool {
-        let led = self.raft.leads();
-        self.raft.check_quorum(&mut context.raft());
-        led && !self.raft.leads()
+        let led = self.base.raft.leads();
+        self.base.raft.check_quorum(&mut context.raft());
+        led && !self.base.raft.leads()
     }
 
     /// What was in flight to a node may be lost.
     pub(crate) fn link_reset(&mut self, node: NodeId, context: &Context<'_>) -> bool {
-        self.raft.peer_reset(node, context.now.mono);
-        self.raft.leads()
+        self.base.raft.peer_reset(node, context.now.mono);
+        self.base.raft.leads()
     }
 
     /// A node has listed its leaderships. If this replica follows it wrongly, it has no leader.
@@ -67,19 +66,20 @@ impl Replica {
         leads_in: impl FnOnce(Term) -> bool,
         context: &mut Context<'_>,
     ) -> bool {
-        !leads_in(self.raft.term()) && self.peer_unfit(node, context)
+        !leads_in(self.base.raft.term()) && self.peer_unfit(node, context)
     }
 
     /// Probes a node that is a learner without entries.
     pub(crate) fn probe_learner(&mut self, node: NodeId, context: &Context<'_>) -> bool {
-        let empty = self.raft.leading().is_some_and(|it| it.matched.contains(&(node, Index(0))));
-        empty && !self.raft.config().is_voter(node) && self.link_reset(node, context)
+        let empty =
+            self.base.raft.leading().is_some_and(|it| it.matched.contains(&(node, Index(0))));
+        empty && !self.base.raft.config().is_voter(node) && self.link_reset(node, context)
     }
 
     /// Without any data here, the partition may be new: asks the other replicas, or only one node.
     pub(crate) fn ask_if_blank(&mut self, only: Option<NodeId>, context: &mut Context<'_>) -> bool {
-        self.raft.ask_if_blank(only, &mut context.raft());
-        self.raft.is_unborn()
+        self.base.raft.ask_if_blank(only, &mut context.raft());
+        self.base.raft.is_unborn()
     }
 }
 
@@ -90,32 +90,32 @@ impl Replica {
     pub(crate) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) {
         match *news {
             Durable::Entry { index, record, .. } => {
-                self.raft.entries_durable(index, record, &mut context.raft());
+                self.base.raft.entries_durable(index, record, &mut context.raft());
             }
             Durable::HardState { term, vote, .. } => {
-                self.raft.hard_state_durable(term, vote, &mut context.raft());
+                self.base.raft.hard_state_durable(term, vote, &mut context.raft());
             }
             Durable::Snapshot { index, .. } => self.snapshot_durable(index, context),
             // The snapshot continues at the end of the turn.
             Durable::Chunks { .. } => {}
-            Durable::Repaired { .. } => self.raft.repaired(&mut context.raft()),
+            Durable::Repaired { .. } => self.base.raft.repaired(&mut context.raft()),
             Durable::Begun => unreachable!("a life belongs to no partition"),
         }
     }
 
     /// A sync does not return. A leader resigns, if faster nodes can take over.
     pub(crate) fn disk_stalled(&mut self, context: &mut Context<'_>) -> bool {
-        let resigns = self.raft.leads() && self.raft.is_outpaced(&context.raft());
+        let resigns = self.base.raft.leads() && self.base.raft.is_outpaced(&context.raft());
         if resigns {
-            self.raft.resign(StepDown::DiskStalled, &mut context.raft());
+            self.base.raft.resign(StepDown::DiskStalled, &mut context.raft());
         }
         resigns
     }
 
     /// The disk lacks promises of earlier lives, so this replica may count as damaged.
     pub(crate) fn disk_forgot(&mut self, context: &mut Context<'_>) {
-        if self.raft.forget(&mut context.raft()) {
-            context.wal.mark_damaged(self.id);
+        if self.base.raft.forget(&mut context.raft()) {
+            context.wal.mark_damaged(self.base.id);
         }
     }
 }
@@ -124,19 +124,19 @@ impl Replica {
 impl Replica {
     /// The engine takes its first turn. The replica waits a little for a leader, then campaigns.
     pub(crate) fn begin(&mut self, context: &mut Context<'_>) {
-        self.raft.begin(&mut context.raft());
+        self.base.raft.begin(&mut context.raft());
     }
 
     /// The node is about to stop, so a leader transfers its leadership. Without a successor it
     /// resigns, once it has published its events. A very large write ends first, because it may
     /// take longer than a transfer can.
     pub(crate) fn retire(&mut self, context: &mut Context<'_>) {
-        let owes_parts = self.owes_parts(context);
-        if !self.raft.leads() || !owes_parts && self.raft.transfer(&mut context.raft()) {
+        let owes_parts = self.base.owes_parts(context);
+        if !self.base.raft.leads() || !owes_parts && self.base.raft.transfer(&mut context.raft()) {
             return;
         }
         if owes_parts || self.owes_events(context.flaw) {
-            self.retires_in = Some(self.raft.term());
+            self.retires_in = Some(self.base.raft.term());
         } else {
             self.resign(context);
         }
@@ -145,36 +145,29 @@ impl Replica {
     /// Retires at the end of a turn, unless events or a large write still hold that up.
     #[cold]
     pub(super) fn resume_retiring(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        let is_held_up = self.owes_events(context.flaw) || self.owes_parts(context);
-        if !is_held_up && self.retires_in.take() == Some(self.raft.term()) {
+        let is_held_up = self.owes_events(context.flaw) || self.base.owes_parts(context);
+        if !is_held_up && self.retires_in.take() == Some(self.base.raft.term()) {
             self.retire(context);
             // A former leader gives its waiting commands back.
             self.finish(outbox, context);
         }
     }
 
-    /// Whether parts of a large batch have yet to enter the log.
-    #[inline]
-    pub(super) fn owes_parts(&self, context: &Context<'_>) -> bool {
-        let will_be_cut = || self.batch.bytes() > context.config.limits.entry_bytes;
-        (self.is_proposing() || will_be_cut()) && !Flaw::TransferAmidLargeWrite.active(context.flaw)
-    }
-
     /// Gives up the leadership without a successor.
     pub(crate) fn resign(&mut self, context: &mut Context<'_>) {
-        self.raft.resign(StepDown::Transferred, &mut context.raft());
+        self.base.raft.resign(StepDown::Transferred, &mut context.raft());
     }
 
     /// Transfers the leadership to the node that should have it, if that node is ready.
     pub(crate) fn hand_back(&mut self, to: NodeId, context: &mut Context<'_>) -> bool {
-        self.raft.hand_back(to, &mut context.raft())
+        self.base.raft.hand_back(to, &mut context.raft())
     }
 
     /// The ring has another row for this partition.
     pub(crate) fn row_changed(&mut self, context: &mut Context<'_>) {
-        let row = context.ring.row(self.id);
-        self.raft.may_be_new = row.is_new();
-        if self.raft.is_outdated_by(row) {
+        let row = context.ring.row(self.base.id);
+        self.base.raft.may_be_new = row.is_new();
+        if self.base.raft.is_outdated_by(row) {
             self.disk_forgot(context);
         }
     }

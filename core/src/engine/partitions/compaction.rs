@@ -73,7 +73,7 @@ impl Partition {
     /// Bytes of the keys of its replica.
     pub(super) fn data(&self) -> u64 {
         let eventual = || Some(self.eventual.as_ref()?.replica()?.crdt().live_memory());
-        let consensus = self.replica.as_ref().map(|replica| replica.store.live_memory());
+        let consensus = self.replica.as_ref().map(|replica| replica.base.store.live_memory());
         consensus.or_else(eventual).unwrap_or(0) as u64
     }
 }

@@ -76,7 +76,7 @@ impl Partition {
         if let Some(eventual) = &mut self.eventual {
             return eventual.peer_changed(node);
         }
-        self.replica.as_ref().is_some_and(|it| it.raft().leads()) || self.has_commands()
+        self.replica.as_ref().is_some_and(|it| it.base.raft().leads()) || self.has_commands()
     }
 
     /// A node follows a newer ring, so it may just have made its replica. It has dropped earlier

@@ -79,8 +79,8 @@ impl Partitions {
         let mut needs = Needs::default();
         for replica in self.replicas() {
             replica.feeds.add_needs(
-                replica.id,
-                (replica.raft(), &replica.store),
+                replica.base.id,
+                (replica.base.raft(), &replica.base.store),
                 &mut needs,
                 context,
             );

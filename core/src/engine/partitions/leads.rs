@@ -122,11 +122,11 @@ impl LeadSums {
 pub(in crate::engine) fn list(to: NodeId, partitions: &mut Partitions, context: &mut Context<'_>) {
     let mut pairs = Vec::new();
     partitions.each_replica(context, |replica, context| {
-        let Some(term) = replica.raft().leading_term() else { return false };
-        if !replica.raft().followers().any(|node| node == to) {
+        let Some(term) = replica.base.raft().leading_term() else { return false };
+        if !replica.base.raft().followers().any(|node| node == to) {
             return false;
         }
-        put_u32(&mut pairs, replica.id.0);
+        put_u32(&mut pairs, replica.base.id.0);
         put_u64(&mut pairs, term.0);
         replica.link_reset(to, context)
     });
@@ -152,7 +152,7 @@ pub(in crate::engine) fn take_list(
     }
     leads.sort_unstable();
     partitions.each_replica(context, |replica, context| {
-        let id = replica.id;
+        let id = replica.base.id;
         replica.peer_leads(from, |term| leads.binary_search(&(id, term)).is_ok(), context)
     });
     Ok(())

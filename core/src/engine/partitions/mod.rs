@@ -166,7 +166,7 @@ impl Partitions {
 
     /// Those that serve keys.
     pub(super) fn with_keys(&self, partitioning: &Partitioning) -> impl Iterator<Item = &Replica> {
-        self.replicas().filter(|replica| partitioning.has(replica.id))
+        self.replicas().filter(|replica| partitioning.has(replica.base.id))
     }
 
     /// The partitions that finished in the last turn.
@@ -240,7 +240,7 @@ impl Partitions {
         pass.each(self.list.len(), |at, pass| {
             let Partition { replica, eventual, .. } = &mut self.list[at];
             if let Some(replica) = replica {
-                replica.store.defragment(None, pass);
+                replica.base.store.defragment(None, pass);
             } else if let Some(eventual) = eventual
                 && let Some(replica) = eventual.replica_mut()
             {

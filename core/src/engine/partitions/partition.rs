@@ -71,7 +71,7 @@ impl Partition {
     /// Its leader, as far as this engine knows.
     pub(in crate::engine) fn leader(&self) -> Option<NodeId> {
         match &self.replica {
-            Some(replica) => replica.raft().leader(),
+            Some(replica) => replica.base.raft().leader(),
             None => self.outbox.hint(),
         }
     }
@@ -80,7 +80,7 @@ impl Partition {
     /// if they differ.
     #[inline]
     pub(in crate::engine) fn new_leader(&mut self) -> Option<[Option<Leadership>; 2]> {
-        let raft = self.replica.as_ref().map(Replica::raft);
+        let raft = self.replica.as_ref().map(|replica| replica.base.raft());
         let same = match (&self.known, raft) {
             (Some(known), Some(raft)) => known.is_of(raft),
             (known, raft) => known.is_none() && raft.is_none_or(|raft| raft.leader().is_none()),
@@ -90,7 +90,7 @@ impl Partition {
 
     #[cold]
     fn note_leader(&mut self) -> [Option<Leadership>; 2] {
-        let now = self.replica.as_ref().and_then(|replica| Leadership::of(replica.raft()));
+        let now = self.replica.as_ref().and_then(|replica| Leadership::of(replica.base.raft()));
         [core::mem::replace(&mut self.known, now.clone()), now]
     }
 
@@ -98,7 +98,7 @@ impl Partition {
     #[inline]
     pub(in crate::engine) fn take_growth(&mut self) -> u64 {
         let eventual = || Some(self.eventual.as_ref()?.replica()?.crdt().live_memory());
-        let consensus = self.replica.as_ref().map(|replica| replica.store.live_memory());
+        let consensus = self.replica.as_ref().map(|replica| replica.base.store.live_memory());
         let now = consensus.or_else(eventual).unwrap_or(0);
         now.saturating_sub(core::mem::replace(&mut self.memory, now)) as u64
     }
@@ -130,7 +130,7 @@ impl Partition {
 
     /// The keys of its replica, of either kind.
     pub(in crate::engine) fn store(&self) -> Option<&Store> {
-        self.replica.as_ref().map(|replica| &replica.store).or_else(|| self.view())
+        self.replica.as_ref().map(|replica| &replica.base.store).or_else(|| self.view())
     }
 
     /// The keys of its eventual replica, if that serves.
@@ -140,7 +140,7 @@ impl Partition {
 
     /// Whether it has a leader here that takes commands, or an eventual replica that does.
     pub(super) fn serves(&self) -> bool {
-        self.replica.as_ref().is_some_and(Replica::serves) || self.view().is_some()
+        self.replica.as_ref().is_some_and(|replica| replica.base.serves()) || self.view().is_some()
     }
 
     /// Whether commands wait for its leader, or for an eventual replica.

@@ -83,7 +83,7 @@ impl Strays {
         partitions.each(context, |partition, context| {
             let Some(replica) = &mut partition.replica else { return false };
             let node = replica.demand.end_period(replica.commands);
-            let node = node.filter(|_| !feed::needs_leader(replica.raft(), context));
+            let node = node.filter(|_| !feed::needs_leader(replica.base.raft(), context));
             wishes.extend(node.and_then(|node| context.ring.wish_for_leader(partition.id, node)));
             false
         });
@@ -102,7 +102,7 @@ impl Strays {
         }
         self.leaving.retain(|id| {
             let replica = partitions.replica(*id);
-            replica.is_some_and(|replica| replica.raft().leads() && !replica.accepts())
+            replica.is_some_and(|replica| replica.base.raft().leads() && !replica.base.accepts())
         });
         for _ in 0..self.partitions.len().min(CHECKED.within(&context.config.limits)) {
             if self.leaving.len() >= AT_ONCE.within(&context.config.limits) {

@@ -41,7 +41,7 @@ impl Verifying {
             let (complete, has_work) = match partitions.get_mut(id) {
                 Some(Partition { replica: Some(replica), .. }) => {
                     let complete = replica.verify_keys(&mut budget, context);
-                    (complete, replica.is_corrupt() || replica.store.has_waste())
+                    (complete, replica.base.is_corrupt() || replica.base.store.has_waste())
                 }
                 Some(Partition { eventual: Some(eventual), .. }) => {
                     eventual.verify(&mut budget, context)

@@ -55,16 +55,16 @@ impl Announcer {
 
     fn announce(&mut self, repeats: bool, partitions: &Partitions, context: &mut Context<'_>) {
         let replicas = partitions.with_keys(context.partitioning);
-        let led: Vec<_> = replicas.filter(|replica| replica.raft().leads()).collect();
+        let led: Vec<_> = replicas.filter(|replica| replica.base.raft().leads()).collect();
         let peers = &*context.peers;
         let mut before = core::mem::take(&mut self.told);
         let in_contact = peers.peers().iter().filter(|it| it.contact.is_open()).map(|it| it.node);
         let listens = |node| peers.connected(node) && peers.level(node) >= Some(Level::RELEASE_0_5);
         for node in in_contact.filter(|node| listens(*node)) {
             let mut pairs = Vec::new();
-            for replica in led.iter().filter(|it| it.raft().followers().all(|it| it != node)) {
-                put_u32(&mut pairs, replica.id.0);
-                put_u64(&mut pairs, replica.raft().term().0);
+            for replica in led.iter().filter(|it| it.base.raft().followers().all(|it| it != node)) {
+                put_u32(&mut pairs, replica.base.id.0);
+                put_u64(&mut pairs, replica.base.raft().term().0);
             }
             if pairs != before.remove(&node).unwrap_or_default() || repeats && !pairs.is_empty() {
                 message::send(&mut context.out.sends, node.0, &Message::Leading(&pairs));

@@ -172,7 +172,7 @@ impl RingFollower {
         }
         if ring.closing().is_some() {
             let consensus = partitions.with_keys(ring.partitioning());
-            self.reports.extend(consensus.filter_map(|replica| replica.closing_report(ring)));
+            self.reports.extend(consensus.filter_map(|replica| replica.base.closing_report(ring)));
         }
         let join = Change::Join(self.me.clone());
         if context.config.engine == FIRST && context.ring.is_changed_by(&join) {
@@ -209,9 +209,9 @@ impl RingFollower {
                     context.out.events.push(Event::ReplicaCreated { partition: id });
                 }
             }
-            Some(replica) if replica.is_left_out(context) || partition.condemned => {
+            Some(replica) if replica.base.is_left_out(context) || partition.condemned => {
                 partition.condemned = planted!(DeletionNotReconsidered, context.config.bug);
-                if replica.raft().leads() {
+                if replica.base.raft().leads() {
                     replica.resign(context);
                 } else if let Some(mut idle) = partition.replica.take_if(|it| it.is_idle(context)) {
                     self.former.keep(&mut idle, context.config.bug);
@@ -221,9 +221,11 @@ impl RingFollower {
                     partition.condemned = false;
                 }
             }
-            Some(replica) if replica.raft().is_salvaged() => drop_if_superseded(partition, context),
+            Some(replica) if replica.base.raft().is_salvaged() => {
+                drop_if_superseded(partition, context)
+            }
             Some(replica) if !row.reached => {
-                let Some(config) = replica.raft().stable_config(row.epoch) else { return };
+                let Some(config) = replica.base.raft().stable_config(row.epoch) else { return };
                 let report = if config.is_of(row.target) {
                     Change::Reached(id, row.epoch)
                 } else if planted!(VotersNotReported, context.config.bug) {
@@ -260,7 +262,7 @@ impl RingFollower {
 
 /// Deletes a salvaged replica once another one leads. That leader fills its successor.
 fn drop_if_superseded(partition: &mut Partition, context: &mut Context<'_>) {
-    let is_due = |it: &mut Replica| it.raft().is_superseded() && it.is_idle(context);
+    let is_due = |it: &mut Replica| it.base.raft().is_superseded() && it.is_idle(context);
     if let Some(replica) = partition.replica.take_if(is_due) {
         replica.delete(&mut partition.outbox, context);
         context.wal.clear(partition.id, &mut context.out.disk);
@@ -323,7 +325,7 @@ impl Engine {
             if same && ring.holds(me, id) == partition.replica.is_some() {
                 return resharded
                     || closes
-                    || partition.replica.as_ref().is_some_and(|it| it.store.is_sealed());
+                    || partition.replica.as_ref().is_some_and(|it| it.base.store.is_sealed());
             }
             if let Some(replica) = &mut partition.replica {
                 replica.row_changed(context);
@@ -346,7 +348,7 @@ impl Engine {
             let served = before.filter(|before| before.partitioning().has(id));
             if let Some(mut replica) = partition.replica.take() {
                 replica.abandon(&mut partition.outbox, context);
-                self.partitions.shadows.inherit(replica.take_shadowed());
+                self.partitions.shadows.inherit(replica.base.take_shadowed());
                 self.ring.former.keep(&mut replica, context.config.bug);
                 served
                     .inspect(|it| self.partitions.stranded.keep_answers(&mut replica, it, context));

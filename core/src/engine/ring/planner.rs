@@ -80,20 +80,21 @@ impl Planner {
     ) -> Option<Arc<Ring>> {
         let replica = partitions.replica(PartitionId::RING)?;
         // A node that lost its disk applies old rings again. In them, old partitions are new.
-        let replays = replica.raft().damaged() || replica.applied() < replica.raft().commit();
-        if planted!(replays, bug, OldRingsReplayed => false) || replica.is_corrupt() {
+        let replays =
+            replica.base.raft().damaged() || replica.base.applied() < replica.base.raft().commit();
+        if planted!(replays, bug, OldRingsReplayed => false) || replica.base.is_corrupt() {
             return None;
         }
-        if core::mem::replace(&mut self.applied, replica.applied()) == replica.applied() {
+        if core::mem::replace(&mut self.applied, replica.base.applied()) == replica.base.applied() {
             return None;
         }
         cold_path();
-        self.due |= replica.raft().leads();
-        let digest = replica.store.digest_of(Keyspace(0));
+        self.due |= replica.base.raft().leads();
+        let digest = replica.base.store.digest_of(Keyspace(0));
         if core::mem::replace(&mut self.digest, digest) == digest {
             return None;
         }
-        self.stored = stored_ring(&replica.store).map(Arc::new);
+        self.stored = stored_ring(&replica.base.store).map(Arc::new);
         self.stored.clone()
     }
 
@@ -104,7 +105,8 @@ impl Planner {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let Some(replica) = partitions.replica(PartitionId::RING).filter(|it| it.accepts()) else {
+        let Some(replica) = partitions.replica(PartitionId::RING).filter(|it| it.base.accepts())
+        else {
             self.changes.clear();
             self.wishes.clear();
             self.coordinator = Coordinator::default();
@@ -112,7 +114,9 @@ impl Planner {
             self.planned = None;
             return;
         };
-        if self.planning || replica.applied() < replica.raft().log.last() || replica.is_proposing()
+        if self.planning
+            || replica.base.applied() < replica.base.raft().log.last()
+            || replica.base.is_proposing()
         {
             return;
         }
@@ -205,7 +209,7 @@ fn drop_raises_above_joiners(changes: &mut Vec<Change>, context: &Context<'_>) {
 /// lie in the partitions of their slots.
 fn found(first: &Ring, level: Level, partitions: &Partitions) -> Ring {
     let mut replicas = partitions.with_keys(first.partitioning());
-    if first.awaits_colocation() && replicas.any(|it| it.raft().log.before() > Index(0)) {
+    if first.awaits_colocation() && replicas.any(|it| it.base.raft().log.before() > Index(0)) {
         return first.clone().with_colocation(Colocation::NONE).founded_at(level);
     }
     first.founded_at(level)

@@ -81,7 +81,7 @@ enum Source<'a> {
 impl<'a> Source<'a> {
     fn store(self) -> &'a Store {
         match self {
-            Self::Replica(replica) => &replica.store,
+            Self::Replica(replica) => &replica.base.store,
             Self::Excerpt(excerpt) => &excerpt.store,
         }
     }

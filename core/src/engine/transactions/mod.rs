@@ -94,8 +94,8 @@ impl Transactions {
     /// Partition 0 has finished a turn, which may have brought work.
     pub(super) fn notice(&mut self, replica: &Replica, context: &mut Context<'_>) {
         if let Some(Coordinator { last, published, .. }) = &mut self.coordinator
-            && last.term == replica.raft().term()
-            && replica.last_taken() == Some(replica.applied())
+            && last.term == replica.base.raft().term()
+            && replica.base.last_taken() == Some(replica.base.applied())
         {
             context.sessions.urgent |= !published.is_empty();
             context.published.append(published);
@@ -122,7 +122,7 @@ impl Transactions {
         coordinator.suspects.iter().for_each(|id| send(*id, Order::Probe, partitions, context));
         let finished = core::mem::take(&mut coordinator.finished);
         let mut has_work = false;
-        for (id, batch) in Piece::all_kept(&leader(partitions).store) {
+        for (id, batch) in Piece::all_kept(&leader(partitions).base.store) {
             // A partition has no locks when it is sealed.
             if context.ring.has_dropped(id) || finished.get(&id) >= Some(&batch) {
                 coordinator.droppable.insert(id, batch);
@@ -152,8 +152,8 @@ impl Transactions {
 
     /// The coordinator of the present term, if partition 0 is led here.
     fn follow_leader(&mut self, partitions: &Partitions) -> Option<&mut Coordinator> {
-        let replica = partitions.replica(RING).filter(|replica| !replica.is_corrupt());
-        let term = partitions.replica(RING).and_then(|replica| replica.raft().leading_term());
+        let replica = partitions.replica(RING).filter(|replica| !replica.base.is_corrupt());
+        let term = partitions.replica(RING).and_then(|replica| replica.base.raft().leading_term());
         self.coordinator.take_if(|coordinator| Some(coordinator.last.term) != term);
         let (replica, term) = replica.zip(term)?;
         let coordinator = self.coordinator.get_or_insert_with(|| Coordinator::new(term));
@@ -194,7 +194,7 @@ impl Coordinator {
             submissions::yield_to(self.heard.term, replica, context);
             return None;
         }
-        if !replica.accepts() {
+        if !replica.base.accepts() {
             return Some(context.now.mono.plus(context.config.timing.resend_every));
         }
         if submissions::is_settled(replica) {
@@ -222,7 +222,7 @@ impl Coordinator {
                     send(id, Order::Continue { batch }, partitions, context);
                 }
             } else if self.sent.get(&id).is_none_or(|sent| sent.0 != batch) {
-                let piece = Piece::share_kept(&leader(partitions).store, id, batch);
+                let piece = Piece::share_kept(&leader(partitions).base.store, id, batch);
                 let piece = Payload::Shared(&piece);
                 self.sent.insert(id, (batch, now.plus(context.config.way_of(piece.len() as u64))));
                 send(id, Order::Finish { batch, piece }, partitions, context);
@@ -334,7 +334,11 @@ impl Coordinator {
     /// Proposes the pieces and the replies in one entry. Its commit is the commit of the batch.
     fn decide(&mut self, replies: Vec<Vec<u8>>, leader: &mut Replica, context: &mut Context<'_>) {
         let Attempt { id: number, batch, locked_at, .. } = self.end(leader);
-        assert_eq!(number.term, leader.raft().term(), "another leader may have aborted the batch");
+        assert_eq!(
+            number.term,
+            leader.base.raft().term(),
+            "another leader may have aborted the batch"
+        );
         self.pace.note(&batch, &replies, context);
         let writers = || batch.sites().iter().filter(|(_, site)| !site.writes.is_empty());
         let is_later = !(0..CLOCK_STEP_MS).contains(&self.batch_time.ahead_of(locked_at));
@@ -354,7 +358,7 @@ impl Coordinator {
     fn drop_pieces(&mut self, leader: &mut Replica, context: &mut Context<'_>) {
         let droppable = core::mem::take(&mut self.droppable);
         if !droppable.is_empty() {
-            let kept = Piece::all_kept(&leader.store).into_iter();
+            let kept = Piece::all_kept(&leader.base.store).into_iter();
             let applied = kept.filter(|(id, batch)| droppable.get(id) >= Some(batch));
             let steps = applied.map(|(id, batch)| Step::Keep(batch, id, Piece(&[])));
             let steps = steps.map(|step| step.followed_by(&Rope::default()));

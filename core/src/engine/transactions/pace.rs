@@ -83,7 +83,7 @@ impl Pace {
 fn is_outdated(level: Level, replica: &Replica) -> bool {
     level < Level::RELEASE_0_3
         || level < Level::RELEASE_0_4
-            && stored_ring(&replica.store).is_some_and(|ring| ring.level() > level)
+            && stored_ring(&replica.base.store).is_some_and(|ring| ring.level() > level)
 }
 
 /// The bounds of a batch that begins now.

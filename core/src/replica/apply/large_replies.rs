@@ -141,12 +141,12 @@ impl Replica {
         };
         match (origin, *receivers.forwarded) {
             // That node applies the write too, and then has a twin of its own.
-            (Origin::Peer { node, .. }, _) if self.raft.lacks(node).is_some() => return,
+            (Origin::Peer { node, .. }, _) if self.base.raft.lacks(node).is_some() => return,
             (Origin::Peer { .. }, _) | (_, None) => {}
-            (_, Some(_)) if self.is_corrupt() => return,
+            (_, Some(_)) if self.base.is_corrupt() => return,
             (_, Some(own)) => _ = outbox.finish_write(own.sequence.number, 0, context),
         }
-        let name = (self.id, self.long_commands.begin(context));
+        let name = (self.base.id, self.long_commands.begin(context));
         push_twin(twin, answer.len(), origin, name, context);
     }
 }

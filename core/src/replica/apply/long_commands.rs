@@ -145,7 +145,7 @@ impl Replica {
         }
         let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
         let reply = (proto, context.config.limits.result_bytes);
-        let store = &self.store;
+        let store = &self.base.store;
         let command = LongCommand::read_within(&request.command(), reply, (reading, skew), store);
         Found::Long(Box::new(command))
     }
@@ -157,7 +157,7 @@ impl Replica {
         origin: Origin,
         context: &mut Context<'_>,
     ) -> u64 {
-        let partition = self.id;
+        let partition = self.base.id;
         let number = self.long_commands.begin(context);
         if command.borrows() {
             self.long_commands.begin_loan(number);
@@ -189,7 +189,7 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         assert!(self.long_commands.running.is_none(), "nothing is applied while a write runs");
-        let partition = self.id;
+        let partition = self.base.id;
         let number = self.long_commands.begin(context);
         context.out.work.push(Work::new(move || {
             let visited = piece.run();
@@ -203,7 +203,7 @@ impl Replica {
     pub(crate) fn on_piece_done(&mut self, number: u64, piece: LongPiece, visited: usize) {
         if let Some(running) = self.long_commands.running.take_if(|it| it.number == number) {
             self.note_work(visited);
-            self.applying.resume(piece.rejoin(&mut self.store), running.next);
+            self.applying.resume(piece.rejoin(&mut self.base.store), running.next);
         }
     }
 
@@ -233,7 +233,7 @@ impl Replica {
             return;
         };
         self.note_work(result.visited);
-        let (answer, batch) = result.rejoin(&mut self.store);
+        let (answer, batch) = result.rejoin(&mut self.base.store);
         self.applying.resume(batch, running.next);
         let receivers = Receivers { waiter: &running.waiter, forwarded: &running.forwarded };
         self.answer_large_write(receivers, (&answer, running.twin), outbox, context);
@@ -247,17 +247,17 @@ impl Replica {
         cold_path();
         let write = self.long_commands.running.as_ref().map(|running| running.waiter.origin);
         let mut running: Vec<Origin> = self.reads.running().chain(write).collect();
-        running.extend(context.read_queue.twins_of(self.id));
+        running.extend(context.read_queue.twins_of(self.base.id));
         // A node cannot repeat a PUBLISH that waits here for earlier leases, or for subscribers.
         let now = context.now.mono;
-        if self.raft.lease_age(now).is_none() || self.channels.awaits_subscribers(now) {
+        if self.base.raft.lease_age(now).is_none() || self.channels.awaits_subscribers(now) {
             running.extend(self.channels.origins());
         }
         self.long_commands.report_at = (!running.is_empty())
             .then(|| context.now.mono.plus(context.config.timing.resend_every));
         running.retain(|origin| matches!(origin, Origin::Peer { .. }));
         for origin in running {
-            context.not_taken(self.id, origin, Fate::Running, Term(0), None);
+            context.not_taken(self.base.id, origin, Fate::Running, Term(0), None);
         }
     }
 }

@@ -120,31 +120,33 @@ impl Replica {
     pub(super) fn apply(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         let most = context.config.limits.write_steps;
         while self.is_behind() && context.visited.get() <= most {
-            let index = self.applied.next();
-            let (term, bytes) = self.raft.log.entry(index).expect("what is not applied is held");
+            let index = self.base.applied.next();
+            let (term, bytes) =
+                self.base.raft.log.entry(index).expect("what is not applied is held");
             let Entry { kind, stamp, body, .. } = entry::decode(bytes).expect(READABLE);
             if kind == Kind::Rest
-                && let Some(copied) = self.applying.copy_part(index, &self.raft.log, context.pool)
+                && let Some(copied) =
+                    self.applying.copy_part(index, &self.base.raft.log, context.pool)
             {
                 context.visited.update(|visited| visited + command::items_for(copied));
                 continue;
             }
             let place = self.applying.place.take();
             if place.is_none() {
-                self.applying.begin(kind, (self.applied, self.applied_stamp));
+                self.applying.begin(kind, (self.base.applied, self.base.applied_stamp));
                 if kind == Kind::Rest {
                     context.visited.update(|visited| visited + command::items_for(body.len()));
                 }
                 if kind == Kind::Rest
-                    || kind == Kind::Batch && self.raft.log.shared(index).is_none()
+                    || kind == Kind::Batch && self.base.raft.log.shared(index).is_none()
                 {
                     self.applying.parts.extend_from_slice(body);
                 }
                 assert!(
-                    stamp >= self.applied_stamp || planted!(StampGoesBack, context.config.bug),
+                    stamp >= self.base.applied_stamp || planted!(StampGoesBack, context.config.bug),
                     "stamps never go back along a log"
                 );
-                self.applied_stamp = stamp;
+                self.base.applied_stamp = stamp;
                 self.drop_waiters(index, term, context);
             }
             // A batch of several entries is read once all of it is here. If that fails, it fails on
@@ -152,7 +154,7 @@ impl Replica {
             let whole = kind == Kind::Rest
                 && (place.is_some() || verify_batch(&self.applying.parts).is_ok());
             if kind == Kind::Batch || whole {
-                let shared = self.raft.log.shared(index).filter(|_| !whole).cloned();
+                let shared = self.base.raft.log.shared(index).filter(|_| !whole).cloned();
                 let at = (index, term, stamp);
                 self.apply_batch(
                     at,
@@ -172,7 +174,7 @@ impl Replica {
                     context.pool.offer(&mut core::mem::take(&mut self.applying.parts));
                 }
             }
-            self.applied = index;
+            self.base.applied = index;
             self.look_up(Position::after(index), context);
             if kind == Kind::Check {
                 self.note_digest(index, context);
@@ -187,8 +189,8 @@ impl Replica {
     /// Tells the driver of a flush that this turn or the recovery has applied.
     #[inline]
     pub(super) fn report_flush(&mut self, context: &mut Context<'_>) {
-        let Some(logged) = self.store.take_flush() else { return };
-        let at = context.now.wall.shifted(logged.ahead_of(self.clock(context)).min(0));
+        let Some(logged) = self.base.store.take_flush() else { return };
+        let at = context.now.wall.shifted(logged.ahead_of(self.base.clock(context)).min(0));
         let flush = AppliedFlush { at, segment: context.wal.newest_segment() };
         context.extra.flush = Some(flush.covering(context.extra.flush));
     }
@@ -197,7 +199,7 @@ impl Replica {
     /// before the last part.
     pub(super) fn settled(&self) -> (Index, Stamp) {
         let whole = self.applying.uncopied.is_none() && !self.is_within_entry();
-        if whole { (self.applied, self.applied_stamp) } else { self.applying.before }
+        if whole { (self.base.applied, self.base.applied_stamp) } else { self.applying.before }
     }
 
     /// The usual bytes of the latest operations.
@@ -207,7 +209,7 @@ impl Replica {
 
     /// Whether committed entries wait for the next turn.
     pub(crate) fn is_behind(&self) -> bool {
-        self.applied < self.raft.commit()
+        self.base.applied < self.base.raft.commit()
             && !self.long_commands.holds_store()
             && !self.scripts.holds_store()
             && !self.scrub.has_dropped_keys()
@@ -233,17 +235,17 @@ impl Replica {
         let bug = context.config.bug;
         let steps = context.config.limits.write_steps;
         let now = planted!(stamp.wall(), bug, ExpireByOwnClock => context.now.wall);
-        let leads = u64::from(self.raft.leads());
+        let leads = u64::from(self.base.raft.leads());
         let by_index = planted!(WaiterByIndex, bug);
         // A write takes longer if it has to copy pages that it shares with a snapshot.
-        let weight = if self.store.snapshot_in_progress() { 2 } else { 1 };
+        let weight = if self.base.store.snapshot_in_progress() { 2 } else { 1 };
         let mut answer = core::mem::take(context.scratch);
         let from = (place, context.visited.get());
         while !self.long_commands.has_write() {
             let body = shared.unwrap_or(&parts);
             let position = Position { index, place: place.number };
             self.backlog.reach(position, context);
-            prefetch(place.number, &body[place.start..], &self.store);
+            prefetch(place.number, &body[place.start..], &self.base.store);
             if !self.look_up_beside(&mut answer, position, (&body[place.start..], now), context) {
                 self.applying.place = Some(place);
                 break;
@@ -309,10 +311,10 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         if Step::take(&batch[range.clone()]).is_ok() {
-            let piece = LongPiece::new(batch, range, applying, &self.store);
+            let piece = LongPiece::new(batch, range, applying, &self.base.store);
             self.finish_apart(piece.into(), (*receivers.waiter, next), context);
         } else {
-            let command = LongCommand::write(batch, range, proto, applying, &self.store);
+            let command = LongCommand::write(batch, range, proto, applying, &self.base.store);
             self.write_apart((command, applying.version), receivers, next, context);
         }
     }
@@ -328,7 +330,9 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         match forwarded {
-            Some(write) if waiter.term < self.raft.term() || outbox.commands().is_rewound() => {
+            Some(write)
+                if waiter.term < self.base.raft.term() || outbox.commands().is_rewound() =>
+            {
                 outbox.answer_reads_before(write, self, context);
             }
             None if !self.recalled.is_empty() => step_down::committed(self, waiter.origin, context),
@@ -339,9 +343,9 @@ impl Replica {
     /// The position that the store has reached. A write outside of turns counts as a whole entry.
     pub(super) fn position(&self) -> Position {
         match self.applying.place {
-            Some(place) => Position { index: self.applied.next(), place: place.number },
-            None if self.is_within_entry() => Position::after(self.applied.next()),
-            None => Position::after(self.applied),
+            Some(place) => Position { index: self.base.applied.next(), place: place.number },
+            None if self.is_within_entry() => Position::after(self.base.applied.next()),
+            None => Position::after(self.base.applied),
         }
     }
 
@@ -384,7 +388,7 @@ impl Replica {
         let before_return: BeforeReturn<'_> = &mut |write, store| {
             twin.prepare((op, write), (store, applying), receivers, outbox, context);
         };
-        let state = (&mut self.store, arguments);
+        let state = (&mut self.base.store, arguments);
         match command::apply_within(op, applying, state, reply, before_return).expect(READABLE) {
             Applied::Script => {
                 let origin = receivers.origin(outbox, context);
@@ -451,13 +455,13 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         if waiter.origin != Origin::None && !context.withholds(waiter.origin, answer.len()) {
-            context.answer_bytes(self.id, waiter.origin, answer);
+            context.answer_bytes(self.base.id, waiter.origin, answer);
         }
         if let Some(own) = forwarded.filter(|it| it.is_of(context.config.node, context.life))
-            && !self.is_corrupt()
+            && !self.base.is_corrupt()
             && let Some(origin) = outbox.finish_write(own.sequence.number, answer.len(), context)
         {
-            context.answer_bytes(self.id, origin, answer);
+            context.answer_bytes(self.base.id, origin, answer);
         }
     }
 
@@ -479,9 +483,15 @@ impl Replica {
                 }
             }
             Verdict::Refused => {
-                context.not_taken(self.id, waiter.origin, Fate::Overwritten, waiter.term, None);
+                context.not_taken(
+                    self.base.id,
+                    waiter.origin,
+                    Fate::Overwritten,
+                    waiter.term,
+                    None,
+                );
             }
-            Verdict::Outlived(later) => context.outlived(self.id, node, waiter.origin, later),
+            Verdict::Outlived(later) => context.outlived(self.base.id, node, waiter.origin, later),
         }
     }
 
@@ -494,7 +504,7 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         let Position { index, place } = position;
-        let store = &mut self.store;
+        let store = &mut self.base.store;
         let arguments = &mut self.applying.arguments;
         let next = entry::take_operation(&mut Reader::new(operations)).expect(READABLE);
         if let Some(half) = next.and_then(|operation| command::half_of(operation.bytes)) {
@@ -530,11 +540,11 @@ impl Replica {
         self.applying.place = None;
         self.scripts.forget_store();
         if let Some(waiter) = running {
-            context.lose(self.id, waiter.origin);
+            context.lose(self.base.id, waiter.origin);
         }
         while let Some(waiter) = self.waiters.pop_front_if(|waiter| waiter.index <= index) {
             step_down::forget(self, waiter.origin, context);
-            context.lose(self.id, waiter.origin);
+            context.lose(self.base.id, waiter.origin);
         }
     }
 }

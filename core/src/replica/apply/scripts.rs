@@ -95,9 +95,9 @@ impl Replica {
         context: &Context<'_>,
     ) {
         if let Some(update) =
-            self.scripts.audience.news(write, self.raft.term(), &self.store, context)
+            self.scripts.audience.news(write, self.base.raft.term(), &self.base.store, context)
         {
-            self.push_operation(|entry| command::encode_audience(&update, entry));
+            self.base.push_operation(|entry| command::encode_audience(&update, entry));
         }
     }
 
@@ -118,15 +118,15 @@ impl Replica {
             return Applied::Later;
         }
         if !self.scripts.write.is_unfinished() {
-            self.scripts.write.keep(originals_for(origin, op, &self.store, context));
+            self.scripts.write.keep(originals_for(origin, op, &self.base.store, context));
         }
         context.interpreter.calls.is_muted = !proposed;
         self.ask_for_accesses(context);
-        let state = (&mut self.store, &mut *context.interpreter);
+        let state = (&mut self.base.store, &mut *context.interpreter);
         let buffer = &mut self.applying.arguments;
         let stays = Flaw::LongCallStays.active(context.flaw);
         let steps = if stays { usize::MAX } else { context.config.limits.steps };
-        let when = (applying, self.applied_stamp);
+        let when = (applying, self.base.applied_stamp);
         let effects = self.scripts.write.resume(op, when, steps, state, buffer, reply);
         context.interpreter.calls.is_muted = false;
         self.note_scripts(context);
@@ -134,7 +134,7 @@ impl Replica {
         if self.scripts.write.is_unfinished() {
             self.snapshot.replay_items += applying.steps as u64;
             self.backlog.note_visited(applying.steps.saturating_mul(ITEMS_OF_CALLS));
-            self.long_commands.call_apart(self.id, self.scripts.write.detour(), context);
+            self.long_commands.call_apart(self.base.id, self.scripts.write.detour(), context);
         }
         let Some(Effects { changed, mut published, originals }) = effects else {
             return Applied::Later;
@@ -142,10 +142,10 @@ impl Replica {
         if let Some(originals) = originals {
             self.applying.twin.prepare_script(
                 op,
-                (applying, self.applied_stamp),
+                (applying, self.base.applied_stamp),
                 *originals,
                 reply,
-                &self.store,
+                &self.base.store,
             );
         }
         self.backlog.note_visited((applying.visited.get() - before).saturating_mul(ITEMS_OF_CALLS));
@@ -181,9 +181,9 @@ impl Replica {
         let command = &Queued { spec, keyspace, args };
         self.ask_for_accesses(context);
         let limits = &context.config.limits;
-        let outcome = run.resume(command, limits, &self.store, context.interpreter, reply);
+        let outcome = run.resume(command, limits, &self.base.store, context.interpreter, reply);
         self.note_scripts(context);
-        self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
+        self.scripts.pass_time(&run, &mut self.base.log_clock, context.now.mono);
         reading.found.set(run.found.get());
         outcome
     }
@@ -200,16 +200,16 @@ impl Replica {
     pub(in crate::replica) fn resume_script_read(&mut self, context: &mut Context<'_>) {
         let Some(&number) = self.scripts.reads.front() else { return };
         cold_path();
-        if self.store.has_open_journal()
+        if self.base.store.has_open_journal()
             || self.long_commands.holds_scripts()
-            || (self.is_behind() && self.applied < self.scripts.held_up)
+            || (self.is_behind() && self.base.applied < self.scripts.held_up)
             || !self.admits_script(self.scripts.holds_store(), context)
         {
             return;
         }
         let mut run = self.scripts.running.take().unwrap_or_else(|| {
-            let log = self.applied_at();
-            let clock = self.clock(context);
+            let log = self.base.applied_at();
+            let clock = self.base.clock(context);
             let found = &Cell::default();
             let chance = context.chance.bits();
             let bug = context.config.bug;
@@ -227,14 +227,15 @@ impl Replica {
             let command = Queued { spec: read.spec, keyspace: read.keyspace, args };
             let limits = &context.config.limits;
             let reply = &mut Bounded::new(&mut bytes, read.proto, limits.result_bytes);
-            let outcome = run.resume(&command, limits, &self.store, context.interpreter, reply);
-            self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
+            let outcome =
+                run.resume(&command, limits, &self.base.store, context.interpreter, reply);
+            self.scripts.pass_time(&run, &mut self.base.log_clock, context.now.mono);
             self.note_scripts(context);
             match outcome {
                 Outcome::Long => {
                     self.note_heap(run.heap(), context);
                     let detour = run.detour().expect("it has had a turn");
-                    self.long_commands.call_apart(self.id, detour, context);
+                    self.long_commands.call_apart(self.base.id, detour, context);
                     return self.scripts.running = Some(run);
                 }
                 Outcome::Done => self.reads.end_script(number, Some(bytes), run.found.get()),
@@ -244,12 +245,12 @@ impl Replica {
         self.note_heap(0, context);
         self.scripts.reads.pop_front();
         if context.sessions.room.is_limited() {
-            self.scripts.held_up = self.raft.commit();
+            self.scripts.held_up = self.base.raft.commit();
         }
     }
 
     fn admits_script(&self, is_paused: bool, context: &mut Context<'_>) -> bool {
-        context.interpreter.heaps.admits(self.id, is_paused, context.now.mono)
+        context.interpreter.heaps.admits(self.base.id, is_paused, context.now.mono)
     }
 
     /// Notes the heap that a script keeps until the next turn.
@@ -257,7 +258,7 @@ impl Replica {
         let part =
             context.books.budget().share(Holder::Scripts) as u64 / self.memory.portion.replicas;
         context.interpreter.heaps.note(
-            self.id,
+            self.base.id,
             (bytes > part.max(SMALL_HEAP.within(&context.config.limits) as u64)).then_some(bytes),
             context.now.mono,
         );
@@ -288,7 +289,7 @@ impl Replica {
             self.reads.end_script(*number, Some(bytes), command::Found::default());
         }
         let is_writing = self.scripts.write.is_within_script();
-        context.answer(self.id, request.origin, request.proto, |reply| match numbers.len() {
+        context.answer(self.base.id, request.origin, request.proto, |reply| match numbers.len() {
             0 if is_writing => reply.error(UNKILLABLE),
             0 => reply.error(NOT_BUSY),
             _ => reply.ok(),

@@ -96,14 +96,14 @@ impl Replica {
                 let left_ms = if count_pending(stream, &group) > MOST_VISITED {
                     Some(0)
                 } else {
-                    longest_idle(stream, &group, self.clock(context))
+                    longest_idle(stream, &group, self.base.clock(context))
                         .map(|idle| min_idle.saturating_sub(idle))
                 };
                 match left_ms {
                     None => {}
                     Some(0) => {
                         self.blocked.remove(waiter);
-                        self.blocked.tell(self.id, waiter, context);
+                        self.blocked.tell(self.base.id, waiter, context);
                         // If it does not come, its entries go to the next one.
                         self.blocked.told.push_back((now.plus(PATIENCE), name.clone()));
                     }

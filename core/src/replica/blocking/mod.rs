@@ -370,12 +370,12 @@ impl Replica {
         };
         if self.blocked.claims.has_offer_to(waiter) {
             // Its engine has begun a new series, and so ignores the first answer.
-            return self.blocked.tell(self.id, waiter, context);
+            return self.blocked.tell(self.base.id, waiter, context);
         }
         let mut names: Vec<Vec<u8>> = awaited_keys(spec, &args).map(<[u8]>::to_vec).collect();
         let target = spec.keys_in(&args).nth(names.len()).map(|(at, _)| args.at(at).to_vec());
-        let partitioning = context.ring.partitioning_of(self.id);
-        let is_own = |name: &Vec<u8>| partitioning.home_of(Key { keyspace, name }) == self.id;
+        let partitioning = context.ring.partitioning_of(self.base.id);
+        let is_own = |name: &Vec<u8>| partitioning.home_of(Key { keyspace, name }) == self.base.id;
         let is_across = !names.iter().chain(&target).all(is_own);
         names.retain(is_own);
         let entries = Awaited::of(spec, &args);
@@ -394,12 +394,12 @@ impl Replica {
                 self.content(Key { keyspace, name }, context).is_some_and(|it| it.kind() != kind)
             });
         // A locked key may have an element from a transaction that is acknowledged already.
-        let locks = self.store.locks().filter(|_| waited == Span(0));
+        let locks = self.base.store.locks().filter(|_| waited == Span(0));
         if refused || locks.is_some_and(|it| names.iter().any(|name| it.keys.covers(name))) {
-            return self.blocked.tell(self.id, waiter, context);
+            return self.blocked.tell(self.base.id, waiter, context);
         }
         let rank = earlier
-            .filter(|it| it.partition == self.id)
+            .filter(|it| it.partition == self.base.id)
             .unwrap_or_else(|| self.give_rank(waiter, query, since, context));
         let copies = 2 * args.bytes_len() + QUEUE_BYTES * names.len();
         let bytes = if from == context.config.node { 0 } else { copies };
@@ -409,15 +409,15 @@ impl Replica {
         self.blocked.add(waiter, wait);
         // Entries on their way may bring elements too.
         for name in names {
-            self.blocked.note(self.last_write(), &name, false);
+            self.blocked.note(self.base.last_write(), &name, false);
         }
     }
 
     /// Whether the rank of a client counts. It does not if its leader was already deposed.
     fn honours(&self, rank: Rank, waits_since: Instant) -> bool {
-        rank.partition != self.id
-            || rank.term == self.raft.term()
-            || self.raft.leading().is_some_and(|it| waits_since <= it.elected_at)
+        rank.partition != self.base.id
+            || rank.term == self.base.raft.term()
+            || self.base.raft.leading().is_some_and(|it| waits_since <= it.elected_at)
     }
 
     /// Ranks a client behind those of earlier leaders, and tells its engine.
@@ -428,16 +428,11 @@ impl Replica {
         since: Instant,
         context: &mut Context<'_>,
     ) -> Rank {
-        let rank = Rank { partition: self.id, term: self.raft.term(), since };
+        let rank = Rank { partition: self.base.id, term: self.base.raft.term(), since };
         if context.ring.level() >= Level::RELEASE_0_5 {
             context.answer_query(node, &query.reply(Finding::Queued { number, rank }));
         }
         rank
-    }
-
-    /// The entry of the last write that this leader has taken.
-    fn last_write(&self) -> Index {
-        if self.batch.is_empty() { self.raft.log.last() } else { self.batch_index() }
     }
 
     /// Counts the questions of a series for the engine that has asked them.
@@ -449,7 +444,7 @@ impl Replica {
         sent: u64,
     ) -> Finding<'static> {
         // No write names a stream that expires or is evicted.
-        self.blocked.note_consumers(self.last_write(), (from, query.engine));
+        self.blocked.note_consumers(self.base.last_write(), (from, query.engine));
         let known = self.blocked.series_of((from, query.engine), query.life, series);
         let (received, answered) = known.map_or((0, 0), |known| (known.received, known.answered));
         Finding::Received { series, sent, received, answered }

@@ -61,7 +61,7 @@ impl Replica {
                 for _ in 0..count {
                     let Some(waiter) = self.next_waiter(key, kind, context) else { break };
                     self.blocked.offer(key, waiter, true, context.now.mono);
-                    self.blocked.tell(self.id, waiter, context);
+                    self.blocked.tell(self.base.id, waiter, context);
                 }
             }
             one => self.claim_added(one, context),
@@ -74,7 +74,7 @@ impl Replica {
             && self.lacks_elements(key, context)
         {
             let waits = self.blocked.waiting(key).take(MOST_COVERED).map(|(_, wait)| wait);
-            let index = self.batch_index();
+            let index = self.base.batch_index();
             let covers = self.blocked.reach(waits);
             self.blocked.claims.add_write(index, key.name, covers);
         }
@@ -82,8 +82,8 @@ impl Replica {
 
     /// The value of a key that has not ended.
     pub(super) fn content(&self, key: Key<'_>, context: &Context<'_>) -> Option<Content<'_>> {
-        let value = self.store.get(key)?;
-        value.ends_at().is_none_or(|at| at > self.clock(context)).then_some(value.content)
+        let value = self.base.store.get(key)?;
+        value.ends_at().is_none_or(|at| at > self.base.clock(context)).then_some(value.content)
     }
 
     /// The same if it is a stream.
@@ -116,7 +116,7 @@ impl Replica {
     fn woken(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
         let waiter = self.blocked.first(key, kind)?;
         // Before the first commit of this leader, the questions of other nodes are on their way.
-        self.raft.lease_age(context.now.mono)?;
+        self.base.raft.lease_age(context.now.mono)?;
         let fits = self.content(key, context).is_none_or(|content| content.kind() == kind);
         let is_sure = fits && !self.blocked.claims.has_write(key.name);
         (is_sure && self.lacks_elements(key, context)).then_some(waiter)
@@ -130,13 +130,13 @@ impl Replica {
             return self.blocked.writes.clear();
         }
         cold_path();
-        if !self.raft.leads() {
+        if !self.base.raft.leads() {
             // Engines ask the next leader.
             self.blocked = Blocked::default();
             return;
         }
-        let claimed = self.blocked.claims.advance(self.applied, context.now.mono);
-        for name in self.blocked.changed(self.applied, context.now.mono) {
+        let claimed = self.blocked.claims.advance(self.base.applied, context.now.mono);
+        for name in self.blocked.changed(self.base.applied, context.now.mono) {
             let claims = claimed.contains(&name);
             // Clients that came after the elements wait for those that came before.
             let is_open = claims || !self.blocked.claims.has_offer(&name);
@@ -176,7 +176,7 @@ impl Replica {
         }
         for waiter in woken {
             self.blocked.remove(waiter);
-            self.blocked.tell(self.id, waiter, context);
+            self.blocked.tell(self.base.id, waiter, context);
         }
         self.plan_look(key, context);
     }
@@ -189,7 +189,7 @@ impl Replica {
         for _ in told..items.len() {
             let Some(waiter) = self.next_waiter(key, kind, context) else { return };
             self.blocked.offer(key, waiter, claims, context.now.mono);
-            self.blocked.tell(self.id, waiter, context);
+            self.blocked.tell(self.base.id, waiter, context);
         }
     }
 }

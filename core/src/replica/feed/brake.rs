@@ -20,10 +20,10 @@ const LOOK_PART: u64 = 4;
 #[inline]
 pub(in crate::replica) fn acknowledge(replica: &mut Replica, context: &mut Context<'_>) {
     if !holds_back(replica, context) {
-        replica.raft.acknowledge(&mut context.raft());
-    } else if replica.raft.leads() {
+        replica.base.raft.acknowledge(&mut context.raft());
+    } else if replica.base.raft.leads() {
         // As a follower, it can keep further entries off this disk.
-        replica.raft.transfer(&mut context.raft());
+        replica.base.raft.transfer(&mut context.raft());
     }
 }
 
@@ -31,13 +31,14 @@ pub(in crate::replica) fn acknowledge(replica: &mut Replica, context: &mut Conte
 #[inline]
 pub(in crate::replica) fn deadline(replica: &Replica, context: &Context<'_>) -> Option<Instant> {
     let pause = Span(context.config.timing.resend_every.0 / LOOK_PART);
-    (!replica.raft.leads() && holds_back(replica, context)).then(|| context.now.mono.plus(pause))
+    (!replica.base.raft.leads() && holds_back(replica, context))
+        .then(|| context.now.mono.plus(pause))
 }
 
 #[inline]
 fn holds_back(replica: &Replica, context: &Context<'_>) -> bool {
-    (context.wal.has_snapshot_under_way() && spares_disk(&replica.raft, context))
-        || (replica.raft.trails() && has_much_to_apply(replica, context))
+    (context.wal.has_snapshot_under_way() && spares_disk(&replica.base.raft, context))
+        || (replica.base.raft.trails() && has_much_to_apply(replica, context))
 }
 
 /// Whether further entries would fill the disk before a snapshot has made room. A partition that
@@ -62,9 +63,9 @@ fn has_long_log(node: NodeId, context: &Context<'_>) -> bool {
 }
 
 fn has_much_to_apply(replica: &Replica, context: &Context<'_>) -> bool {
-    let log = &replica.raft.log;
+    let log = &replica.base.raft.log;
     let most = replica.memory.portion.open_log;
-    let waiting = log.position(replica.raft.commit()) - log.position(replica.applied);
+    let waiting = log.position(replica.base.raft.commit()) - log.position(replica.base.applied);
     // Without its keys, it applies nothing until a copy has come.
     waiting > most.min(context.config.limits.log_bytes) as u64 && !replica.scrub.has_dropped_keys()
 }

@@ -19,13 +19,13 @@ impl FormerReceivers {
     /// Keeps those of a replica that is about to be deleted.
     pub(crate) fn keep(&mut self, replica: &mut Replica, bug: Bug) {
         if !replica.receivers.is_empty() && !planted!(AttemptsEndWithReplica, bug) {
-            self.0.insert(replica.id, core::mem::take(&mut replica.receivers));
+            self.0.insert(replica.base.id, core::mem::take(&mut replica.receivers));
         }
     }
 
     /// Gives them to the next replica of their partition.
     pub(crate) fn hand_to(&mut self, replica: &mut Replica) {
-        replica.receivers = self.0.remove(&replica.id).unwrap_or_default();
+        replica.receivers = self.0.remove(&replica.base.id).unwrap_or_default();
     }
 
     /// Whether a deleted replica may have taken this command.

@@ -16,7 +16,7 @@ pub(super) fn advances(replica: &Replica, context: &Context<'_>) -> bool {
     if !replica.has_large_batch() || Flaw::LargeWriteEndsPatience.active(context.flaw) {
         return false;
     }
-    let raft = &replica.raft;
+    let raft = &replica.base.raft;
     let now = context.now.mono;
     let patience = context.config.timing.patience;
     raft.commits(now, patience) && (raft.leads() || raft.commit_age(now) < patience)

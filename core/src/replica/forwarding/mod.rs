@@ -70,13 +70,13 @@ pub(crate) fn dispatch(
     if !replica.recalled.is_empty() && replica.recalled.holds(request, context) {
         return;
     }
-    let reads = !write && replica.raft.leads();
-    let accepts = replica.serves();
+    let reads = !write && replica.base.raft.leads();
+    let accepts = replica.base.serves();
     let accepts = planted!(accepts, context.config.bug, ReadsAfterOrder => accepts || reads);
     // Commands in the outbox came before this one.
     let is_next = accepts
         && outbox.may_be_passed()
-        && !(write && (replica.is_proposing() || replica.is_held()))
+        && !(write && (replica.base.is_proposing() || replica.is_held()))
         && !context.is_early_watch(request.spec)
         && replica.backlog.has_room(context.config.node, request.spec, context);
     if write
@@ -125,7 +125,7 @@ pub(crate) fn receive(
         context.not_taken(partition, origin, Fate::NotLeader, Term(0), None);
         return Ok(false);
     };
-    let fate = if !replica.accepts() || replica.raft.term() != forward.term {
+    let fate = if !replica.base.accepts() || replica.base.raft.term() != forward.term {
         Fate::NotLeader
     } else if command
         .as_ref()
@@ -135,8 +135,8 @@ pub(crate) fn receive(
     } else {
         Fate::Done
     };
-    let term = replica.raft.term();
-    let leader = replica.raft.leader();
+    let term = replica.base.raft.term();
+    let leader = replica.base.raft.leader();
     let receiver = replica.receivers.entry(from).or_default();
     match receiver.arrive((life, attempt), forward.place, context.config.bug) {
         Arrival::Next if fate == Fate::Done => receiver.take(id),
@@ -183,13 +183,13 @@ fn say_busy(origin: Origin, replica: &mut Replica, context: &mut Context<'_>) {
         unreachable!("the commands come from another node");
     };
     let answer = Answer {
-        partition: replica.id,
+        partition: replica.base.id,
         life,
         attempt,
         id,
         fate: Fate::Busy,
-        term: replica.raft.term(),
-        leader: replica.raft.leader(),
+        term: replica.base.raft.term(),
+        leader: replica.base.raft.leader(),
         bytes: if large_write::advances(replica, context) { large_write::AT_WORK } else { &[] },
     };
     message::send(&mut context.out.sends, node.0, &Message::Answer(answer));
@@ -234,6 +234,6 @@ fn is_busy(
         || !replica.backlog.has_room(from, spec, context)
         || is_swamped(from, context)
         || replica.is_held() && writes(spec)
-        || !replica.serves()
+        || !replica.base.serves()
         || is_early()
 }

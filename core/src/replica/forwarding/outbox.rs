@@ -198,11 +198,12 @@ impl Outbox {
             self.pause_until = None;
         }
         let paused = self.pause_until.is_some_and(|until| context.now.mono < until);
-        let target = match replica.filter(|replica| replica.learns_leader(context)) {
+        let target = match replica.filter(|replica| replica.base.learns_leader(context)) {
             Some(replica) => replica
+                .base
                 .raft
                 .leader()
-                .map(|leader| (leader, replica.raft.term()))
+                .map(|leader| (leader, replica.base.raft.term()))
                 .filter(|target| !paused || self.target != Some(*target)),
             None if paused => None,
             None => self.whom_to_ask(id, context),
@@ -281,7 +282,7 @@ impl Outbox {
         let receiver = self.sent_to.and_then(|node| context.peers.peer(node));
         let may_answer =
             receiver.is_some_and(|it| it.alive && is_recent(it.changed_at.max(self.quiet_since)));
-        let lags = replica.is_some_and(|it| it.raft.log.term(it.applied) < Some(term));
+        let lags = replica.is_some_and(|it| it.base.raft.log.term(it.base.applied) < Some(term));
         let may_come = may_answer || lags && is_recent(self.aimed_at);
         let may_come = planted!(may_come, *bug, OldLeaderNotAwaited => false);
         let resend = Resend {
@@ -587,7 +588,7 @@ impl Outbox {
                 repeat_latest_change(id, spec, &change, self, context);
             }
             let origin = self.queue.give_up(overdue).expect("only what is not done is overdue");
-            let why = replica.map_or(NO_LEADER, |it| why_no_leader(&it.raft, context.peers));
+            let why = replica.map_or(NO_LEADER, |it| why_no_leader(&it.base.raft, context.peers));
             context.answer(id, origin, proto, |reply| reply.error(why));
         }
         // The silent node may have ended the attempt, so a new one begins. With other commands on

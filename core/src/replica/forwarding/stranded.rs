@@ -62,14 +62,14 @@ impl Stranded {
     ) {
         let ring = context.ring;
         let seal = before.reshard().filter(|it| it.phase == Phase::Sealing).map(|it| it.since);
-        let is_complete = seal.is_some_and(|since| replica.store.seal() == (since, true))
+        let is_complete = seal.is_some_and(|since| replica.base.store.seal() == (since, true))
             && ring.epoch().0 < before.epoch().0 + EPOCHS_OF_RETRY;
         let mut answers = core::mem::take(&mut replica.answers);
         let is_missed = ring.nodes().any(|node| !ring.had_paused(node));
         answers.shed(if is_missed { context.config.limits.forwarded_bytes } else { 0 });
         self.answers.retain(|id, _| before.has(*id));
-        if !replica.is_corrupt() && !Flaw::RepliesEndWithPartition.active(context.flaw) {
-            self.answers.insert(replica.id, (answers, is_complete));
+        if !replica.base.is_corrupt() && !Flaw::RepliesEndWithPartition.active(context.flaw) {
+            self.answers.insert(replica.base.id, (answers, is_complete));
         }
     }
 

@@ -16,6 +16,7 @@ use crate::context::{Context, Request};
 use crate::ids::{Index, Key, NodeId};
 use crate::message::{self, Message};
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::replica::read::changes::version_of;
 use crate::resp::Reply;
 use crate::ring::Level;
@@ -88,22 +89,22 @@ impl Replica {
     /// Follows the policies of the nodes with a replica. Returns the largest of their demands.
     pub(crate) fn eviction_demand(&mut self, context: &mut Context<'_>) -> Option<Demand> {
         self.tell_accesses(context);
-        let leads = self.raft.leads();
+        let leads = self.base.raft.leads();
         let context = &*context;
         self.eviction.untold = (!leads && self.leader_wants_accesses(context)).then(Vec::new);
         if !(leads || planted!(ReplicaEvictsAlone, context.config.bug))
-            || !context.partitioning.has(self.id)
+            || !context.partitioning.has(self.base.id)
         {
-            self.eviction.victims.follow(core::iter::empty(), &self.store, context);
+            self.eviction.victims.follow(core::iter::empty(), &self.base.store, context);
             self.eviction.round = Round::default();
             return None;
         }
-        let nodes = context.ring.row(self.id).nodes();
+        let nodes = context.ring.row(self.base.id).nodes();
         let rooms = nodes.filter_map(|node| Some((node, context.peers.rooms.of(node)?)));
         let policies = rooms.clone().map(|(_, room)| room.policy);
-        self.eviction.victims.follow(policies, &self.store, context);
+        self.eviction.victims.follow(policies, &self.base.store, context);
         let demands = rooms.filter(|(_, room)| room.excess() > 0).map(|(node, room)| Demand {
-            bytes: victims::demanded(&self.store, room),
+            bytes: victims::demanded(&self.base.store, room),
             node,
             room: *room,
         });
@@ -115,7 +116,7 @@ impl Replica {
         let counts = |&Demand { bytes, node, .. }: &Demand| {
             bytes > 0
                 && is_fresh(node)
-                && self.raft.follower(node).is_none_or(|follower| !follower.is_spared())
+                && self.base.raft.follower(node).is_none_or(|follower| !follower.is_spared())
                 && (self.eviction.goes_on_for(node) || self.has_evicted(node, context))
         };
         let demand = demands.filter(counts).max_by_key(|demand| demand.bytes);
@@ -127,7 +128,8 @@ impl Replica {
 
     /// Whether a node has the last eviction. One that lags behind would ask for ever more.
     fn has_evicted(&self, node: NodeId, context: &Context<'_>) -> bool {
-        let mut followers = self.raft.leading().into_iter().flat_map(|leading| &leading.matched);
+        let mut followers =
+            self.base.raft.leading().into_iter().flat_map(|leading| &leading.matched);
         node == context.config.node
             || followers.any(|(follower, last)| *follower == node && *last >= self.eviction.last)
     }
@@ -141,25 +143,26 @@ impl Replica {
             (node, used) == (demand.node, demand.room.used.memory)
                 && now.since(at) < config.timing.resend_every
         });
-        if planted!(ReplicaEvictsAlone, config.bug) && !self.raft.leads() {
+        if planted!(ReplicaEvictsAlone, config.bug) && !self.base.raft.leads() {
             return self.evict_alone(demand, context);
         }
         // An entry that another leader has replaced will never be applied.
-        let last = self.eviction.last.min(self.raft.log.last());
-        let may_propose = self.serves() && self.batch.has_place() && !self.is_held();
+        let last = self.eviction.last.min(self.base.raft.log.last());
+        let may_propose = self.base.serves() && self.base.batch.has_place() && !self.is_held();
         let goes_on = self.eviction.goes_on_for(demand.node);
-        if !may_propose || !goes_on && (is_same_report || last > self.applied) {
+        if !may_propose || !goes_on && (is_same_report || last > self.base.applied) {
             return false;
         }
         if !goes_on {
             let expires = self.next_expiry(context).is_some() && !context.sessions.pause.lasts(now);
-            let expiring = if expires { self.store.overdue_memory(self.clock(context)) } else { 0 };
+            let expiring =
+                if expires { self.base.store.overdue_memory(self.base.clock(context)) } else { 0 };
             self.eviction.round = Round::beside(expiring);
         }
-        let index = self.batch_index();
+        let index = self.base.batch_index();
         let mut operation = Vec::new();
         let Eviction { victims, round, .. } = &mut self.eviction;
-        let mut victims = victims.choose(&self.store, &demand.room, round, context);
+        let mut victims = victims.choose(&self.base.store, &demand.room, round, context);
         if let Some(locked) = self.participant.locks() {
             victims.retain(|victim| !locked.covers(victim.key.name));
         }
@@ -171,7 +174,7 @@ impl Replica {
         for victim in &victims {
             self.touched.note(victim.key.name, index);
         }
-        self.push_operation(|entry| entry.extend_from_slice(&operation));
+        self.base.push_operation(|entry| entry.extend_from_slice(&operation));
         self.eviction.last = index;
         self.eviction.cause = Some(demand.room);
         true
@@ -190,12 +193,13 @@ impl Replica {
     /// For a planted bug: removes a key without an entry.
     fn evict_alone(&mut self, demand: Demand, context: &mut Context<'_>) -> bool {
         let round = &mut Round::default();
-        let victims = self.eviction.victims.choose(&self.store, &demand.room, round, context);
+        let victims = self.eviction.victims.choose(&self.base.store, &demand.room, round, context);
         let Some(Candidate { key, .. }) = victims.first() else { return false };
         let keyspace = key.keyspace;
         let name = key.name.to_vec();
-        let version = version_of(self.applied, u16::MAX.into()).max(self.store.changes().last());
-        self.store.evict(Key { keyspace, name: &name }, version);
+        let version =
+            version_of(self.base.applied, u16::MAX.into()).max(self.base.store.changes().last());
+        self.base.store.evict(Key { keyspace, name: &name }, version);
         true
     }
 
@@ -240,7 +244,7 @@ impl Replica {
         context: &mut Context<'_>,
         list: impl FnOnce(&Store, &mut dyn FnMut(Key<'_>)),
     ) {
-        let Self { eviction, store, .. } = &mut *self;
+        let Self { eviction, base: Base { store, .. }, .. } = &mut *self;
         let secret = context.config.secret;
         if eviction.tracks_accesses() {
             list(store, &mut |key| eviction.note(command::access_hash(key, secret), context));
@@ -254,20 +258,20 @@ impl Replica {
         let wants =
             |node| context.peers.rooms.of(node).is_some_and(|it| it.policy.needs_accesses());
         context.ring.level() >= Level::RELEASE_0_5
-            && context.partitioning.has(self.id)
-            && context.ring.row(self.id).nodes().any(wants)
+            && context.partitioning.has(self.base.id)
+            && context.ring.row(self.base.id).nodes().any(wants)
     }
 
     /// Sends the leader the accesses that it lacks. They are only hints, so they may get lost.
     fn tell_accesses(&mut self, context: &mut Context<'_>) {
         let Some(untold) = self.eviction.untold.as_mut().map(core::mem::take) else { return };
         let is_open = |to: &NodeId| *to != context.config.node && !context.clogged(*to);
-        if let Some(leader) = self.raft.leader().filter(is_open) {
+        if let Some(leader) = self.base.raft.leader().filter(is_open) {
             for hashes in untold.chunks(MOST_UNTOLD) {
                 message::send(
                     &mut context.out.sends,
                     leader.0,
-                    &Message::Accesses(self.id, hashes),
+                    &Message::Accesses(self.base.id, hashes),
                 );
             }
         }

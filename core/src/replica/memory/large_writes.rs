@@ -18,7 +18,7 @@ use crate::replica::Replica;
 impl Replica {
     /// Whether a batch in parts is under way. Applying it takes more memory, and then frees some.
     pub(crate) fn has_large_batch(&self) -> bool {
-        self.is_proposing() || self.open_batch().is_some()
+        self.base.is_proposing() || self.open_batch().is_some()
     }
 
     /// The entry before the batch in parts that is not applied yet, if there is one.
@@ -28,15 +28,15 @@ impl Replica {
 
     /// The bytes of that batch in the log.
     pub(crate) fn logged_parts(&self) -> usize {
-        self.open_batch().map_or(0, |before| self.raft.log.bytes_after(before) as usize)
+        self.open_batch().map_or(0, |before| self.base.raft.log.bytes_after(before) as usize)
     }
 
     /// The bytes of the large write under way. Without a leader it may never end, and counts as 0.
     pub(crate) fn large_write_bytes(&self, context: &Context<'_>) -> usize {
         let patience = context.config.timing.patience;
-        let advances = self.has_large_batch() && self.raft.commits(context.now.mono, patience);
-        let in_log = if advances { self.batch.bytes().max(self.logged_parts()) } else { 0 };
-        if self.id == PartitionId::RING {
+        let advances = self.has_large_batch() && self.base.raft.commits(context.now.mono, patience);
+        let in_log = if advances { self.base.batch.bytes().max(self.logged_parts()) } else { 0 };
+        if self.base.id == PartitionId::RING {
             in_log.max(self.transaction_bytes(context))
         } else {
             in_log
@@ -45,8 +45,8 @@ impl Replica {
 
     /// A transaction across partitions goes on after its client has left, and after its reply.
     fn transaction_bytes(&self, context: &Context<'_>) -> usize {
-        let may_be_large = self.store.live_memory() > context.large_item();
-        self.submissions.bytes + if may_be_large { Piece::kept_bytes(&self.store) } else { 0 }
+        let may_be_large = self.base.store.live_memory() > context.large_item();
+        self.submissions.bytes + if may_be_large { Piece::kept_bytes(&self.base.store) } else { 0 }
     }
 
     /// Whether the entries of an append may join the log, as far as memory goes.
@@ -57,7 +57,7 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> bool {
         let Some(before) = self.open_batch() else { return true };
-        let trails = append.commit > self.raft.log.last() && !append.entries.is_empty();
+        let trails = append.commit > self.base.raft.log.last() && !append.entries.is_empty();
         !trails || self.catches_up_in_turn(before, context)
     }
 
@@ -73,7 +73,7 @@ impl Replica {
         // No part tells the size of the whole.
         let most = context.books.budget().allowance(config.engines);
         let steps = || [Step { class: Class::CatchUp, node: config.node }].into();
-        let purpose = Purpose::CatchUp(self.id, before);
+        let purpose = Purpose::CatchUp(self.base.id, before);
         context.peers.rooms.permits.want(purpose, most, steps, context.now.mono) || bytes <= large
     }
 }

@@ -45,10 +45,12 @@ pub(super) struct Memory {
 impl Replica {
     pub(crate) fn footprint(&self) -> Footprint {
         Footprint {
-            log: self.raft.log.bytes() as usize + self.batch.bytes() + self.applying.copied_bytes(),
-            kept: self.store.snapshot_memory()
-                + self.store.memory_of_shadows()
-                + self.feeds.memory(&self.store),
+            log: self.base.raft.log.bytes() as usize
+                + self.base.batch.bytes()
+                + self.applying.copied_bytes(),
+            kept: self.base.store.snapshot_memory()
+                + self.base.store.memory_of_shadows()
+                + self.feeds.memory(&self.base.store),
             received: self.snapshot.received().unwrap_or(0),
         }
     }
@@ -56,9 +58,9 @@ impl Replica {
     /// Whether the writes that it has taken leave room for another one.
     #[inline]
     pub(super) fn has_log_room(&self) -> bool {
-        let settled = self.applying.open_batch().unwrap_or(self.raft.commit());
-        let taken = self.raft.log.bytes_after(settled) as usize + self.batch.bytes();
-        !self.is_proposing() && taken <= self.memory.portion.open_log
+        let settled = self.applying.open_batch().unwrap_or(self.base.raft.commit());
+        let taken = self.base.raft.log.bytes_after(settled) as usize + self.base.batch.bytes();
+        !self.base.is_proposing() && taken <= self.memory.portion.open_log
     }
 
     /// Whether a large command has to stay out because of the held ones. Those enter the log
@@ -72,14 +74,14 @@ impl Replica {
     /// Takes new limits, and frees what exceeds them. Returns whether it has to finish this turn.
     pub(crate) fn fit(&mut self, portion: Portion, context: &Context<'_>) -> bool {
         self.memory.portion = portion;
-        if !portion.keeps_spare_log && self.raft.leads() {
+        if !portion.keeps_spare_log && self.base.raft.leads() {
             self.release_log(context);
         }
         let drops = portion.lacks_snapshot_room && self.may_drop_keys();
         if drops {
-            self.store.clear(None, version_of(self.applied, u16::MAX.into()));
-            self.store.take_events();
-            self.remember_changes(self.applied);
+            self.base.store.clear(None, version_of(self.base.applied, u16::MAX.into()));
+            self.base.store.take_events();
+            self.remember_changes(self.base.applied);
             self.note_keys_dropped(context.now.mono);
             self.memory.portion.lacks_snapshot_room = false;
         }
@@ -88,9 +90,9 @@ impl Replica {
 
     /// Whether it has keys that nothing uses, and that a snapshot is about to replace.
     fn may_drop_keys(&self) -> bool {
-        let is_used = self.raft.leads() || self.is_within_entry() || self.scripts.has_reads();
+        let is_used = self.base.raft.leads() || self.is_within_entry() || self.scripts.has_reads();
         self.snapshot.received().is_some()
-            && self.store.live_memory() >= WORTH_DROPPING
+            && self.base.store.live_memory() >= WORTH_DROPPING
             && !is_used
             && !self.scrub.has_dropped_keys()
     }
@@ -102,10 +104,11 @@ impl Replica {
         if self.participant.locks().is_some() {
             return;
         }
-        let leader = (self.id, self.raft.term());
+        let leader = (self.base.id, self.base.raft.term());
         let replicas = self.memory.portion.replicas;
-        if let Some(bytes) = self.memory.retention.news(leader, replicas, &self.store, context) {
-            self.push_operation(|entry| command::encode_retention(bytes, entry));
+        if let Some(bytes) = self.memory.retention.news(leader, replicas, &self.base.store, context)
+        {
+            self.base.push_operation(|entry| command::encode_retention(bytes, entry));
         }
     }
 
@@ -119,13 +122,13 @@ impl Replica {
         let free = self.free_memory(context).filter(|_| is_covered)?;
         let mut bytes = self.part_of(free);
         let favoured = &mut context.peers.rooms.favoured;
-        if favoured.is_none_or(|(id, until)| id == self.id || until <= now) {
+        if favoured.is_none_or(|(id, until)| id == self.base.id || until <= now) {
             // The time matters only if this replica is deleted first.
-            *favoured = Some((self.id, now.plus(config.timing.patience)));
-            self.memory.favoured_until = Some(self.batch_index());
+            *favoured = Some((self.base.id, now.plus(config.timing.patience)));
+            self.memory.favoured_until = Some(self.base.batch_index());
             bytes = bytes.max(free.min(config.limits.result_bytes as u64));
         }
-        Some(Quota::new(&self.store, bytes, level))
+        Some(Quota::new(&self.base.store, bytes, level))
     }
 
     /// The limits for the draft of a transaction across partitions.
@@ -140,17 +143,17 @@ impl Replica {
 
     /// The part of the free memory for the writes of this log. Under locks, a draft gets half.
     fn part_of(&self, free: u64) -> u64 {
-        let is_locked = self.participant.is_active || self.store.has_locks();
+        let is_locked = self.participant.is_active || self.base.store.has_locks();
         free.div_ceil(self.memory.portion.replicas << u8::from(is_locked))
     }
 
     /// Lets another partition have the large quota, once the writes here need it no longer.
     #[inline]
     pub(super) fn return_quota(&mut self, context: &mut Context<'_>) {
-        let is_over = |last| last <= self.settled().0 || !self.raft.leads();
+        let is_over = |last| last <= self.settled().0 || !self.base.raft.leads();
         if self.memory.favoured_until.is_some_and(is_over) {
             self.memory.favoured_until = None;
-            context.peers.rooms.favoured.take_if(|(id, _)| *id == self.id);
+            context.peers.rooms.favoured.take_if(|(id, _)| *id == self.base.id);
         }
     }
 
@@ -158,14 +161,15 @@ impl Replica {
     /// next one waits, so that it does not fail while there is memory.
     #[inline(never)]
     pub(crate) fn awaits_quota(&self, outbox: &Outbox, context: &Context<'_>) -> bool {
-        let built = Built::of(&self.store);
+        let built = Built::of(&self.base.store);
         let predicts = built.last > 0
-            && self.applied.0 <= index_of(built.version).0 + PREDICTS_ENTRIES
-            && self.clock(context).0 <= built.at.0 + PREDICTS_MS;
+            && self.base.applied.0 <= index_of(built.version).0 + PREDICTS_ENTRIES
+            && self.base.clock(context).0 <= built.at.0 + PREDICTS_MS;
         predicts
             && self.free_memory(context).is_some_and(|free| {
-                let senders = context.ring.row(self.id).nodes().count() as u64;
-                let open = outbox.commands().open_writes() + self.waiters.len() + self.batch.len();
+                let senders = context.ring.row(self.base.id).nodes().count() as u64;
+                let open =
+                    outbox.commands().open_writes() + self.waiters.len() + self.base.batch.len();
                 open > 0
                     && (open as u64 + 1) * built.last * senders
                         > free / self.memory.portion.replicas
@@ -177,11 +181,11 @@ impl Replica {
     fn free_memory(&self, context: &Context<'_>) -> Option<u64> {
         let ring = context.ring;
         let rooms = &context.peers.rooms;
-        let has_quotas = ring.level() >= Level::RELEASE_0_3 && ring.has(self.id);
+        let has_quotas = ring.level() >= Level::RELEASE_0_3 && ring.has(self.base.id);
         let own = rooms.storable.filter(|_| has_quotas)?;
         // A follower that lags will have at least the keys that are here.
-        let keys = self.store.live_memory() as u64;
-        let reports = context.holders_of(self.id, false).filter_map(|node| rooms.of(node));
+        let keys = self.base.store.live_memory() as u64;
+        let reports = context.holders_of(self.base.id, false).filter_map(|node| rooms.of(node));
         let free = reports.map(|room| room.hard_limit().saturating_sub(room.used.memory.max(keys)));
         Some(free.fold(own, u64::min))
     }

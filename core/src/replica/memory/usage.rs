@@ -8,6 +8,7 @@ use crate::config::Flaw;
 use crate::context::{Context, victims};
 use crate::ids::Index;
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::room::{EVICTION_PAUSED, Policy, Usage};
 use crate::time::Instant;
 
@@ -35,7 +36,7 @@ impl Replica {
     /// Notes whether it has caught up in this turn.
     #[inline]
     pub(in crate::replica) fn follow_catch_up(&mut self) {
-        let Self { catch_up, raft, applied, .. } = self;
+        let Self { catch_up, base: Base { raft, applied, .. }, .. } = self;
         if self.snapshot.received().is_some() {
             *catch_up = CatchUp::default();
         } else if !catch_up.is_done && raft.log.term(*applied) == Some(raft.term()) {
@@ -45,16 +46,16 @@ impl Replica {
 
     /// What this replica uses at a node with this policy, and the bytes of its overhead.
     pub(crate) fn usage(&self, policy: Policy, context: &Context<'_>) -> (Usage, u64) {
-        let data = self.store.live_memory() as u64;
+        let data = self.base.store.live_memory() as u64;
         let gained = (self.snapshot.received().unwrap_or(0) as u64).saturating_sub(data);
-        let unapplied = self.raft.log.bytes_after(self.applied);
-        let beside = (self.store.changes().memory() + self.eviction.memory()) as u64;
+        let unapplied = self.base.raft.log.bytes_after(self.base.applied);
+        let beside = (self.base.store.changes().memory() + self.eviction.memory()) as u64;
         // A new partition of a resharding evicts nothing, because it has to mirror the old ones.
-        let serves = context.partitioning.has(self.id);
-        let evictable = if serves { victims::evictable(&self.store, policy) } else { 0 };
+        let serves = context.partitioning.has(self.base.id);
+        let evictable = if serves { victims::evictable(&self.base.store, policy) } else { 0 };
         let uncounted = Usage { data, largest: data, evictable, ..Usage::default() };
         let counted = Usage { memory: data, pending: unapplied + gained, ..uncounted };
-        let is_copy = context.ring.reshard().is_some_and(|reshard| reshard.to.has(self.id));
+        let is_copy = context.ring.reshard().is_some_and(|reshard| reshard.to.has(self.base.id));
         if is_copy && !Flaw::EvictsForSecondCopy.active(context.flaw) {
             (uncounted, beside + data + gained)
         } else if self.catch_up.is_done || !serves || Flaw::EvictsForStaleKeys.active(context.flaw)

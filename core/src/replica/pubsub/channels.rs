@@ -223,35 +223,35 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        if self.applied < self.raft.commit() && self.raft.leads() {
-            self.channels.held_up = self.raft.commit();
-        } else if self.applied < self.channels.held_up && self.store.has_event_setting() {
+        if self.base.applied < self.base.raft.commit() && self.base.raft.leads() {
+            self.channels.held_up = self.base.raft.commit();
+        } else if self.base.applied < self.channels.held_up && self.base.store.has_event_setting() {
             self.channels.held_up = Index(0);
             lose_events(context);
         }
-        if self.store.has_events() {
+        if self.base.store.has_events() {
             self.collect_events(context);
         }
         if self.channels.waiting.is_empty() && self.channels.events.is_empty() {
-            if self.channels.for_others > 0 && !self.raft.leads() {
+            if self.channels.for_others > 0 && !self.base.raft.leads() {
                 self.channels = Channels { held_up: self.channels.held_up, ..Channels::default() };
             }
             return;
         }
         cold_path();
         let waiting = self.channels.take_waiting();
-        if !self.raft.leads() || self.is_corrupt() {
+        if !self.base.raft.leads() || self.base.is_corrupt() {
             self.end_events(context);
             return self.give_back(waiting, outbox, context);
         }
         let now = context.now.mono;
-        let term = self.raft.term();
+        let term = self.base.raft.term();
         if self.channels.term != term {
             let events = core::mem::take(&mut self.channels.events);
             self.channels = Channels { term, events, ..Channels::default() };
         }
         // Before the first entry of this term is committed, an earlier leader may still publish.
-        let settled = self.raft.lease_age(now).is_some();
+        let settled = self.base.raft.lease_age(now).is_some();
         if settled {
             self.ask_for_subscribers(context);
             if !self.channels.awaits_subscribers(now) {
@@ -262,7 +262,7 @@ impl Replica {
             self.long_commands.plan_report(context);
         }
         let lease = context.config.reads == Reads::Lease
-            && self.raft.lease_holds(context.now.mono, context.config, context.flaw);
+            && self.base.raft.lease_holds(context.now.mono, context.config, context.flaw);
         for mut command in waiting {
             if let Origin::Peer { node, .. } = command.origin {
                 // A node that does not hear this one gets no answer. It sends the command again,
@@ -284,7 +284,7 @@ impl Replica {
             if !lease && command.round == 0 {
                 command.round = self.round_of_turn();
             }
-            if (!lease && command.round > self.raft.confirmed_round())
+            if (!lease && command.round > self.base.raft.confirmed_round())
                 || !self.run_channel_command(&command, context)
             {
                 self.channels.waiting.push(command);
@@ -295,7 +295,7 @@ impl Replica {
     /// The nodes that have subscribers at this leader, or have not said yet whether they do.
     pub(crate) fn subscribing_nodes(&self) -> BTreeSet<NodeId> {
         let Channels { term, nodes, subscribers, .. } = &self.channels;
-        if self.raft.leading_term() != Some(*term) {
+        if self.base.raft.leading_term() != Some(*term) {
             return BTreeSet::new();
         }
         let counts = ChannelKind::ALL.into_iter().flat_map(|kind| subscribers.of(kind).values());
@@ -305,7 +305,7 @@ impl Replica {
 
     /// Asks the nodes whose subscribers are unknown.
     fn ask_for_subscribers(&mut self, context: &mut Context<'_>) {
-        let partition = self.id;
+        let partition = self.base.id;
         let now = context.now.mono;
         let channels = &mut self.channels;
         let term = channels.term;
@@ -375,7 +375,7 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         context.sessions.room.take(list.sums.len());
-        if self.raft.leading_term() == Some(list.term) && self.channels.term == list.term {
+        if self.base.raft.leading_term() == Some(list.term) && self.channels.term == list.term {
             self.channels.take_sums([from, context.config.node], list.number, list.sums)?;
             // The node learns of skipped messages before it has new subscribers to close for them.
             if context.peers.peer(from).is_some_and(|peer| peer.published_told < peer.published) {
@@ -391,8 +391,8 @@ impl Replica {
         let args = buffer.decode(&command.args).expect("it was encoded here");
         let origin = command.origin;
         let proto = command.proto;
-        if self.store.is_sealed() {
-            context.answer(self.id, origin, proto, |reply| reply.error(SEALED));
+        if self.base.store.is_sealed() {
+            context.answer(self.base.id, origin, proto, |reply| reply.error(SEALED));
             return true;
         }
         if let Scope::Subscribe(kind) = command.spec.scope {
@@ -410,7 +410,7 @@ impl Replica {
             let counted = self.channels.take_change(nodes, kind, &args, context.now.mono);
             context.sessions.room.take(self.channels.for_others.saturating_sub(before));
             if counted {
-                context.answer(self.id, origin, proto, |reply| reply.simple("OK"));
+                context.answer(self.base.id, origin, proto, |reply| reply.simple("OK"));
             }
             return counted;
         }
@@ -418,13 +418,13 @@ impl Replica {
             let shard = command.spec.name == "spublish";
             let message = [args.at(1), args.at(2)];
             let reached = self.publish(shard, EventPlace::default(), message, context);
-            context.answer(self.id, origin, proto, |reply| reply.count(reached));
+            context.answer(self.base.id, origin, proto, |reply| reply.count(reached));
             return true;
         }
         let subscribers = &self.channels.subscribers;
         let ring = context.ring;
-        context.answer(self.id, origin, proto, |reply| {
-            subscribers.describe(command.spec, &args, self.id, ring, reply);
+        context.answer(self.base.id, origin, proto, |reply| {
+            subscribers.describe(command.spec, &args, self.base.id, ring, reply);
         });
         true
     }
@@ -446,7 +446,7 @@ impl Replica {
             }
         }
         let term = self.channels.term;
-        let partition = self.id;
+        let partition = self.base.id;
         let number = 0;
         let published = Published { partition, term, number, shard, event, channel, message };
         if nodes.remove(&context.config.node) {

@@ -34,8 +34,8 @@ impl Replica {
     /// Takes the events of this turn. Only the leader keeps them.
     #[cold]
     pub(super) fn collect_events(&mut self, context: &mut Context<'_>) {
-        let events = self.store.take_events();
-        if !self.raft.leads() {
+        let events = self.base.store.take_events();
+        if !self.base.raft.leads() {
             let held_up = self.channels.held_up;
             if events.iter().any(|event| index_of(event.version) <= held_up) {
                 self.channels.held_up = Index(0);
@@ -43,12 +43,12 @@ impl Replica {
             }
             return;
         }
-        let oldest = self.clock(context).0.saturating_sub(MOST_AGE.0 / 1_000_000);
+        let oldest = self.base.clock(context).0.saturating_sub(MOST_AGE.0 / 1_000_000);
         for event in events {
-            let entry = self.raft.log.entry(index_of(event.version));
+            let entry = self.base.raft.log.entry(index_of(event.version));
             let (term, bytes) = entry.expect("entries are held until the end of the turn");
             let entry = entry::decode(bytes).expect("entries are read before they enter the log");
-            if term < self.raft.term() && entry.stamp.wall().0 < oldest {
+            if term < self.base.raft.term() && entry.stamp.wall().0 < oldest {
                 continue;
             }
             let place =
@@ -66,9 +66,11 @@ impl Replica {
         // A new leader asks for the subscribers only once it has something for them.
         let may_have_subscribers = || {
             ChannelKind::ALL.into_iter().any(has_subscribers)
-                || self.store.has_event_setting() && !channels.has_asked_in(self.raft.term())
+                || self.base.store.has_event_setting()
+                    && !channels.has_asked_in(self.base.raft.term())
         };
-        (!channels.events.is_empty() || self.applied < self.raft.commit() && may_have_subscribers())
+        (!channels.events.is_empty()
+            || self.base.applied < self.base.raft.commit() && may_have_subscribers())
             && !Flaw::LeaderMovesBeforeEvents.active(flaw)
     }
 

@@ -49,7 +49,7 @@ impl Replica {
     ) -> bool {
         // The leader answers long commands.
         let Found::Answer(found, lookups) = self.look(request, None, context) else { return false };
-        context.answer_read(self.id, request.origin, &found, lookups);
+        context.answer_read(self.base.id, request.origin, &found, lookups);
         *context.scratch = found;
         true
     }
@@ -58,14 +58,14 @@ impl Replica {
     pub(in crate::replica) fn remember_changes(&mut self, index: Index) {
         let none = self.changes_bytes == 0;
         let most = if none { 0 } else { self.changes_bytes.max(LEAST_BYTES) };
-        self.store.remember_changes(most, version_of(index, 0xFFFF));
-        self.store.limit_changes(self.spare_bytes.max(LEAST_BYTES));
+        self.base.store.remember_changes(most, version_of(index, 0xFFFF));
+        self.base.store.limit_changes(self.spare_bytes.max(LEAST_BYTES));
     }
 
     /// Limits the history of changes, and the log that this replica keeps as a follower.
     pub(crate) fn limit_spare_memory(&mut self, bytes: usize) {
         if core::mem::replace(&mut self.spare_bytes, bytes) != bytes {
-            self.store.limit_changes(bytes.max(LEAST_BYTES));
+            self.base.store.limit_changes(bytes.max(LEAST_BYTES));
         }
     }
 }

@@ -60,21 +60,22 @@ impl Replica {
     /// The shortest and the longest lease. No successor waits for a replica that is alone.
     fn lease_bounds(&self, context: &Context<'_>) -> (Span, Span) {
         let longest = context.config.timing.lease;
-        (if self.raft.config().is_alone() { longest } else { context.shortest_lease }, longest)
+        (if self.base.raft.config().is_alone() { longest } else { context.shortest_lease }, longest)
     }
 
     /// After a commit, proposes another length of leases if that fits better.
     pub(in crate::replica) fn fit_lease(&mut self, context: &mut Context<'_>) {
-        let Some(took) = self.raft.take_commit_time() else { return };
+        let Some(took) = self.base.raft.take_commit_time() else { return };
         let bounds @ (shortest, longest) = self.lease_bounds(context);
         if shortest == longest || context.config.reads != Reads::Lease {
             return;
         }
         self.lease_fit.note_commit(took, (context.now.mono, calm(context.config.fsync)), bounds);
-        if self.batch.is_empty()
-            && let Some(config) = self.raft.with_lease(self.wanted_lease(context), context.config)
+        if self.base.batch.is_empty()
+            && let Some(config) =
+                self.base.raft.with_lease(self.wanted_lease(context), context.config)
         {
-            self.propose_entry(Kind::Config, |entry| config.put(entry), context);
+            self.base.propose_entry(Kind::Config, |entry| config.put(entry), context);
         }
     }
 
@@ -84,10 +85,10 @@ impl Replica {
             return false;
         }
         self.read_pace.note_read();
-        let holds = self.raft.lease_holds(context.now.mono, context.config, context.flaw);
+        let holds = self.base.raft.lease_holds(context.now.mono, context.config, context.flaw);
         if !holds {
             let round = self.round_of_turn();
-            self.read_pace.time_round(self.raft.term(), round, context.now.mono);
+            self.read_pace.time_round(self.base.raft.term(), round, context.now.mono);
         }
         holds
     }
@@ -95,7 +96,7 @@ impl Replica {
     /// Appends an entry if half of the lease is over and reads are dense: more of them are likely,
     /// and a lease makes them free.
     pub(in crate::replica) fn renew_lease(&mut self, context: &mut Context<'_>) {
-        let raft = &self.raft;
+        let raft = &self.base.raft;
         let now = context.now.mono;
         self.read_pace.end_round(raft.term(), || raft.confirmed_round(), now);
         if !self.read_pace.end_turn(now, context.shortest_lease) {
@@ -103,9 +104,9 @@ impl Replica {
         }
         let length = context.config.timing.lease.min(raft.logged_lease(context.flaw));
         let is_old = raft.lease_age(now).is_none_or(|age| age > Span(length.0 / 2));
-        let idle = raft.commit() == raft.log.last() && self.batch.is_empty();
-        if is_old && idle && self.accepts() {
-            self.propose_plain(Kind::Open, context);
+        let idle = raft.commit() == raft.log.last() && self.base.batch.is_empty();
+        if is_old && idle && self.base.accepts() {
+            self.base.propose_plain(Kind::Open, context);
         }
     }
 }

@@ -25,25 +25,25 @@ impl Replica {
     ) -> Found {
         let Request { spec, proto, args, .. } = request;
         // The history of changes hides a script that is half done, but the keys do not.
-        if self.store.has_open_journal()
+        if self.base.store.has_open_journal()
             && planted!(spec.scope != Scope::Changes, context.config.bug, ScriptSeenHalfDone => false)
         {
             return Found::Overdue;
         }
-        let is_locked = command::refuses_locked(spec, args, &self.store)
+        let is_locked = command::refuses_locked(spec, args, &self.base.store)
             && !Flaw::LockedKeyRead.active(context.flaw);
         if is_locked && self.participant.is_patient(context) {
             return Found::Overdue;
         }
         let chance = if spec.is_random { context.chance.bits() } else { 0 };
         let found = Cell::new(command::Found::default());
-        let log = self.applied_at();
+        let log = self.base.applied_at();
         let reading = Reading {
             log,
             // Without deadlines, the time matters only for idle times in streams, and for scripts.
-            clock: if self.store.may_expire() || spec.level >= Level::STREAMS {
+            clock: if self.base.store.may_expire() || spec.level >= Level::STREAMS {
                 planted!(arrived, context.config.bug, ReadByLateClock => None)
-                    .map_or_else(|| self.clock(context), |arrived| arrived.max(log))
+                    .map_or_else(|| self.base.clock(context), |arrived| arrived.max(log))
             } else {
                 log
             },
@@ -56,13 +56,13 @@ impl Replica {
         bytes.clear();
         let most = room_for_reply(request, self.reads.found_bytes, context);
         let mut reply = Bounded::new(&mut bytes, *proto, most);
-        let error = refusal(request, &self.store).or(is_locked.then_some(command::LOCKED));
+        let error = refusal(request, &self.base.store).or(is_locked.then_some(command::LOCKED));
         let is_overtaken = request.forwarded.is_some_and(|write| self.answers.has_applied(write))
             && !Flaw::RepeatedReadSeesLaterWrite.active(context.flaw);
         let outcome = if let Some(error) = error.or(is_overtaken.then_some(OVERTAKEN)) {
             reply.error(error);
             Outcome::Done
-        } else if let Some(retry) = command::broken_guard(spec, args, &self.store) {
+        } else if let Some(retry) = command::broken_guard(spec, args, &self.base.store) {
             retry.put(&mut reply);
             Outcome::Done
         } else {
@@ -89,8 +89,8 @@ impl Replica {
         request: &Request<'_>,
         context: &mut Context<'_>,
     ) -> Option<(Vec<u8>, command::Found)> {
-        let may = !self.is_corrupt() && !request.spec.runs_script();
-        match may.then(|| self.look(request, Some(self.applied_at()), context))? {
+        let may = !self.base.is_corrupt() && !request.spec.runs_script();
+        match may.then(|| self.look(request, Some(self.base.applied_at()), context))? {
             Found::Answer(reply, lookups) => Some((reply, lookups)),
             Found::Overdue | Found::Long(_) | Found::Script => None,
         }
@@ -105,9 +105,9 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> Outcome {
         let &Request { spec, keyspace, ref args, .. } = request;
-        let store = &self.store;
+        let store = &self.base.store;
         if spec.scope == Scope::Scan {
-            return scan(self.id, store, keyspace, args, reading, context, reply);
+            return scan(self.base.id, store, keyspace, args, reading, context, reply);
         }
         let command = &request.command();
         let outcome = if command.undeclared_items(store) > reading.steps {

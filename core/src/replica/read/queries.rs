@@ -11,6 +11,7 @@ use crate::config::{Flaw, Reads, planted};
 use crate::context::Context;
 use crate::ids::{Index, Keyspace, NodeId, Term};
 use crate::message::{Finding, Query, Question, UserList};
+use crate::replica::base::Base;
 use crate::replica::read::changes::index_of;
 use crate::replica::transactions::participant;
 use crate::replica::{CHANGES_HOLD, Replica};
@@ -53,18 +54,29 @@ impl WaitingQuery {
     }
 }
 
+impl Base {
+    /// How far the entries of a term are known to be committed. `None` while the one at `index` may
+    /// still become so.
+    pub(crate) fn kept(&self, term: Term, index: Index) -> Option<Index> {
+        let log = &self.raft.log;
+        let commit = self.raft.commit();
+        let is_decided = commit >= index || log.term(commit) > Some(term);
+        is_decided.then(|| log.last_of(term).unwrap_or_default().min(commit))
+    }
+}
+
 impl Replica {
     /// Takes a query from a node, perhaps this one.
     pub(crate) fn on_query(&mut self, from: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
         let question = query.question;
         if let Question::Transaction(order) = question
-            && self.accepts()
+            && self.base.accepts()
         {
             return participant::take(self, (from, query), order, context);
         }
         let within =
             planted!(self.is_within_entry(), context.config.bug, UsersReadWithinEntry => false);
-        if self.answers_as_follower(&question) && !self.is_corrupt() && !within {
+        if self.answers_as_follower(&question) && !self.base.is_corrupt() && !within {
             return self.list_users(from, query, context);
         }
         if let Question::Changes { after, .. } = question
@@ -74,9 +86,9 @@ impl Replica {
         }
         let waits = !matches!(question, Question::Elements { .. } | Question::Received { .. });
         let full = waits && !self.has_room_for(from, query, context.config.limits.waiting_reads);
-        if !self.serves() || full {
-            let term = self.raft.term();
-            let leader = self.raft.leader();
+        if !self.base.serves() || full {
+            let term = self.base.raft.term();
+            let leader = self.base.raft.leader();
             let finding = Finding::NotLeader { question, term, leader };
             return context.answer_query(from, &query.reply(finding));
         }
@@ -104,12 +116,12 @@ impl Replica {
         };
         let query = Query { question, ..*query };
         let lease = context.config.reads == Reads::Lease
-            && self.raft.lease_holds(context.now.mono, context.config, context.flaw);
+            && self.base.raft.lease_holds(context.now.mono, context.config, context.flaw);
         let round = if lease { 0 } else { self.round_of_turn() };
-        let index = self.raft.log.last();
+        let index = self.base.raft.log.last();
         let until = context.now.mono.plus(hold);
-        let may_lack_piece =
-            self.participant.locks().is_some() || self.batch.synced && self.store.has_locks();
+        let may_lack_piece = self.participant.locks().is_some()
+            || self.base.batch.synced && self.base.store.has_locks();
         let piece = (may_lack_piece && matches!(question, Question::Replicas { .. }))
             .then_some(AwaitedPiece::Missing);
         self.queries.push(WaitingQuery { from, query, index, round, until, piece });
@@ -150,16 +162,17 @@ impl Replica {
         }
         cold_path();
         let mut queries = core::mem::take(&mut self.queries);
-        let leads = self.raft.leads() && !self.is_corrupt() && !self.store.is_sealed();
+        let leads =
+            self.base.raft.leads() && !self.base.is_corrupt() && !self.base.store.is_sealed();
         queries.retain_mut(|waiting| {
             let is_taken =
                 |piece| piece == AwaitedPiece::Taken || self.participant.locks().is_none();
-            if waiting.piece.is_some_and(is_taken) && !self.is_proposing() {
+            if waiting.piece.is_some_and(is_taken) && !self.base.is_proposing() {
                 waiting.piece = None;
-                waiting.index = self.raft.log.last();
+                waiting.index = self.base.raft.log.last();
             }
             let over = waiting.until <= context.now.mono;
-            let confirmed = leads && waiting.round <= self.raft.confirmed_round();
+            let confirmed = leads && waiting.round <= self.base.raft.confirmed_round();
             let answered =
                 confirmed && waiting.piece.is_none() && self.serve_query(waiting, over, context);
             leads && !over && !answered
@@ -175,12 +188,12 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> bool {
         let question = waiting.query.question;
-        let applied = self.applied >= waiting.index;
+        let applied = self.base.applied >= waiting.index;
         let finding = match question {
             Question::Replicas { ticket, wanted, .. } => {
                 let bug = context.config.bug;
                 let all = wanted == Question::ALL_VOTERS
-                    && planted!(self.raft.all_have(waiting.index), bug, AllIsMajority => true);
+                    && planted!(self.base.raft.all_have(waiting.index), bug, AllIsMajority => true);
                 let reached = if all { wanted } else { self.replicas_with(waiting.index, context) };
                 if reached < wanted && !over {
                     return false;
@@ -189,9 +202,9 @@ impl Replica {
             }
             _ if !applied => return false,
             Question::Kept { term, index } => {
-                let doubts =
-                    Flaw::KeptLocalWriteDoubted.active(context.flaw) && term < self.raft.term();
-                let kept = self.kept(term, index).filter(|_| !doubts).unwrap_or_default();
+                let doubts = Flaw::KeptLocalWriteDoubted.active(context.flaw)
+                    && term < self.base.raft.term();
+                let kept = self.base.kept(term, index).filter(|_| !doubts).unwrap_or_default();
                 Finding::Kept { term, index, kept }
             }
             // Its place in the log would be wrong.
@@ -207,12 +220,12 @@ impl Replica {
                 return true;
             }
             Question::LastChange { asked } => {
-                let changes = self.store.changes();
+                let changes = self.base.store.changes();
                 if !changes.kept() {
                     return true;
                 }
                 // A transaction may be acknowledged while its keys are only locked.
-                let locked = self.store.locks().map(|locks| locks.version).unwrap_or_default();
+                let locked = self.base.store.locks().map(|locks| locks.version).unwrap_or_default();
                 Finding::LastChange { asked, index: index_of(changes.last().max(locked)) }
             }
             Question::Elements { .. }
@@ -227,45 +240,31 @@ impl Replica {
         true
     }
 
-    /// How far the entries of a term are known to be committed. `None` while the one at `index` may
-    /// still become so.
-    pub(crate) fn kept(&self, term: Term, index: Index) -> Option<Index> {
-        let log = &self.raft.log;
-        let commit = self.raft.commit();
-        let is_decided = commit >= index || log.term(commit) > Some(term);
-        is_decided.then(|| log.last_of(term).unwrap_or_default().min(commit))
-    }
-
     /// The number of other voters that have the log up to `index` on disk.
     fn replicas_with(&self, index: Index, context: &Context<'_>) -> i64 {
-        let Some(leading) = self.raft.leading() else { return 0 };
+        let Some(leading) = self.base.raft.leading() else { return 0 };
         let has = |&&(node, matched): &&_| {
             let has = matched >= index;
             let bug = context.config.bug;
-            self.raft.config().is_voter(node)
+            self.base.raft.config().is_voter(node)
                 && planted!(has, bug, WaitCountsConnected => has || context.peers.connected(node))
         };
         leading.matched.iter().filter(has).fold(0, |count, _| count + 1)
     }
 
-    /// The term of the last applied entry, or 0 while a snapshot replaces it.
-    pub(crate) fn applied_term(&self) -> Term {
-        self.raft.log.term(self.applied).unwrap_or_default()
-    }
-
     /// Sends the users that this replica has applied.
     fn list_users(&self, to: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
         let question = query.question;
-        let digest = self.store.digest_of(Keyspace::USERS);
+        let digest = self.base.store.digest_of(Keyspace::USERS);
         let mut bytes = Vec::new();
         let known = question == Question::Users { known: Some(digest) };
         if !known {
-            put_users(&kept_users(&self.store), &mut bytes);
+            put_users(&kept_users(&self.base.store), &mut bytes);
         }
         let users = (!known).then_some(bytes.as_slice());
         let reads_term = to == context.config.node || context.ring.level() >= Level::RELEASE_0_3;
-        let term = reads_term.then(|| self.applied_term());
-        let list = UserList { as_of: self.applied, term, digest, confirmed: true, users };
+        let term = reads_term.then(|| self.base.applied_term());
+        let list = UserList { as_of: self.base.applied, term, digest, confirmed: true, users };
         let finding = Finding::Users(list);
         context.answer_query(to, &query.reply(finding));
     }

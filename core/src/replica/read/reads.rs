@@ -322,14 +322,18 @@ impl Reads {
 impl Replica {
     /// Answers a read, or keeps it until that is possible.
     pub(crate) fn accept_read(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
-        assert!(self.raft.leads(), "only a leader answers linearizable reads");
+        assert!(self.base.raft.leads(), "only a leader answers linearizable reads");
         self.commands += 1;
         if anyone_tells(request) {
             return self.tell_changes(request, context);
         }
         let lease = self.use_lease(context);
         if request.spec.has(flag::PUBSUB) {
-            let at = (Position::after(self.applied), self.applied_at(), self.batch_index());
+            let at = (
+                Position::after(self.base.applied),
+                self.base.applied_at(),
+                self.base.batch_index(),
+            );
             let command = WaitingRead::new(request, at, State::Waits, 0);
             context.sessions.room.take(command.memory());
             return self.accept_channel_command(command);
@@ -342,13 +346,13 @@ impl Replica {
             self.note_skew(context);
         }
         let needed = self.needed_by(request.spec, &request.args, context);
-        let now = needed <= Position::after(self.applied);
+        let now = needed <= Position::after(self.base.applied);
         let is_next = self.reads.is_empty()
             || !self.reads.unfinished.has_any(request.origin, request.spec)
             || Flaw::PassedReadRepeated.active(context.flaw);
         match now.then(|| self.look(request, None, context)) {
             Some(Found::Answer(bytes, lookups)) if lease && is_next => {
-                context.answer_read(self.id, request.origin, &bytes, lookups);
+                context.answer_read(self.base.id, request.origin, &bytes, lookups);
                 *context.scratch = bytes;
             }
             found => self.keep_read(request, needed, found, lease, context),
@@ -381,8 +385,8 @@ impl Replica {
         let waiting =
             self.reads.waiting.iter().rev().find(|read| matches!(read.state, State::Waits));
         position = waiting.map_or(position, |read| position.max(read.position));
-        self.batch.awaited |= position == Position::after(self.batch_index());
-        let at = (position, self.clock(context), self.batch_index());
+        self.base.batch.awaited |= position == Position::after(self.base.batch_index());
+        let at = (position, self.base.clock(context), self.base.batch_index());
         context.sessions.room.take(request.args.encoded_len());
         let read = WaitingRead::new(request, at, state, round);
         if read.needs_leader() {
@@ -396,13 +400,13 @@ impl Replica {
         if planted!(DoubtfulTailIgnored, context.config.bug)
             || planted!(ReadBeforeCommit, context.config.bug)
         {
-            return Position::after(self.applied);
+            return Position::after(self.base.applied);
         }
-        let last = self.raft.log.last();
+        let last = self.base.raft.log.last();
         let mut needed = self.touched.last_write_of_all();
         // A new leader has not recorded the keys in the entries that it inherited.
-        if let Some(leading) = self.raft.leading()
-            && leading.inherited > self.applied
+        if let Some(leading) = self.base.raft.leading()
+            && leading.inherited > self.base.applied
         {
             needed = needed.max(leading.inherited);
         }
@@ -411,12 +415,12 @@ impl Replica {
         } else {
             self.needed_by_keys(needed, spec, args, context)
         };
-        if needed <= last || self.batch.is_empty() {
+        if needed <= last || self.base.batch.is_empty() {
             return Position::after(needed.min(last));
         }
-        let index = self.batch_index();
+        let index = self.base.batch_index();
         // The batch may still take writes, which this read must not see.
-        Position { index, place: self.batch.len() as u32 }
+        Position { index, place: self.base.batch.len() as u32 }
     }
 
     /// The last entry that may change any of several keys, if it comes after `needed`.
@@ -428,7 +432,7 @@ impl Replica {
         args: &Args<'_>,
         context: &Context<'_>,
     ) -> Index {
-        let last = if self.batch.is_empty() { self.raft.log.last() } else { self.batch_index() };
+        let last = self.base.last_write();
         let names_none = spec.keys.is_empty() && spec.scope != Scope::Exec;
         let names_none = names_none && !Flaw::KeylessReadPassesWrite.active(context.flaw);
         if names_none || spec.runs_script() || !command::patterns(spec, args).is_empty() {
@@ -444,7 +448,7 @@ impl Replica {
     /// The round of this turn, which all its reads share.
     pub(in crate::replica) fn round_of_turn(&mut self) -> u64 {
         if self.reads.turn_round == 0 {
-            self.reads.turn_round = self.raft.begin_round();
+            self.reads.turn_round = self.base.raft.begin_round();
         }
         self.reads.asked += 1;
         self.reads.asked_round = self.reads.turn_round;
@@ -454,14 +458,15 @@ impl Replica {
     /// See [`ReplicaView::rounds`](crate::ReplicaView::rounds).
     pub(crate) fn rounds(&self) -> Rounds {
         let Reads { asked, asked_round, .. } = self.reads;
-        Rounds { asked, asked_round, confirmed: self.raft.confirmed_round() }
+        Rounds { asked, asked_round, confirmed: self.base.raft.confirmed_round() }
     }
 
     /// Moves the log's time past this leader's clock. Returns the position after which that is
     /// done.
     fn catch_up(&mut self, context: &mut Context<'_>) -> Position {
-        let may = self.raft.leading().is_some_and(|it| !it.has_ordered()) && !self.is_corrupt();
-        let entry = if may { self.push_expiry(context) } else { self.raft.log.last() };
+        let may =
+            self.base.raft.leading().is_some_and(|it| !it.has_ordered()) && !self.base.is_corrupt();
+        let entry = if may { self.push_expiry(context) } else { self.base.raft.log.last() };
         Position::after(entry)
     }
 
@@ -501,10 +506,10 @@ impl Replica {
         step_down::all(self, outbox, context);
         self.reads.unfinished.clear();
         let waiting = core::mem::take(&mut self.reads.waiting);
-        let confirmed = self.raft.confirmed_round();
+        let confirmed = self.base.raft.confirmed_round();
         // A read that has met an overdue key looks again before each later write, which may be its
         // client's. Only after the last one does it need an entry of its own.
-        let is_last = self.applied == self.raft.log.last() && self.batch.is_empty();
+        let is_last = self.base.applied == self.base.raft.log.last() && self.base.batch.is_empty();
         let is_last = planted!(is_last, context.config.bug, OverdueReadSkipsWrites => true);
         for mut read in waiting {
             if read.round <= confirmed {
@@ -512,7 +517,7 @@ impl Replica {
             }
             let is_final = !read.is_unfinished(&mut self.reads.unfinished);
             if let Some(name) = read.in_outbox.take_if(|_| is_final)
-                && !outbox.hand_over(self.id, name, context)
+                && !outbox.hand_over(self.base.id, name, context)
             {
                 self.reads.found_bytes -= read.found_bytes();
                 continue;
@@ -520,16 +525,17 @@ impl Replica {
             match &mut read.state {
                 State::Found(found, lookups) if is_final => {
                     self.reads.found_bytes -= found.len();
-                    context.answer_read(self.id, read.origin, found, *lookups);
+                    context.answer_read(self.base.id, read.origin, found, *lookups);
                 }
                 State::Ran(found, lookups) if is_final => {
                     self.reads.found_bytes -= found.len();
                     context.count_lookups(read.origin, (lookups.hits, lookups.misses));
                     context.answer_long(read.origin, core::mem::take(found));
                 }
-                State::Waits if is_last && read.position <= Position::after(self.applied) => {
+                State::Waits if is_last && read.position <= Position::after(self.base.applied) => {
                     read.position = self.catch_up(context);
-                    self.batch.awaited |= read.position == Position::after(self.batch_index());
+                    self.base.batch.awaited |=
+                        read.position == Position::after(self.base.batch_index());
                     self.reads.waiting.push(read);
                 }
                 State::Found(..) | State::Ran(..) | State::Runs(_) | State::Waits => {
@@ -547,7 +553,7 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        let mut waiting = self.reads.take_unfinished(self.is_corrupt(), context);
+        let mut waiting = self.reads.take_unfinished(self.base.is_corrupt(), context);
         waiting.append(&mut self.channels.take_waiting());
         if !waiting.is_empty() {
             self.give_back(waiting, outbox, context);
@@ -580,14 +586,14 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        let term = self.raft.term();
-        let leader = self.raft.leader();
+        let term = self.base.raft.term();
+        let leader = self.base.raft.leader();
         let mut buffer = ArgsBuffer::default();
         let sent = outbox.commands().sent_reads();
         for read in waiting.into_iter().filter(|read| read.in_outbox.is_none()) {
             match read.origin {
                 Origin::Peer { .. } => {
-                    context.not_taken(self.id, read.origin, Fate::Overwritten, term, leader);
+                    context.not_taken(self.base.id, read.origin, Fate::Overwritten, term, leader);
                 }
                 Origin::None => {}
                 Origin::Client(_) | Origin::Engine(..) => {
@@ -597,7 +603,7 @@ impl Replica {
                     let WaitingRead { origin, spec, keyspace, proto, .. } = read;
                     if overtaken || sent.has_later(origin, spec) {
                         let text = if overtaken { OVERTAKEN } else { PASSED };
-                        context.answer(self.id, origin, proto, |reply| reply.error(text));
+                        context.answer(self.base.id, origin, proto, |reply| reply.error(text));
                         continue;
                     }
                     let forwarded = None;

@@ -43,19 +43,19 @@ impl Replica {
     ) -> bool {
         // A node whose place is from an earlier leader has waited already.
         let is_current = |after| {
-            after >= self.store.changes().last()
-                && self.raft.log.term(index_of(after)) == Some(self.raft.term())
+            after >= self.base.store.changes().last()
+                && self.base.raft.log.term(index_of(after)) == Some(self.base.raft.term())
         };
         if after.map(Version).is_some_and(is_current) && !over {
             return false;
         }
         // The history of the next leader may begin at a snapshot behind the last change.
-        let last = version_of(self.applied, u16::MAX.into()).0;
-        let term = self.raft.term();
-        let since = |after| keys_since(Version(after), self.store.changes(), context.flaw);
+        let last = version_of(self.base.applied, u16::MAX.into()).0;
+        let term = self.base.raft.term();
+        let since = |after| keys_since(Version(after), self.base.store.changes(), context.flaw);
         let keys = after.map_or(Err(Unlisted::Unknown), since);
         let is_flush = keys == Err(Unlisted::Flushed) && context.ring.level() >= Level::RELEASE_0_3;
-        self.store.mark_changes();
+        self.base.store.mark_changes();
         let changed =
             ChangedKeys { asked, after, term, last, keys: keys.as_deref().ok(), is_flush };
         context.answer_query(from, &query.reply(Finding::Changes(changed)));
@@ -79,7 +79,7 @@ impl Replica {
     fn send_version(&mut self, origin: Origin, version: Version, context: &mut Context<'_>) {
         self.authors.0.retain(|(_, until)| context.now.mono < *until);
         let own = context.config.engine;
-        let term = self.raft.term();
+        let term = self.base.raft.term();
         let version = version.0;
         let written = |ticket| Finding::Written { ticket, term, version };
         let (node, life, engine, finding) = match origin {
@@ -93,7 +93,8 @@ impl Replica {
             }
         };
         if self.authors.0.iter().any(|(known, _)| *known == node) {
-            context.answer_query(node, &QueryReply { partition: self.id, engine, life, finding });
+            context
+                .answer_query(node, &QueryReply { partition: self.base.id, engine, life, finding });
         }
     }
 }

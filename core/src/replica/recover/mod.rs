@@ -22,6 +22,7 @@ use crate::event::Event;
 use crate::ids::{Epoch, Index, PartitionId, Term};
 use crate::quorum::{Config, Configs};
 use crate::raft::{Log, Raft, Start};
+use crate::replica::base::Base;
 use crate::replica::read::changes;
 use crate::replica::snapshot::format::Snapshot;
 use crate::replica::{Replica, verify};
@@ -267,7 +268,7 @@ impl Restore {
         let mut raft = Raft::new(start);
         raft.may_be_new = planted!(ring.row(id).is_new(), config.bug, PartitionBeginsTwice => true);
         let mut replica = Replica::with(id, raft, state, now);
-        replica.log_clock.replace(replica.last_stamp(), now);
+        replica.base.log_clock.replace(replica.base.last_stamp(), now);
         replica.changes_bytes = self.changes_bytes;
         replica.spare_bytes = self.spare_bytes;
         if applied == snapshot {
@@ -275,7 +276,7 @@ impl Restore {
         } else {
             replica.scrub.note_change(applied);
         }
-        replica.touched.note_all(replica.raft.log.last());
+        replica.touched.note_all(replica.base.raft.log.last());
         replica.set_corrupt(self.corrupt);
         if given_up {
             // The remaining keys count as correct.
@@ -283,10 +284,25 @@ impl Restore {
             replica.loss = Some(loss);
             replica.snapshot.replace(snapshot);
             if is_salvaged {
-                replica.raft.begin_salvage(loss.in_entries(snapshot, self.chunks));
+                replica.base.raft.begin_salvage(loss.in_entries(snapshot, self.chunks));
             }
         }
         replica
+    }
+}
+
+impl Base {
+    /// Whether data is damaged that no other node has.
+    pub(crate) fn is_lost(&self, config: &EngineConfig, ring: &Ring) -> bool {
+        // A replica that the ring has created counts as damaged until its bootstrap is on disk.
+        let new = self.raft.is_unborn() && ring.epoch() > Epoch(0);
+        let me = config.node;
+        let members = self.raft.config();
+        let is_alone = ring.holds_alone(me, self.id) && members.is_alone();
+        // The receivers of a move may have nothing yet, and a start drops all behind the damage.
+        let is_source = ring.votes_alone(me, self.id) && members.voters == [me];
+        let drops_data = is_source && self.raft.has_damaged_files && !config.accept_loss;
+        !new && self.raft.damaged() && (is_alone || drops_data)
     }
 }
 
@@ -310,19 +326,6 @@ impl Replica {
             restore.add_entry(LoggedEntry { term, index, committed: Index(0), bytes }, config);
         }
         restore.finish(found, config, ring, now)
-    }
-
-    /// Whether data is damaged that no other node has.
-    pub(crate) fn is_lost(&self, config: &EngineConfig, ring: &Ring) -> bool {
-        // A replica that the ring has created counts as damaged until its bootstrap is on disk.
-        let new = self.raft.is_unborn() && ring.epoch() > Epoch(0);
-        let me = config.node;
-        let members = self.raft.config();
-        let is_alone = ring.holds_alone(me, self.id) && members.is_alone();
-        // The receivers of a move may have nothing yet, and a start drops all behind the damage.
-        let is_source = ring.votes_alone(me, self.id) && members.voters == [me];
-        let drops_data = is_source && self.raft.has_damaged_files && !config.accept_loss;
-        !new && self.raft.damaged() && (is_alone || drops_data)
     }
 
     /// The lost data, if this replica goes on without it.

@@ -5,6 +5,7 @@ use core::iter::successors;
 use crate::config::EngineConfig;
 use crate::ids::Index;
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::replica::snapshot::{Chunks, Contents};
 use crate::store::Owner;
 use crate::wal::Rewrite;
@@ -22,11 +23,11 @@ impl Replica {
         config: &EngineConfig,
         new: &mut Rewrite<'_, E>,
     ) -> Result<(), E> {
-        if !self.is_at_rest() || self.is_corrupt() {
+        if !self.is_at_rest() || self.base.is_corrupt() {
             return Ok(());
         }
         let settled @ (applied, _) = self.settled();
-        let Self { id, raft, store, answers, .. } = self;
+        let Self { base: Base { id, raft, store, .. }, answers, .. } = self;
         let Some(term) = raft.log.term(applied) else { return Ok(()) };
         if applied > Index(0) {
             store.abort_snapshot();

@@ -4,9 +4,9 @@ use crate::bytes::Reader;
 use crate::command;
 use crate::entry::{self, Kind};
 use crate::ids::{Index, Keyspace};
-use crate::replica::Replica;
+use crate::replica::base::Base;
 
-impl Replica {
+impl Base {
     /// Whether there are users in what this replica has applied, or may be in the rest of its log.
     pub(crate) fn may_have_users(&self) -> bool {
         let logged = |index: Index| {

@@ -18,6 +18,7 @@ use crate::event::Event;
 use crate::ids::{Index, NodeId};
 use crate::message::{self, Message};
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::time::Instant;
 use crate::wal::Follower;
 
@@ -43,9 +44,7 @@ pub(crate) struct Scrub {
     wrong: Vec<NodeId>,
     /// The keys are verified now, some in each turn.
     urgent: bool,
-    /// The keys of this replica are wrong.
-    corrupt: bool,
-    /// Since when they are missing, because a snapshot needed their memory. The disk still has
+    /// Since when the keys are missing, because a snapshot needed their memory. The disk still has
     /// them. Until a snapshot is installed, the replica applies nothing and passes no keys on.
     dropped_at: Option<Instant>,
     /// When this replica last sought repair.
@@ -56,11 +55,6 @@ impl Scrub {
     /// Notes an applied entry that may have changed keys.
     pub(crate) fn note_change(&mut self, index: Index) {
         self.changed = index;
-    }
-
-    /// The keys of this replica are known to be wrong.
-    pub(crate) fn is_corrupt(&self) -> bool {
-        self.corrupt
     }
 
     pub(in crate::replica) fn has_dropped_keys(&self) -> bool {
@@ -79,13 +73,18 @@ impl Scrub {
     }
 
     /// When the next step against wrong keys is due.
-    pub(crate) fn repair_deadline(&self, now: Instant, config: &EngineConfig) -> Option<Instant> {
+    pub(crate) fn repair_deadline(
+        &self,
+        base: &Base,
+        now: Instant,
+        config: &EngineConfig,
+    ) -> Option<Instant> {
         let soonest = Instant(now.0 + 1);
         if self.urgent {
             return Some(soonest);
         }
         let sought_at = self.sought_at.map(|at| at.plus(config.timing.resend_every));
-        self.corrupt.then_some(sought_at.unwrap_or(soonest).max(soonest))
+        base.is_corrupt().then_some(sought_at.unwrap_or(soonest).max(soonest))
     }
 }
 
@@ -93,17 +92,17 @@ impl Replica {
     /// Asks all replicas to compare, if keys have changed since the last time.
     pub(in crate::replica) fn scrub_if_due(&mut self, context: &mut Context<'_>) {
         let due = self.scrub.asked_at.plus(context.config.timing.scrub_every) <= context.now.mono;
-        if due && self.scrub.is_due() && self.accepts() && self.batch.is_empty() {
+        if due && self.scrub.is_due() && self.base.accepts() && self.base.batch.is_empty() {
             self.scrub.again = false;
             self.scrub.asked_at = context.now.mono;
-            self.scrub.asked = self.propose_plain(Kind::Check, context);
+            self.scrub.asked = self.base.propose_plain(Kind::Check, context);
         }
     }
 
     /// Takes the digest at the entry where all replicas compare.
     pub(in crate::replica) fn note_digest(&mut self, index: Index, context: &mut Context<'_>) {
         self.scrub.index = index;
-        self.scrub.digest = self.store.digest();
+        self.scrub.digest = self.base.store.digest();
         self.scrub.others.clear();
         self.tell_digest(context);
     }
@@ -119,14 +118,14 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         let same_entry = index == self.scrub.index;
-        if !self.raft.leads() {
+        if !self.base.raft.leads() {
             let differs = same_entry && digest != self.scrub.digest;
-            if corrupt && differs && self.raft.leader() == Some(from) {
+            if corrupt && differs && self.base.raft.leader() == Some(from) {
                 self.found_corrupt();
             }
             return;
         }
-        self.raft.bar(from, corrupt);
+        self.base.raft.bar(from, corrupt);
         if corrupt && !self.feeds.repairs(from) {
             self.found_wrong(from);
         }
@@ -142,29 +141,29 @@ impl Replica {
 
     /// Continues the walk over the keys. Returns whether it has reached the end.
     pub(crate) fn verify_keys(&mut self, budget: &mut usize, context: &mut Context<'_>) -> bool {
-        let Some(right) = self.store.verify(budget) else { return false };
+        let Some(right) = self.base.store.verify(budget) else { return false };
         self.scrub.urgent = false;
         if !right {
             self.found_corrupt();
         }
         let wrong = core::mem::take(&mut self.scrub.wrong);
-        if self.scrub.corrupt || !self.raft.leads() {
+        if self.base.is_corrupt() || !self.base.raft.leads() {
             return true;
         }
         if planted!(RepairNeedsMajority, context.config.bug) {
             let heard = |node| node == context.config.node || context.peers.alive(node);
             let right = |node| heard(node) && !wrong.contains(&node);
-            if !self.raft.config().quorum(Bug::None, right) {
+            if !self.base.raft.config().quorum(Bug::None, right) {
                 return true;
             }
         }
         for node in wrong {
-            let to = Follower { partition: self.id, node };
-            self.feeds.repair(to, &self.raft, &mut self.store, context);
+            let to = Follower { partition: self.base.id, node };
+            self.feeds.repair(to, &self.base.raft, &mut self.base.store, context);
             let differs = |(other, digest): &(_, _)| *other == node && *digest != self.scrub.digest;
             if self.scrub.others.iter().any(differs) {
                 let index = self.scrub.index;
-                context.out.events.push(Event::Diverged { partition: self.id, node, index });
+                context.out.events.push(Event::Diverged { partition: self.base.id, node, index });
                 context.counts.diverged += 1;
                 self.send_digest(node, true, context);
             }
@@ -180,11 +179,12 @@ impl Replica {
         }
         let sought_at = self.scrub.sought_at;
         let pause = context.config.timing.resend_every;
-        if !self.scrub.corrupt || sought_at.is_some_and(|at| at.plus(pause) > context.now.mono) {
+        if !self.base.is_corrupt() || sought_at.is_some_and(|at| at.plus(pause) > context.now.mono)
+        {
             return;
         }
         if sought_at.is_none() {
-            context.out.events.push(Event::Corrupt { partition: self.id });
+            context.out.events.push(Event::Corrupt { partition: self.base.id });
             context.counts.diverged += 1;
         }
         self.scrub.sought_at = Some(context.now.mono);
@@ -192,14 +192,14 @@ impl Replica {
         if !has_keys && self.snapshot.received().is_some() {
             return;
         }
-        if has_keys && self.raft.has_no_successor(context.peers) {
+        if has_keys && self.base.raft.has_no_successor(context.peers) {
             // No replica within reach has better keys.
-            context.out.events.push(Event::CorruptionKept { partition: self.id });
+            context.out.events.push(Event::CorruptionKept { partition: self.base.id });
             self.accept_keys();
-        } else if planted!(CorruptionForgotten, context.config.bug) && !self.raft.leads() {
+        } else if planted!(CorruptionForgotten, context.config.bug) && !self.base.raft.leads() {
             self.accept_keys();
-        } else if self.raft.leads() {
-            self.raft.transfer(&mut context.raft());
+        } else if self.base.raft.leads() {
+            self.base.raft.transfer(&mut context.raft());
         } else {
             // Repeated even during a repair, since the leader may have given up.
             self.tell_digest(context);
@@ -220,9 +220,8 @@ impl Replica {
 
     /// Notes whether this replica's keys are wrong.
     pub(in crate::replica) fn set_corrupt(&mut self, corrupt: bool) {
-        self.scrub.corrupt = corrupt;
+        self.base.set_corrupt(corrupt);
         self.scrub.sought_at = None;
-        self.raft.barred = corrupt;
     }
 
     /// The keys have made room for a snapshot. If that fails, the replica asks for a repair.
@@ -234,13 +233,13 @@ impl Replica {
 
     pub(in crate::replica) fn accept_keys(&mut self) {
         assert!(!self.scrub.has_dropped_keys(), "missing keys never count as the right ones");
-        self.store.accept_keys();
+        self.base.store.accept_keys();
         self.set_corrupt(false);
         self.scrub.again = true;
     }
 
     fn found_corrupt(&mut self) {
-        if !self.scrub.corrupt {
+        if !self.base.is_corrupt() {
             self.set_corrupt(true);
         }
     }
@@ -251,7 +250,7 @@ impl Replica {
             self.scrub.wrong.push(node);
             self.scrub.again = true;
             self.scrub.urgent = true;
-            self.store.restart_verifying();
+            self.base.store.restart_verifying();
         }
     }
 
@@ -259,7 +258,7 @@ impl Replica {
     fn compare(&mut self, context: &Context<'_>) {
         let own = self.scrub.digest;
         let me = context.config.node;
-        let config = self.raft.config();
+        let config = self.base.raft.config();
         let others = &self.scrub.others;
         let majority = |digest: u128| {
             let says = |node| (node == me && own == digest) || others.contains(&(node, digest));
@@ -270,7 +269,7 @@ impl Replica {
         }
         let silent = |node: &NodeId| {
             let told = others.iter().any(|(other, _)| other == node);
-            *node != me && !told && context.peers.alive(*node) && !self.raft.is_barred(*node)
+            *node != me && !told && context.peers.alive(*node) && !self.base.raft.is_barred(*node)
         };
         if !majority(own) && config.members().iter().any(silent) {
             return;
@@ -287,14 +286,16 @@ impl Replica {
         if planted!(repaired, context.config.bug, RepairedTwice => false) {
             return;
         }
-        if let Some(leader) = self.raft.leader().filter(|leader| *leader != context.config.node) {
-            self.send_digest(leader, self.scrub.corrupt, context);
+        if let Some(leader) =
+            self.base.raft.leader().filter(|leader| *leader != context.config.node)
+        {
+            self.send_digest(leader, self.base.is_corrupt(), context);
         }
     }
 
     fn send_digest(&self, to: NodeId, corrupt: bool, context: &mut Context<'_>) {
         let Scrub { index, digest, .. } = self.scrub;
-        let message = Message::Digest { partition: self.id, index, digest, corrupt };
+        let message = Message::Digest { partition: self.base.id, index, digest, corrupt };
         message::send(&mut context.out.sends, to.0, &message);
     }
 }

@@ -5,9 +5,10 @@ use crate::context::Context;
 use crate::event::Event;
 use crate::outputs::FileId;
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::ring::{NodeRole, State};
 
-impl Replica {
+impl Base {
     /// Looks whether the partition needs an unclean election.
     #[cold]
     pub(in crate::replica) fn campaign_unclean(&mut self, context: &mut Context<'_>) {
@@ -17,16 +18,6 @@ impl Replica {
         self.raft.campaign_unclean(ring, is_sure, &mut context.raft());
     }
 
-    /// This replica has won an unclean election, and has added no entry yet.
-    pub(in crate::replica) fn report_loss(&self, context: &mut Context<'_>) {
-        assert!(self.raft.leads() && self.raft.term().is_unclean(), "all replicas have agreed");
-        let partition = self.id;
-        let last = self.raft.log.last();
-        let written = self.last_stamp().wall();
-        context.out.events.push(Event::LeadsUnclean { partition, last, written });
-        context.out.events.extend(self.loss.map(|loss| loss.event(partition)));
-    }
-
     /// Takes the events of recovery, which show whether files of this replica are damaged.
     pub(crate) fn note_damaged_files(&mut self, events: &[Event]) {
         self.raft.has_damaged_files = events.iter().any(|event| match *event {
@@ -34,6 +25,21 @@ impl Replica {
             Event::Damaged { file: FileId::Segment(_), .. } => true,
             _ => false,
         });
+    }
+}
+
+impl Replica {
+    /// This replica has won an unclean election, and has added no entry yet.
+    pub(in crate::replica) fn report_loss(&self, context: &mut Context<'_>) {
+        assert!(
+            self.base.raft.leads() && self.base.raft.term().is_unclean(),
+            "all replicas have agreed"
+        );
+        let partition = self.base.id;
+        let last = self.base.raft.log.last();
+        let written = self.base.last_stamp().wall();
+        context.out.events.push(Event::LeadsUnclean { partition, last, written });
+        context.out.events.extend(self.loss.map(|loss| loss.event(partition)));
     }
 }
 

@@ -6,29 +6,11 @@ use core::hint::cold_path;
 use crate::command::{self, Scope};
 use crate::context::{Context, Request};
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::ring::{Change, Failure, Participant, Ring};
 use crate::store::Store;
 
-impl Replica {
-    /// Proposes to close the keyspaces that the ring wants closed, and to open the others.
-    #[inline]
-    pub(in crate::replica) fn follow_closing(&mut self, context: &mut Context<'_>) {
-        let Some((epoch, keyspaces)) = context.ring.wanted_closed() else { return };
-        let proposal = (self.raft.term(), epoch);
-        // A new partition of a resharding gets the closed keyspaces from an old one.
-        if self.close_proposed == proposal || !context.ring.partitioning().has(self.id) {
-            return;
-        }
-        cold_path();
-        if epoch > self.store.closed().0 {
-            if !self.accepts() || self.batch.is_cut() || self.participant.locks().is_some() {
-                return;
-            }
-            self.propose_barrier(|entry| command::encode_close(epoch, keyspaces, entry), context);
-        }
-        self.close_proposed = proposal;
-    }
-
+impl Base {
     /// What the ring should learn, once this leader has applied the attempt that is under way.
     pub(crate) fn closing_report(&self, ring: &Ring) -> Option<Change> {
         let closing = ring.closing().filter(|_| self.accepts())?;
@@ -40,6 +22,30 @@ impl Replica {
                 Change::EndClosing(epoch, Err(Failure::HasKeys))
             }
         })
+    }
+}
+
+impl Replica {
+    /// Proposes to close the keyspaces that the ring wants closed, and to open the others.
+    #[inline]
+    pub(in crate::replica) fn follow_closing(&mut self, context: &mut Context<'_>) {
+        let Some((epoch, keyspaces)) = context.ring.wanted_closed() else { return };
+        let proposal = (self.base.raft.term(), epoch);
+        // A new partition of a resharding gets the closed keyspaces from an old one.
+        if self.close_proposed == proposal || !context.ring.partitioning().has(self.base.id) {
+            return;
+        }
+        cold_path();
+        if epoch > self.base.store.closed().0 {
+            if !self.base.accepts()
+                || self.base.batch.is_cut()
+                || self.participant.locks().is_some()
+            {
+                return;
+            }
+            self.propose_barrier(|entry| command::encode_close(epoch, keyspaces, entry), context);
+        }
+        self.close_proposed = proposal;
     }
 }
 

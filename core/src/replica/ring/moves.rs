@@ -7,41 +7,11 @@ use crate::context::Context;
 use crate::context::read_queue::refuse_where;
 use crate::event::Event;
 use crate::ids::{Epoch, Index, PartitionId};
+use crate::replica::base::Base;
 use crate::replica::{Outbox, Replica};
 use crate::wal::RecoveredPartition;
 
-impl Replica {
-    /// Makes an empty replica. It counts as damaged, since an earlier one here may have voted.
-    /// `deleted_at`: the epoch at which this process has deleted that one.
-    pub(crate) fn create(
-        id: PartitionId,
-        deleted_at: Option<Epoch>,
-        context: &mut Context<'_>,
-    ) -> Self {
-        context.wal.clear(id, &mut context.out.disk);
-        let damaged = planted!(true, context.config.bug, NewReplicaVotes => false);
-        let empty = RecoveredPartition { damaged, ..RecoveredPartition::default() };
-        // It has no files to salvage, so it begins as any empty replica does.
-        let config = &EngineConfig { accept_loss: false, ..context.config.clone() };
-        let mut replica = Self::recover(id, config, context.ring, &empty, context.now);
-        replica.raft.deleted_at = deleted_at;
-        // Long commands of the earlier replica may still run. They have lower numbers.
-        replica.long_commands.number_from(context.now.mono.0);
-        replica.raft.ask_if_blank(None, &mut context.raft());
-        replica
-    }
-
-    /// Makes a replica from the data on disk, after the engine has started without it.
-    pub(crate) fn revive(
-        id: PartitionId,
-        found: &RecoveredPartition,
-        context: &mut Context<'_>,
-    ) -> Self {
-        let mut replica = Self::recover(id, context.config, context.ring, found, context.now);
-        replica.raft.begin(&mut context.raft());
-        replica
-    }
-
+impl Base {
     /// Takes the next step towards the target in the ring.
     pub(in crate::replica) fn follow_ring(&mut self, context: &mut Context<'_>) {
         let row = context.ring.row(self.id);
@@ -82,23 +52,60 @@ impl Replica {
         let current = ring.epoch() > Epoch(0) && ring.epoch() >= config.epoch;
         !named && planted!(current, bug, DeletedByOldRing => true)
     }
+}
+
+impl Replica {
+    /// Makes an empty replica. It counts as damaged, since an earlier one here may have voted.
+    /// `deleted_at`: the epoch at which this process has deleted that one.
+    pub(crate) fn create(
+        id: PartitionId,
+        deleted_at: Option<Epoch>,
+        context: &mut Context<'_>,
+    ) -> Self {
+        context.wal.clear(id, &mut context.out.disk);
+        let damaged = planted!(true, context.config.bug, NewReplicaVotes => false);
+        let empty = RecoveredPartition { damaged, ..RecoveredPartition::default() };
+        // It has no files to salvage, so it begins as any empty replica does.
+        let config = &EngineConfig { accept_loss: false, ..context.config.clone() };
+        let mut replica = Self::recover(id, config, context.ring, &empty, context.now);
+        replica.base.raft.deleted_at = deleted_at;
+        // Long commands of the earlier replica may still run. They have lower numbers.
+        replica.long_commands.number_from(context.now.mono.0);
+        replica.base.raft.ask_if_blank(None, &mut context.raft());
+        replica
+    }
+
+    /// Makes a replica from the data on disk, after the engine has started without it.
+    pub(crate) fn revive(
+        id: PartitionId,
+        found: &RecoveredPartition,
+        context: &mut Context<'_>,
+    ) -> Self {
+        let mut replica = Self::recover(id, context.config, context.ring, found, context.now);
+        replica.base.raft.begin(&mut context.raft());
+        replica
+    }
 
     /// Whether this replica can be deleted: it does not lead, and has no work left.
     pub(crate) fn is_idle(&self, context: &Context<'_>) -> bool {
-        let answered = self.reads.is_empty() && self.channels.len() == 0 && self.batch.is_empty();
-        let applied = self.applied == self.raft.commit();
-        let is_read =
-            planted!(self.store.has_shadows(), context.config.bug, DeletedUnderBackup => false);
-        !self.raft.leads() && answered && applied && !is_read && context.wal.is_idle(self.id)
+        let answered =
+            self.reads.is_empty() && self.channels.len() == 0 && self.base.batch.is_empty();
+        let applied = self.base.applied == self.base.raft.commit();
+        let is_read = planted!(self.base.store.has_shadows(), context.config.bug, DeletedUnderBackup => false);
+        !self.base.raft.leads()
+            && answered
+            && applied
+            && !is_read
+            && context.wal.is_idle(self.base.id)
     }
 
     /// Deletes this replica from memory. The commands that it has kept go to the outbox.
     pub(crate) fn delete(mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         // The next replica here numbers its reads anew.
-        refuse_where(|partition, _| partition == self.id, context);
+        refuse_where(|partition, _| partition == self.base.id, context);
         self.lose_waiters(Index(u64::MAX), context);
         self.pass_on_recalled(outbox, context);
-        context.out.events.push(Event::ReplicaDeleted { partition: self.id });
+        context.out.events.push(Event::ReplicaDeleted { partition: self.base.id });
         context.drop_apart(self);
     }
 }

@@ -9,19 +9,14 @@ use crate::context::Context;
 use crate::entry;
 use crate::event::StepDown;
 use crate::ids::{Epoch, Index};
+use crate::replica::base::Base;
 use crate::replica::write::step_down;
 use crate::replica::{Outbox, Replica};
 use crate::resp::Args;
 use crate::ring::{Phase, Ring};
 use crate::time::{Stamp, WallTime};
 
-impl Replica {
-    /// Whether this replica takes commands of clients now. Behind a seal they would only fail.
-    #[inline]
-    pub(crate) fn serves(&self) -> bool {
-        self.accepts() && !self.store.is_sealed() && self.last_seal <= self.applied
-    }
-
+impl Base {
     /// Looks for a seal among the entries that this leader has yet to apply.
     pub(in crate::replica) fn find_last_seal(&mut self, bug: Bug) {
         let log = &self.raft.log;
@@ -41,59 +36,10 @@ impl Replica {
         self.last_seal = last.filter(|_| !is_ignored).unwrap_or_default();
     }
 
-    /// Whether this leader has applied every entry that may hold a seal. Such a seal would refuse a
-    /// write of level `local` after its OK.
-    pub(in crate::replica) fn is_surely_unsealed(&self, bug: Bug) -> bool {
-        let inherited = self.raft.leading().map_or(self.applied, |leading| leading.inherited);
-        self.touched.last_write_of_all().max(inherited) <= self.applied
-            || planted!(LocalBehindSeal, bug)
-    }
-
-    /// When the next key is to be removed. Until the switch, only the old partitions remove expired
-    /// keys. So subscribers hear of each key once. Nothing is removed while keys are locked.
-    pub(in crate::replica) fn next_expiry(&self, context: &Context<'_>) -> Option<WallTime> {
-        let serves = context.partitioning.has(self.id);
-        self.store
-            .next_deadline()
-            .filter(|_| self.participant.locks().is_none())
-            .filter(|_| serves || planted!(NewPartitionExpires, context.config.bug))
-    }
-
     /// The epoch of the seal that the ring asks of this partition, if any.
     pub(in crate::replica) fn due_seal(&self, ring: &Ring) -> Option<Epoch> {
         let reshard = ring.reshard().filter(|it| it.phase == Phase::Sealing)?;
         ring.partitioning().has(self.id).then_some(reshard.since)
-    }
-
-    /// Proposes a seal or its end, if the ring asks for that. Held commands go first: this
-    /// leader has taken them already, and behind the seal they would fail.
-    pub(in crate::replica) fn follow_reshard(&mut self, context: &mut Context<'_>) {
-        let ring = context.ring;
-        let (epoch, sealed) = match self.due_seal(ring) {
-            Some(since) => (since, true),
-            None if self.store.is_sealed() => (ring.epoch(), false),
-            None => return,
-        };
-        cold_path();
-        let proposal = (self.raft.term(), epoch);
-        if self.seal_proposed == proposal
-            || epoch <= self.store.seal().0
-            || !self.accepts()
-            || self.batch.is_cut()
-            || sealed && self.has_held_commands()
-            || self.participant.locks().is_some() && !Flaw::SealIgnoresLocks.active(context.flaw)
-        {
-            return;
-        }
-        self.propose_barrier(|entry| command::encode_seal(epoch, sealed, entry), context);
-        self.seal_proposed = proposal;
-        self.find_last_seal(context.config.bug);
-    }
-
-    /// The time of the log, once the seal of this epoch is applied and all events are published.
-    pub(crate) fn sealed_at(&self, since: Epoch, context: &Context<'_>) -> Option<Stamp> {
-        let sealed = self.store.seal() == (since, true);
-        (sealed && self.channels.events.is_empty()).then(|| self.log_time(context))
     }
 
     /// Prepares for the last import of a source. The source may be deleted after it, so all imports
@@ -107,11 +53,64 @@ impl Replica {
             }
         }
     }
+}
+
+impl Replica {
+    /// Whether this leader has applied every entry that may hold a seal. Such a seal would refuse a
+    /// write of level `local` after its OK.
+    pub(in crate::replica) fn is_surely_unsealed(&self, bug: Bug) -> bool {
+        let inherited =
+            self.base.raft.leading().map_or(self.base.applied, |leading| leading.inherited);
+        self.touched.last_write_of_all().max(inherited) <= self.base.applied
+            || planted!(LocalBehindSeal, bug)
+    }
+
+    /// When the next key is to be removed. Until the switch, only the old partitions remove expired
+    /// keys. So subscribers hear of each key once. Nothing is removed while keys are locked.
+    pub(in crate::replica) fn next_expiry(&self, context: &Context<'_>) -> Option<WallTime> {
+        let serves = context.partitioning.has(self.base.id);
+        self.base
+            .store
+            .next_deadline()
+            .filter(|_| self.participant.locks().is_none())
+            .filter(|_| serves || planted!(NewPartitionExpires, context.config.bug))
+    }
+
+    /// Proposes a seal or its end, if the ring asks for that. Held commands go first: this
+    /// leader has taken them already, and behind the seal they would fail.
+    pub(in crate::replica) fn follow_reshard(&mut self, context: &mut Context<'_>) {
+        let ring = context.ring;
+        let (epoch, sealed) = match self.base.due_seal(ring) {
+            Some(since) => (since, true),
+            None if self.base.store.is_sealed() => (ring.epoch(), false),
+            None => return,
+        };
+        cold_path();
+        let proposal = (self.base.raft.term(), epoch);
+        if self.seal_proposed == proposal
+            || epoch <= self.base.store.seal().0
+            || !self.base.accepts()
+            || self.base.batch.is_cut()
+            || sealed && self.has_held_commands()
+            || self.participant.locks().is_some() && !Flaw::SealIgnoresLocks.active(context.flaw)
+        {
+            return;
+        }
+        self.propose_barrier(|entry| command::encode_seal(epoch, sealed, entry), context);
+        self.seal_proposed = proposal;
+        self.base.find_last_seal(context.config.bug);
+    }
+
+    /// The time of the log, once the seal of this epoch is applied and all events are published.
+    pub(crate) fn sealed_at(&self, since: Epoch, context: &Context<'_>) -> Option<Stamp> {
+        let sealed = self.base.store.seal() == (since, true);
+        (sealed && self.channels.events.is_empty()).then(|| self.base.log_time(context))
+    }
 
     /// The ring has dropped the partition: gives up all commands. Reads go to the outbox.
     pub(crate) fn abandon(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        if self.raft.leads() {
-            self.raft.resign(StepDown::Transferred, &mut context.raft());
+        if self.base.raft.leads() {
+            self.base.raft.resign(StepDown::Transferred, &mut context.raft());
         }
         self.propose_batch(context);
         let mut reads = self.reads.take_waiting();

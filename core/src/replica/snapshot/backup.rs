@@ -2,19 +2,22 @@
 
 use crate::config::Flaw;
 use crate::context::Context;
-use crate::ids::{Index, KEYSPACES, Keyspace};
+use crate::ids::{KEYSPACES, Keyspace};
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::replica::read::changes::version_of;
 use crate::store::Store;
 use crate::time::WallTime;
 
-impl Replica {
+impl Base {
     /// Takes out the store, if backups read it and its keys are right.
     pub(crate) fn take_shadowed(&mut self) -> Option<Store> {
         let is_read = self.store.has_shadows() && !self.is_corrupt();
         is_read.then(|| core::mem::replace(&mut self.store, Store::new(0)))
     }
+}
 
+impl Replica {
     /// Whether a backup holds writes back. They wait in the outboxes of their nodes.
     #[inline]
     pub(crate) fn is_held(&self) -> bool {
@@ -23,7 +26,7 @@ impl Replica {
 
     /// Takes no writes until [`Replica::end_hold`].
     pub(crate) fn begin_hold(&mut self, shadow: u64) {
-        assert!(self.serves(), "only a leader holds writes back");
+        assert!(self.base.serves(), "only a leader holds writes back");
         self.holds.push(shadow);
     }
 
@@ -32,23 +35,17 @@ impl Replica {
         self.holds.extract_if(.., |other| *other == shadow).count() > 0
     }
 
-    /// The entry after which all writes that it has taken are applied, if the log has them all.
-    pub(crate) fn last_taken(&self) -> Option<Index> {
-        let has_opened = self.raft.leading().is_some_and(|leading| !leading.opening);
-        (has_opened && self.batch.is_empty()).then(|| self.raft.log.last())
-    }
-
     /// Makes a shadow of the keys. Returns the time of the log, and how far that is ahead of Unix
     /// time. Only the first partition adds the users, scripts and settings.
     pub(crate) fn begin_shadow(&mut self, shadow: u64, context: &Context<'_>) -> (WallTime, i64) {
         assert!(!self.is_within_entry(), "a shadow has whole entries only");
-        let is_first = self.id == context.ring.partitioning_of(self.id).first();
+        let is_first = self.base.id == context.ring.partitioning_of(self.base.id).first();
         let mut end = if is_first { u8::MAX } else { KEYSPACES };
         if Flaw::BackupEndsAtEmptyKeyspace.active(context.flaw) {
-            end = (0..KEYSPACES).find(|it| self.store.len(Keyspace(*it)) == 0).unwrap_or(end);
+            end = (0..KEYSPACES).find(|it| self.base.store.len(Keyspace(*it)) == 0).unwrap_or(end);
         }
-        self.store.begin_shadow(shadow, version_of(self.applied, u16::MAX.into()), end);
-        (self.clock(context), self.skew(context))
+        self.base.store.begin_shadow(shadow, version_of(self.base.applied, u16::MAX.into()), end);
+        (self.base.clock(context), self.skew(context))
     }
 
     /// Asks a majority whether this replica still leads now. Returns the number of the round.

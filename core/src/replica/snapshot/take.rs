@@ -67,17 +67,18 @@ impl Replica {
         chunk: &InstallSnapshot<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        if !self.raft.follows(from, chunk.term, &mut context.raft()) {
-            self.raft.tell_term(from, &mut context.raft());
+        if !self.base.raft.follows(from, chunk.term, &mut context.raft()) {
+            self.base.raft.tell_term(from, &mut context.raft());
             return Ok(());
         }
         self.lag.hear_of_copy(chunk.term, chunk.index);
-        if !self.snapshot.admits(from, chunk, &mut self.raft, &mut self.store, context) {
+        if !self.snapshot.admits(from, chunk, &mut self.base.raft, &mut self.base.store, context) {
             return Ok(());
         }
         // A deposed leader first applies what is committed, because its clients need the replies.
-        let owes_replies =
-            !self.waiters.is_empty() && self.applied < self.raft.commit() && !self.is_corrupt();
+        let owes_replies = !self.waiters.is_empty()
+            && self.base.applied < self.base.raft.commit()
+            && !self.base.is_corrupt();
         let taking = self.snapshot.taking.as_mut().expect("it has admitted the chunk");
         let lacks_memory = self.memory.portion.lacks_snapshot_room.then_some(Resource::Memory);
         taking.lacks = lacks_memory.or(taking.fills_disk(context).then_some(Resource::Disk));
@@ -85,56 +86,55 @@ impl Replica {
             // The leader sends the chunk again, and later a new snapshot, which may be smaller.
             return Ok(());
         }
-        self.snapshot.take_chunk(chunk, &mut self.raft, context)
+        self.snapshot.take_chunk(chunk, &mut self.base.raft, context)
     }
 
     /// A snapshot is on disk and named in the log. Installs it if it came from a leader.
     pub(crate) fn snapshot_durable(&mut self, index: Index, context: &mut Context<'_>) {
         let ready = self.snapshot.taking.take_if(|taking| taking.complete && taking.index == index);
         let Some(taking) = ready else {
-            context.out.events.push(Event::SnapshotMade { partition: self.id, index });
+            context.out.events.push(Event::SnapshotMade { partition: self.base.id, index });
             if let Some(loss) = self.loss.take() {
                 // The snapshot holds all remaining data, so the next start finds no damage.
-                context.wal.repaired(self.id);
-                self.raft.end_salvage(loss.last);
+                context.wal.repaired(self.base.id);
+                self.base.raft.end_salvage(loss.last);
             }
             return;
         };
-        let overruled = self.raft.overruled();
-        self.raft.installing = false;
+        let overruled = self.base.raft.overruled();
+        self.base.raft.installing = false;
         let Taking { mut snapshot, force, index_term: term, .. } = *taking;
         let right = snapshot.has_right_keys();
         let Snapshot { store, answers, config, stamp, .. } = snapshot;
         if force {
-            if self.raft.log.term(index) != Some(term) || index > self.raft.commit() {
+            if self.base.raft.log.term(index) != Some(term) || index > self.base.raft.commit() {
                 return context.drop_apart(store);
             }
             self.lose_waiters(index, context);
         } else {
-            if !overruled && !self.raft.snapshot_is_news(index, term, context.config.bug) {
+            if !overruled && !self.base.raft.snapshot_is_news(index, term, context.config.bug) {
                 return context.drop_apart(store);
             }
             self.lose_waiters(index, context);
             // In an idle partition, no entry follows that would tell the later waiters.
             self.drop_waiters(index, term, context);
-            self.raft.installed(index, term, config, &context.raft());
+            self.base.raft.installed(index, term, config, &context.raft());
         }
         self.snapshot.newest = index;
-        let is_read =
-            planted!(self.store.has_shadows(), context.config.bug, SnapshotEndsBackup => false);
+        let is_read = planted!(self.base.store.has_shadows(), context.config.bug, SnapshotEndsBackup => false);
         if is_read && !force {
-            self.snapshot.replaced = self.take_shadowed().map(Box::new);
+            self.snapshot.replaced = self.base.take_shadowed().map(Box::new);
         }
-        self.store.replace(store);
+        self.base.store.replace(store);
         self.remember_changes(planted!(index, context.config.bug, ChangesJumped => Index(0)));
         self.answers = answers;
-        self.applied = index;
+        self.base.applied = index;
         self.freshness = Freshness::default();
         self.applying.drop_parts();
         self.keys_replaced(index, right, context);
-        self.applied_stamp = stamp;
-        self.log_clock.replace(self.last_stamp(), context.now.mono);
-        context.out.events.push(Event::SnapshotInstalled { partition: self.id, index });
+        self.base.applied_stamp = stamp;
+        self.base.log_clock.replace(self.base.last_stamp(), context.now.mono);
+        context.out.events.push(Event::SnapshotInstalled { partition: self.base.id, index });
     }
 }
 

@@ -4,6 +4,7 @@ use crate::config::planted;
 use crate::context::Context;
 use crate::ids::{Index, NodeId};
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::replica::feed::Leader;
 use crate::replica::snapshot::Contents;
 use crate::wal::Block;
@@ -14,22 +15,23 @@ impl Replica {
     pub(crate) fn want_snapshot(&mut self) -> bool {
         self.snapshot.want(self.settled().0);
         // It begins between two entries.
-        self.snapshot.may_begin() && !self.is_within_entry() && !self.is_corrupt()
+        self.snapshot.may_begin() && !self.is_within_entry() && !self.base.is_corrupt()
     }
 
     /// Begins, continues or gives up snapshots and feeds. Each turn does a small part.
     #[inline]
     pub(crate) fn continue_snapshot(&mut self, context: &mut Context<'_>) {
-        if self.snapshot.are_due() || self.feeds.are_due(&self.raft, context.peers) {
+        if self.snapshot.are_due() || self.feeds.are_due(&self.base.raft, context.peers) {
             advance(self, context);
         }
     }
 
     /// Takes the bytes that were read for a follower.
     pub(crate) fn on_read(&mut self, node: NodeId, block: &Block<'_>, context: &mut Context<'_>) {
-        let is_intact = self.feeds.on_read(node, block, &mut self.raft, context);
+        let is_intact = self.feeds.on_read(node, block, &mut self.base.raft, context);
         // The next start would need the bad file, unless a snapshot replaces it.
-        if !is_intact && crate::replica::has_room_on_disk(self.store.live_memory() as u64, context)
+        if !is_intact
+            && crate::replica::has_room_on_disk(self.base.store.live_memory() as u64, context)
         {
             self.snapshot.want_again();
         }
@@ -43,7 +45,9 @@ fn advance(replica: &mut Replica, context: &mut Context<'_>) {
     let settled = (!within && !replica.scrub.has_dropped_keys()).then(|| replica.settled());
     // After a loss, the next start needs the entries behind the damage until a snapshot has them.
     let least = planted!(replica.loss.map(|loss| loss.last), bug, SnapshotEndsLoss => None);
-    let Replica { id, raft, store, answers, snapshot, feeds, scrub, memory, .. } = replica;
+    let is_corrupt = replica.base.is_corrupt();
+    let Replica { base, answers, snapshot, feeds, memory, .. } = replica;
+    let Base { id, raft, store, .. } = base;
     snapshot.review_taking(raft, context);
     let contents = Contents { partition: *id, store, answers, settled };
     let replicas = memory.portion.replicas;
@@ -53,7 +57,7 @@ fn advance(replica: &mut Replica, context: &mut Context<'_>) {
     if wants_snapshot {
         snapshot.want_again();
     }
-    if !scrub.is_corrupt() {
+    if !is_corrupt {
         snapshot.begin_saving(least.unwrap_or(Index(0)), &mut contents, raft, context);
     }
     snapshot.save(&mut contents, context);

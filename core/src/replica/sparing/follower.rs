@@ -4,6 +4,7 @@ use crate::context::Context;
 use crate::message::{self, AppendEntries, DiskShare, Message};
 use crate::raft::Raft;
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::room::Occupancy;
 
 /// This part of the disk is in no share. It takes votes, rings and the headers of records.
@@ -24,7 +25,7 @@ pub(in crate::replica) fn takes(
 
 /// Notes whether it is behind, and tells its leader what it can take.
 pub(super) fn review(replica: &mut Replica, replicas: u64, context: &mut Context<'_>) {
-    let Replica { id, raft, store, snapshot, lag, sparing, .. } = replica;
+    let Replica { base: Base { id, raft, store, .. }, snapshot, lag, sparing, .. } = replica;
     let me = context.config.node;
     let is_out = context.is_out_of_disk(me);
     sparing.is_behind = (is_out || sparing.is_behind) && !lag.is_close(context.now.mono);

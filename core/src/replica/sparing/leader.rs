@@ -8,6 +8,7 @@ use crate::ids::{Index, NodeId};
 use crate::message::{self, DiskShare, Message};
 use crate::raft::{Disk, Progress, State};
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::replica::feed;
 use crate::replica::sparing::Sparing;
 use crate::room::{Occupancy, Resource};
@@ -55,13 +56,13 @@ enum Supply {
 /// Decides for each follower, and hands over if the disk here is full. Returns whether anything has
 /// changed.
 pub(super) fn review(replica: &mut Replica, context: &mut Context<'_>) -> bool {
-    let was_transferring = replica.raft.leading().expect("it leads").transferring();
+    let was_transferring = replica.base.raft.leading().expect("it leads").transferring();
     let is_full_here = context.is_out_of_disk(context.config.node);
     let Decision { needs_all, mut has_changed } = spare_followers(replica, context);
     if needs_all && (is_full_here || replica.sparing.is_active) {
         announce_need(replica, context);
     } else if is_full_here && !was_transferring && !Flaw::FullLeaderStays.active(context.flaw) {
-        has_changed |= replica.raft.transfer(&mut context.raft());
+        has_changed |= replica.base.raft.transfer(&mut context.raft());
     }
     has_changed
 }
@@ -75,7 +76,7 @@ pub(super) struct Decision {
 
 /// Decides what each follower gets.
 pub(super) fn spare_followers(replica: &mut Replica, context: &Context<'_>) -> Decision {
-    let followers = replica.raft.leading().expect("it leads").progress.clone();
+    let followers = replica.base.raft.leading().expect("it leads").progress.clone();
     let needs_all = needs_full_disks(replica, context);
     let mut has_changed = false;
     replica.sparing.is_active = false;
@@ -85,12 +86,12 @@ pub(super) fn spare_followers(replica: &mut Replica, context: &Context<'_>) -> D
             replica.sparing.is_active = true;
             let supply = FullFollower::new(replica, follower, context).supply(needs_all);
             if supply == Supply::Copy && follower.state == State::Files {
-                replica.raft.demand_snapshot(follower.node);
+                replica.base.raft.demand_snapshot(follower.node);
                 has_changed = true;
             }
             disk = if supply == Supply::Nothing { Disk::Spared } else { Disk::Full };
         }
-        replica.raft.note_disk(follower.node, disk);
+        replica.base.raft.note_disk(follower.node, disk);
         has_changed |= disk != follower.disk;
     }
     Decision { needs_all, has_changed }
@@ -99,7 +100,7 @@ pub(super) fn spare_followers(replica: &mut Replica, context: &Context<'_>) -> D
 /// Whether commits need the full disks: the other voters are no majority, or their majority has
 /// waited too long for the feed of a follower.
 fn needs_full_disks(replica: &mut Replica, context: &Context<'_>) -> bool {
-    let Replica { raft, sparing, .. } = replica;
+    let Replica { base: Base { raft, .. }, sparing, .. } = replica;
     let is_fed = |follower: &Progress| matches!(follower.state, State::Files | State::Snapshot);
     let is_sound = |follower: &Progress| {
         context.peers.connected(follower.node)
@@ -125,7 +126,7 @@ fn needs_full_disks(replica: &mut Replica, context: &Context<'_>) -> bool {
 /// Reports do not show that a node with disk is behind. So other nodes would accept growing writes,
 /// and these would go to a full disk.
 fn announce_need(replica: &mut Replica, context: &mut Context<'_>) {
-    let id = replica.id;
+    let id = replica.base.id;
     if !context.has_majority_with_disk(id)
         || Flaw::NeedOfDisksUntold.active(context.flaw)
         || !replica.sparing.may_tell(context)
@@ -156,7 +157,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
             progress,
             room: context.peers.rooms.of(progress.node).expect("it is out of disk by its report"),
             share: leader.sparing.shares.of(progress.node, context),
-            data: leader.store.live_memory() as u64,
+            data: leader.base.store.live_memory() as u64,
             context,
         }
     }
@@ -204,7 +205,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
     }
 
     fn lacks_little(&self) -> bool {
-        let raft = &self.leader.raft;
+        let raft = &self.leader.base.raft;
         let open = raft.log.bytes_after(raft.commit());
         let lacks = match self.progress.state {
             State::Probe => self.log_after(self.progress.next.previous()),
@@ -217,7 +218,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
     /// Whether it is a learner, and its node stays within the tolerance that moves have.
     fn completes_move(&self, share: DiskShare) -> bool {
         let gain = self.data.saturating_sub(share.data);
-        !self.leader.raft.config().is_voter(self.progress.node)
+        !self.leader.base.raft.config().is_voter(self.progress.node)
             && self.room.lacks_for(gain) != Some(Resource::Disk)
     }
 
@@ -232,7 +233,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
 
     /// Bytes of the entries after `index`, if the leader has them all.
     fn log_after(&self, index: Index) -> Option<u64> {
-        let Replica { id, raft, .. } = self.leader;
+        let Base { id, raft, .. } = &self.leader.base;
         let wal = &*self.context.wal;
         feed::term_at(*id, raft, index, wal).map(|_| feed::lacks(*id, raft, index, wal))
     }

@@ -55,7 +55,7 @@ pub(super) fn begin_term(replica: &mut Replica, context: &mut Context<'_>) {
 /// replica has to finish in this turn.
 pub(crate) fn review(replica: &mut Replica, replicas: u64, context: &mut Context<'_>) -> bool {
     let is_needed = context.peers.rooms.is_tight() || replica.sparing.is_active;
-    if is_needed && replica.raft.leads() {
+    if is_needed && replica.base.raft.leads() {
         replica.sparing.is_behind = false;
         return leader::review(replica, context);
     }

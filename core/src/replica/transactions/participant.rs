@@ -155,16 +155,16 @@ pub(in crate::replica) fn deadline(replica: &Replica, now: Instant) -> Option<In
 }
 
 fn may_propose(replica: &Replica) -> bool {
-    replica.accepts() && !replica.is_proposing()
+    replica.base.accepts() && !replica.base.is_proposing()
 }
 
 /// A term begins, perhaps with the locks of an earlier leader.
 pub(in crate::replica) fn inherit(replica: &mut Replica, now: Instant) {
-    let log = &replica.raft.log;
+    let log = &replica.base.raft.log;
     let mut unapplied =
-        (replica.applied.0 + 1..=log.last().0).filter_map(|it| log.entry(Index(it)));
-    let is_active = replica.id != PartitionId::RING
-        && (replica.store.has_locks() || unapplied.any(|(_, bytes)| may_lock(bytes)));
+        (replica.base.applied.0 + 1..=log.last().0).filter_map(|it| log.entry(Index(it)));
+    let is_active = replica.base.id != PartitionId::RING
+        && (replica.base.store.has_locks() || unapplied.any(|(_, bytes)| may_lock(bytes)));
     let locked = is_active.then(|| Locked::new(None, Vec::new(), now));
     replica.participant = Participant { locked, is_active, ..Participant::default() };
 }
@@ -188,10 +188,10 @@ pub(in crate::replica) fn take(
     context: &mut Context<'_>,
 ) {
     let asker = Asker(from, Query { question: Asker::QUESTION, ..*query });
-    let may_lock = replica.serves() && !replica.is_held();
+    let may_lock = replica.base.serves() && !replica.is_held();
     let own = &mut replica.participant;
     match order {
-        Order::Round { batch, number, locks, calls } if replica.id != PartitionId::RING => {
+        Order::Round { batch, number, locks, calls } if replica.base.id != PartitionId::RING => {
             if own.round.as_ref().is_some_and(|it| (it.batch, it.number) >= (batch, number)) {
                 let runs = own.drafting().is_some_and(Drafting::is_running);
                 return asker.tell(Report::Working { batch, runs }, context);
@@ -213,11 +213,11 @@ pub(in crate::replica) fn take(
             }
         }
         Order::Probe if may_lock => {
-            let store = &replica.store;
+            let store = &replica.base.store;
             let finished = if store.has_locks() { BatchId::default() } else { store.last_batch() };
             asker.tell(Report::Ready { finished }, context);
         }
-        Order::Remind { batch, participant } if replica.id == PartitionId::RING => {
+        Order::Remind { batch, participant } if replica.base.id == PartitionId::RING => {
             replica.submissions.locked.insert((participant, batch));
         }
         Order::Round { .. } | Order::Probe | Order::Remind { .. } => {}
@@ -261,8 +261,8 @@ pub(in crate::replica) fn lock(
     };
     let batch = round.batch;
     let is_first = round.number == 0 && LockSet(&round.locks).is_valid();
-    let is_new = batch > replica.store.last_batch().max(*proposed);
-    if !is_first || !is_new || replica.store.is_sealed() || replica.is_held() {
+    let is_new = batch > replica.base.store.last_batch().max(*proposed);
+    if !is_first || !is_new || replica.base.store.is_sealed() || replica.is_held() {
         return refuse(replica, context);
     }
     if !may_propose(replica) {
@@ -272,7 +272,7 @@ pub(in crate::replica) fn lock(
     let keys = round.locks.clone();
     replica.release_held(outbox, context);
     replica.follow_reshard(context);
-    if replica.has_held_commands() && replica.due_seal(context.ring).is_some() {
+    if replica.has_held_commands() && replica.base.due_seal(context.ring).is_some() {
         // The seal waits for those commands, and further locks would hold more of them.
         return refuse(replica, context);
     }
@@ -288,37 +288,37 @@ pub(in crate::replica) fn lock(
 
 /// Adds an operation to this turn's entry, which all replicas will sync. Returns its index.
 fn propose(replica: &mut Replica, step: &Rope, context: &mut Context<'_>) -> Index {
-    if !replica.batch.has_place() {
+    if !replica.base.batch.has_place() {
         replica.propose_whole(context);
     }
-    replica.batch.push_shared((Origin::None, Proto::Resp2), None, step);
+    replica.base.batch.push_shared((Origin::None, Proto::Resp2), None, step);
     replica.settle_shared(context.config);
-    replica.batch.synced |= !Flaw::LocksNotSynced.active(context.flaw);
-    replica.batch_index()
+    replica.base.batch.synced |= !Flaw::LocksNotSynced.active(context.flaw);
+    replica.base.batch_index()
 }
 
 fn refuse(replica: &mut Replica, context: &mut Context<'_>) {
     if let Some(Round { asker, batch, .. }) = replica.participant.round.take() {
-        asker.tell(Report::Refused { batch, last: replica.store.last_batch() }, context);
+        asker.tell(Report::Refused { batch, last: replica.base.store.last_batch() }, context);
     }
 }
 
 /// After entries were applied: follows the store, runs the round, and reminds the coordinator.
 pub(in crate::replica) fn serve(replica: &mut Replica, context: &mut Context<'_>) {
-    let Some(leading) = replica.raft.leading() else {
+    let Some(leading) = replica.base.raft.leading() else {
         refuse(replica, context);
         return replica.participant = Participant::default();
     };
     let now = context.now.mono;
-    let is_sound = !replica.is_corrupt();
-    let has_inherited = replica.applied >= leading.inherited;
+    let is_sound = !replica.base.is_corrupt();
+    let has_inherited = replica.base.applied >= leading.inherited;
     let own = &mut replica.participant;
-    let applied = replica.store.locks();
+    let applied = replica.base.store.locks();
     own.has_fewer_locks = false;
     let is_applied = |batch| applied.is_some_and(|locks| Some(locks.batch) == batch);
     // A seal before the locks has made them void.
     let is_outdated = |locked: &mut Locked| match locked.batch {
-        Some(batch) => !is_applied(Some(batch)) && replica.store.last_batch() >= batch,
+        Some(batch) => !is_applied(Some(batch)) && replica.base.store.last_batch() >= batch,
         None => has_inherited,
     };
     if is_sound && let Some(Locked { since, .. }) = own.locked.take_if(is_outdated) {
@@ -331,10 +331,10 @@ pub(in crate::replica) fn serve(replica: &mut Replica, context: &mut Context<'_>
         locked.remind_at = now.plus(REMIND_EVERY);
         // Otherwise these nodes would take their commands for lost.
         for origin in replica.held.first_of_nodes() {
-            context.not_taken(replica.id, origin, Fate::Running, Term(0), None);
+            context.not_taken(replica.base.id, origin, Fate::Running, Term(0), None);
         }
         if let Some(batch) = locked.batch.filter(|_| !Flaw::LockedForEver.active(context.flaw)) {
-            Asker::own(replica.id, context).tell(Report::Overdue { batch }, context);
+            Asker::own(replica.base.id, context).tell(Report::Overdue { batch }, context);
         }
     }
     match own.round.as_ref().map(|round| round.batch) {
@@ -349,7 +349,7 @@ pub(in crate::replica) fn serve(replica: &mut Replica, context: &mut Context<'_>
 
 /// Runs a round whose locks are applied. It stays while the draft needs another thread.
 fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
-    let store = &replica.store;
+    let store = &replica.base.store;
     let limits = replica.draft_limits(context);
     let Participant { locked: Some(locked), round: Some(round), .. } = &mut replica.participant
     else {
@@ -363,7 +363,7 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
     }
     let calls = core::mem::take(&mut round.calls);
     drafting.begin(number, &calls);
-    drafting.run((replica.id, store), &mut replica.long_commands, context);
+    drafting.run((replica.base.id, store), &mut replica.long_commands, context);
     if !drafting.is_running() {
         asker.tell(drafting.report(number, store, context), context);
         replica.participant.round = None;
@@ -387,8 +387,8 @@ impl Replica {
 
     /// Whether a draft here can stand in for that of the leader.
     pub(crate) fn may_draft(&self, batch: BatchId) -> bool {
-        self.store.locks().is_some_and(|locks| locks.batch == batch)
-            && !self.is_corrupt()
+        self.base.store.locks().is_some_and(|locks| locks.batch == batch)
+            && !self.base.is_corrupt()
             && !self.scrub.has_dropped_keys()
     }
 }

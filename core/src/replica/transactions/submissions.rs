@@ -72,7 +72,7 @@ impl Submissions {
 /// Whether a leader has applied its whole log, and so knows each decision that can ever commit in
 /// its term or an earlier one.
 pub(crate) fn is_settled(replica: &Replica) -> bool {
-    replica.accepts() && replica.last_taken() == Some(replica.applied)
+    replica.base.accepts() && replica.base.last_taken() == Some(replica.base.applied)
 }
 
 /// Proposes the changes of the ring that no transaction is ahead of.
@@ -119,14 +119,15 @@ pub(crate) fn propose(
     replies: Vec<Vec<u8>>,
     context: &mut Context<'_>,
 ) {
-    assert!(replica.accepts(), "only the leader of its term decides a batch");
+    assert!(replica.base.accepts(), "only the leader of its term decides a batch");
     replica.propose_whole(context);
-    steps.for_each(|step| replica.batch.push_shared((Origin::None, Proto::Resp2), None, &step));
+    steps
+        .for_each(|step| replica.base.batch.push_shared((Origin::None, Proto::Resp2), None, &step));
     replica.submissions.has_batch &= replies.is_empty();
     for reply in replies {
         let StoredRequest { origin, proto, forwarded, .. } = replica.submissions.pop();
         let step = Step::Reply(&[]).followed_by(&Bytes::from(reply).into());
-        replica.batch.push_shared((origin, proto), forwarded, &step);
+        replica.base.batch.push_shared((origin, proto), forwarded, &step);
     }
     replica.settle_shared(context.config);
 }
@@ -145,23 +146,23 @@ pub(crate) fn patience_with(id: PartitionId, context: &Context<'_>) -> Span {
 
 /// Tells other nodes that their transactions are not lost, as long as this leader commits.
 pub(crate) fn reassure(replica: &Replica, context: &mut Context<'_>) {
-    let patience = patience_with(replica.id, context);
-    let works = replica.accepts() && replica.raft.commits(context.now.mono, patience);
+    let patience = patience_with(replica.base.id, context);
+    let works = replica.base.accepts() && replica.base.raft.commits(context.now.mono, patience);
     let mut nodes = BTreeSet::new();
     for origin in replica.submissions.origins().filter(|_| works) {
         if matches!(origin, Origin::Peer { node, .. } if nodes.insert(node)) {
-            context.not_taken(replica.id, origin, Fate::Running, Term(0), None);
+            context.not_taken(replica.base.id, origin, Fate::Running, Term(0), None);
         }
     }
 }
 
 /// Returns the transactions to their senders, if this replica can decide them no longer.
 pub(in crate::replica) fn return_if_deposed(replica: &mut Replica, context: &mut Context<'_>) {
-    if !replica.raft.leads() || replica.is_corrupt() {
-        let term = replica.raft.term();
-        let leader = replica.raft.leader();
+    if !replica.base.raft.leads() || replica.base.is_corrupt() {
+        let term = replica.base.raft.term();
+        let leader = replica.base.raft.leader();
         for command in core::mem::take(&mut replica.submissions).waiting {
-            context.not_taken(replica.id, command.origin, Fate::Overwritten, term, leader);
+            context.not_taken(replica.base.id, command.origin, Fate::Overwritten, term, leader);
         }
     }
 }
@@ -169,5 +170,5 @@ pub(in crate::replica) fn return_if_deposed(replica: &mut Replica, context: &mut
 /// A participant knows a batch of this term that the leader here has not begun. Either it is
 /// deposed, or partition 0 has lost terms with its disks. The next leader must be above that term.
 pub(crate) fn yield_to(term: Term, replica: &mut Replica, context: &mut Context<'_>) {
-    replica.raft.skip_term(term, &mut context.raft());
+    replica.base.raft.skip_term(term, &mut context.raft());
 }

@@ -254,7 +254,7 @@ impl Replica {
     /// Whether a command of a node is the write of a woken client. No limit may refuse that one,
     /// because the commands that wait for it count towards the limits.
     pub(in crate::replica) fn awaits(&self, node: NodeId, spec: &Spec) -> bool {
-        spec.waits_for_element() && self.blocked.claims.awaits(node) && !self.is_proposing()
+        spec.waits_for_element() && self.blocked.claims.awaits(node) && !self.base.is_proposing()
     }
 
     /// The write of a woken client passes all commands but the writes of its own node.
@@ -280,7 +280,13 @@ impl Replica {
         if self.blocked.claims.awaits(node) {
             if let Some(first) = self.held.return_from(at, request.origin) {
                 self.receivers.get_mut(&node).expect("it has taken these commands").refuse();
-                context.not_taken(self.id, first, Fate::Busy, self.raft.term(), self.raft.leader());
+                context.not_taken(
+                    self.base.id,
+                    first,
+                    Fate::Busy,
+                    self.base.raft.term(),
+                    self.base.raft.leader(),
+                );
                 return true;
             }
             self.blocked.claims.cancel(|waiter| waiter.node == node);
@@ -345,7 +351,7 @@ impl Replica {
         let mut buffer = ArgsBuffer::default();
         let Origin::Peer { node, life, attempt, .. } = origin else {
             for command in self.held.remove_all(Sender::of(origin)) {
-                outbox.accept(self.id, &command.request(&mut buffer), context);
+                outbox.accept(self.base.id, &command.request(&mut buffer), context);
             }
             return true;
         };
@@ -353,12 +359,18 @@ impl Replica {
         let Some(receiver) = receiver else { return false };
         receiver.refuse();
         self.held.drop_from(0);
-        context.not_taken(self.id, origin, Fate::Busy, self.raft.term(), self.raft.leader());
+        context.not_taken(
+            self.base.id,
+            origin,
+            Fate::Busy,
+            self.base.raft.term(),
+            self.base.raft.leader(),
+        );
         true
     }
 
     fn may_release(&self) -> bool {
-        self.accepts() && !self.is_proposing() && !self.is_held()
+        self.base.accepts() && !self.base.is_proposing() && !self.is_held()
     }
 
     /// When held commands need a turn, here or in the outbox.
@@ -380,14 +392,14 @@ impl Replica {
 
     /// Passes the held commands on to the next leader.
     pub(super) fn return_held(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        let term = self.raft.term();
-        let leader = self.raft.leader();
+        let term = self.base.raft.term();
+        let leader = self.base.raft.leader();
         let mut buffer = ArgsBuffer::default();
         for command in core::mem::take(&mut self.held).commands {
             if let Origin::Peer { .. } = command.origin {
-                context.not_taken(self.id, command.origin, Fate::Overwritten, term, leader);
+                context.not_taken(self.base.id, command.origin, Fate::Overwritten, term, leader);
             } else if !self.recalled.add(&command.request(&mut buffer), context) {
-                outbox.accept(self.id, &command.request(&mut buffer), context);
+                outbox.accept(self.base.id, &command.request(&mut buffer), context);
             }
         }
     }

@@ -17,6 +17,7 @@ use crate::ids::{Index, Keyspace, PartitionId};
 use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::apply::script_caches::Retention;
+use crate::replica::base::Base;
 use crate::replica::memory::expiry::{MOST_OPERATIONS, Progress};
 use crate::replica::read::reads::Position;
 use crate::replica::transactions::participant;
@@ -131,73 +132,15 @@ impl Batch {
     }
 }
 
-impl Replica {
-    /// Takes a write into this turn's batch.
-    pub(crate) fn accept_write(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
-        assert!(self.raft.leads(), "only a leader takes writes");
-        self.commands += 1;
-        assert!(!self.batch.is_cut(), "no write joins a batch that is being proposed");
-        debug_assert!(!self.is_held(), "no write passes the hold of a backup");
-        if self.id == PartitionId::RING && self.submissions.takes(request, context) {
-            return;
-        }
-        let Request { spec, keyspace, args, .. } = request;
-        if self.batch.waiters.len() >= MOST.within(&context.config.limits)
-            || self.batch.awaited
-            || self.fills_entry(args, context.config)
-        {
-            self.propose_whole(context);
-        }
-        // The node that forwarded a write has checked it.
-        if request.forwarded.is_none()
-            && let Err(refusal) = command::check(spec, args)
-        {
-            context.answer(self.id, request.origin, request.proto, |reply| refusal.put(reply));
-            return;
-        }
-        if Retention::concerns(spec) {
-            // Ids of entries and the Unix times of scripts go by the offset in the log.
-            self.note_skew(context);
-            self.update_retention(context);
-            self.update_audience(request, context);
-        }
-        let is_dated = command::may_name_moment(spec, args);
-        let translated = if is_dated { self.translate(request, context) } else { None };
-        let quota = if spec.builds() { self.grant_quota(spec, context) } else { None };
-        let entry = &mut self.batch.entry;
-        if self.batch.waiters.is_empty() {
-            entry::begin(entry, Kind::Batch, Stamp(0));
-        }
-        let start = entry::begin_operation(entry, request.forwarded);
-        if let Some(quota) = quota {
-            command::encode_quota(quota, entry);
-        }
-        match translated {
-            None => encode_write(spec, *keyspace, args, entry, context),
-            Some(operation) => {
-                entry.extend_from_slice(&operation);
-                self.recalled.keep_original(request, context);
-            }
-        }
-        command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.store);
-        entry::finish_operation(entry, start);
-        self.note_touched(spec, args, context.config.bug);
-        if spec.rereads {
-            let position = Position { index: self.batch_index(), place: self.batch.len() as u32 };
-            self.backlog.add(request, position, &self.store, context);
-        }
-        if self.eviction.tracks_accesses() {
-            self.note_accesses(request, context);
-        }
-        self.wake_clients(request, context);
-        if spec.id == command::RING_IMPORT {
-            self.expect_import(args, context);
-        }
-        let local = request.local
-            && !self.participant.bars(request)
-            && self.is_surely_unsealed(context.config.bug)
-            && !command::meets_closed(spec, *keyspace, args, &self.store);
-        self.batch.waiters.push((request.origin, request.proto, local));
+impl Base {
+    /// The index of the entry after which this turn's batch is applied.
+    pub(in crate::replica) fn batch_index(&self) -> Index {
+        self.batch.cut.map_or(self.raft.log.last().next(), |cut| cut.index)
+    }
+
+    /// Adds an operation to this turn's batch that no client waits for.
+    pub(in crate::replica) fn push_operation(&mut self, encode: impl FnOnce(&mut Vec<u8>)) {
+        self.batch.push((Origin::None, Proto::Resp2), None, encode);
     }
 
     /// Whether the batch becomes an entry now, because a write would make it too long for one.
@@ -209,151 +152,6 @@ impl Replica {
         (most / 2..=most).contains(&bytes)
             && bytes + args.encoded_len() + BESIDE_ARGUMENTS > most
             && self.may_propose_part(config)
-    }
-
-    /// Remembers that the next entry may change the keys of a write.
-    fn note_touched(&mut self, spec: &Spec, args: &Args<'_>, bug: Bug) {
-        let index = self.raft.log.last().next();
-        let takes = spec.waits_for_element();
-        if spec.is_plain {
-            self.touched.note(args.at(1), index);
-            return self.blocked.note(index, args.at(1), takes);
-        }
-        if !planted!(ReadPassesLongBatch, bug) {
-            self.note_consulted(spec, args, index);
-        }
-        command::written(spec, args, |name| {
-            let Some(name) = name else {
-                self.touched.note_all(index);
-                // The run of a script names its keys.
-                if !spec.runs_script() {
-                    self.blocked.note_all(index);
-                }
-                return;
-            };
-            self.touched.note(name, index);
-            if planted!(true, bug, RenameWakesNobody => spec.name != "rename") {
-                self.blocked.note(index, name, takes);
-            }
-        });
-    }
-
-    /// Lets reads wait for a write that only reads their keys, if those may have deadlines. A large
-    /// batch is stamped in a later turn, so a read that passed it could find a key alive that the
-    /// write has seen ended.
-    fn note_consulted(&mut self, spec: &Spec, args: &Args<'_>, index: Index) {
-        let inherited = self.raft.leading().map_or(self.applied, |leading| leading.inherited);
-        let any_may_end = self.store.may_expire()
-            || self.touched.last_write_of_all().max(inherited) > self.applied;
-        command::consulted(spec, args, &mut |name| match name {
-            None => self.touched.note_all(index),
-            Some(name) if any_may_end || self.touched.last_write(name) > self.applied => {
-                self.touched.note(name, index);
-            }
-            Some(_) => {}
-        });
-    }
-
-    /// The index of the entry after which this turn's batch is applied.
-    pub(in crate::replica) fn batch_index(&self) -> Index {
-        self.batch.cut.map_or(self.raft.log.last().next(), |cut| cut.index)
-    }
-
-    /// Adds operations to this turn's batch that remove expired keys. Returns the index of the
-    /// batch.
-    pub(crate) fn push_expiry(&mut self, context: &mut Context<'_>) -> Index {
-        assert!(self.raft.leads(), "only a leader lets keys end");
-        let index = self.batch_index();
-        if (self.expiry.index == index && !self.batch.is_empty()) || self.batch.is_cut() {
-            // The entry alone lets the log's time go on.
-            self.expiry.index = index;
-            return index;
-        }
-        let progress = Progress { clock: self.clock(context), commands: self.commands };
-        for _ in 0..self.expiry.operations(progress, &self.store, context) {
-            self.push_operation(|entry| {
-                command::encode_expire(context.config.limits.expire_batch, entry);
-            });
-        }
-        self.expiry.index = index;
-        index
-    }
-
-    /// Adds an operation to this turn's batch that no client waits for.
-    pub(in crate::replica) fn push_operation(&mut self, encode: impl FnOnce(&mut Vec<u8>)) {
-        self.batch.push((Origin::None, Proto::Resp2), None, encode);
-    }
-
-    /// Proposes an operation that may refuse later commands, in an entry that is always synced.
-    /// Reads wait for it, and no write is answered early until it is applied.
-    pub(in crate::replica) fn propose_barrier(
-        &mut self,
-        encode: impl FnOnce(&mut Vec<u8>),
-        context: &mut Context<'_>,
-    ) {
-        self.propose_whole(context);
-        self.push_operation(encode);
-        self.touched.note_all(self.batch_index());
-        self.batch.synced = true;
-        self.propose_whole(context);
-    }
-
-    /// Before the first WATCH reads its keys, lets the log begin to trace removals. So partitions
-    /// without WATCH pay nothing for that. The entry is synced: a watch may outlive a power cut.
-    #[inline]
-    pub(in crate::replica) fn prepare_watch(&mut self, spec: &Spec, context: &mut Context<'_>) {
-        if spec.id != WATCH || self.store.traces_removals() {
-            return;
-        }
-        cold_path();
-        let has_level = context.ring.level() >= Level::RELEASE_0_3;
-        if self.accepts() && (has_level || Flaw::OperationAboveLevel.active(context.flaw)) {
-            // Until it is applied, further commands repeat it, which does no harm.
-            self.propose_barrier(command::encode_trace_removals, context);
-        }
-    }
-
-    /// Removes keys that have expired by the clock.
-    pub(in crate::replica) fn expire_if_due(&mut self, context: &mut Context<'_>) {
-        let deadline = self.next_expiry(context);
-        let due = deadline.is_some_and(|deadline| deadline <= self.clock(context));
-        let paused = context.sessions.pause.lasts(context.now.mono);
-        if due && !paused && self.accepts() && self.expiry.index <= self.applied {
-            self.push_expiry(context);
-        }
-    }
-
-    /// Proposes the first entry of a term, before any command of the term.
-    #[inline]
-    pub(crate) fn open_term(&mut self, context: &mut Context<'_>) {
-        if self.raft.leading().is_some_and(|leading| leading.opening) {
-            self.propose_first(context);
-        }
-    }
-
-    #[cold]
-    fn propose_first(&mut self, context: &mut Context<'_>) {
-        assert!(self.batch.is_empty(), "nothing is taken before the term is opened");
-        self.backlog = Backlog::default();
-        participant::inherit(self, context.now.mono);
-        crate::replica::sparing::begin_term(self, context);
-        self.find_last_seal(context.config.bug);
-        if self.raft.term().is_unclean() {
-            self.report_loss(context);
-        }
-        // A log begins with its voters. From then on the log decides what a majority is, not
-        // the settings. It also holds the length of leases.
-        let first = self.raft.log.last() == Index(0);
-        let lease = Raft::lease_bound(self.wanted_lease(context), context.config);
-        let known = self.raft.config().lease == lease;
-        let members = self.raft.members_after_loss();
-        if first || !known || members.is_some() {
-            let config = Config { lease, ..members.unwrap_or(self.raft.config()).clone() };
-            self.propose_entry(Kind::Config, |entry| config.put(entry), context);
-        } else {
-            self.propose_plain(Kind::Open, context);
-        }
-        self.note_lost_time(context);
     }
 
     /// Appends an entry that repairs a follower with a lost disk, if no other entry does.
@@ -411,31 +209,6 @@ impl Replica {
         planted!(stamp, context.config.bug, StampGoesBack => Stamp::at(context.now.wall))
     }
 
-    /// Proposes the batch, or its next part. If leadership was lost, passes its writes on.
-    pub(crate) fn propose_batch(&mut self, context: &mut Context<'_>) {
-        if self.batch.is_empty() {
-            return;
-        }
-        let most = context.config.limits.entry_bytes;
-        let long = self.batch.bytes() > most;
-        let parts = planted!(long, context.config.bug, EntryUncut => false);
-        if parts && self.raft.leads() {
-            let waits = !self.batch.is_cut()
-                && self.batch.entry.len() > ENOUGH.within(&context.config.limits);
-            self.cut_batch(most);
-            if !waits && self.may_propose_part(context.config) {
-                self.propose_part(most, context);
-            }
-            return;
-        }
-        self.propose_rest(context);
-    }
-
-    /// Whether a large batch is being proposed. Meanwhile no write can be taken.
-    pub(crate) fn is_proposing(&self) -> bool {
-        self.batch.is_cut()
-    }
-
     /// Whether the next part of a batch may be proposed at once.
     pub(in crate::replica) fn has_part_due(&self, config: &EngineConfig) -> bool {
         self.batch.is_cut() && self.may_propose_part(config)
@@ -448,11 +221,238 @@ impl Replica {
         let open = self.raft.log.bytes_after(self.raft.commit());
         open as usize <= config.limits.in_flight_bytes || self.raft.owes_entry()
     }
+}
+
+impl Replica {
+    /// Takes a write into this turn's batch.
+    pub(crate) fn accept_write(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
+        assert!(self.base.raft.leads(), "only a leader takes writes");
+        self.commands += 1;
+        assert!(!self.base.batch.is_cut(), "no write joins a batch that is being proposed");
+        debug_assert!(!self.is_held(), "no write passes the hold of a backup");
+        if self.base.id == PartitionId::RING && self.submissions.takes(request, context) {
+            return;
+        }
+        let Request { spec, keyspace, args, .. } = request;
+        if self.base.batch.waiters.len() >= MOST.within(&context.config.limits)
+            || self.base.batch.awaited
+            || self.base.fills_entry(args, context.config)
+        {
+            self.propose_whole(context);
+        }
+        // The node that forwarded a write has checked it.
+        if request.forwarded.is_none()
+            && let Err(refusal) = command::check(spec, args)
+        {
+            context.answer(self.base.id, request.origin, request.proto, |reply| refusal.put(reply));
+            return;
+        }
+        if Retention::concerns(spec) {
+            // Ids of entries and the Unix times of scripts go by the offset in the log.
+            self.note_skew(context);
+            self.update_retention(context);
+            self.update_audience(request, context);
+        }
+        let is_dated = command::may_name_moment(spec, args);
+        let translated = if is_dated { self.translate(request, context) } else { None };
+        let quota = if spec.builds() { self.grant_quota(spec, context) } else { None };
+        let entry = &mut self.base.batch.entry;
+        if self.base.batch.waiters.is_empty() {
+            entry::begin(entry, Kind::Batch, Stamp(0));
+        }
+        let start = entry::begin_operation(entry, request.forwarded);
+        if let Some(quota) = quota {
+            command::encode_quota(quota, entry);
+        }
+        match translated {
+            None => encode_write(spec, *keyspace, args, entry, context),
+            Some(operation) => {
+                entry.extend_from_slice(&operation);
+                self.recalled.keep_original(request, context);
+            }
+        }
+        command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.base.store);
+        entry::finish_operation(entry, start);
+        self.note_touched(spec, args, context.config.bug);
+        if spec.rereads {
+            let position =
+                Position { index: self.base.batch_index(), place: self.base.batch.len() as u32 };
+            self.backlog.add(request, position, &self.base.store, context);
+        }
+        if self.eviction.tracks_accesses() {
+            self.note_accesses(request, context);
+        }
+        self.wake_clients(request, context);
+        if spec.id == command::RING_IMPORT {
+            self.base.expect_import(args, context);
+        }
+        let local = request.local
+            && !self.participant.bars(request)
+            && self.is_surely_unsealed(context.config.bug)
+            && !command::meets_closed(spec, *keyspace, args, &self.base.store);
+        self.base.batch.waiters.push((request.origin, request.proto, local));
+    }
+
+    /// Remembers that the next entry may change the keys of a write.
+    fn note_touched(&mut self, spec: &Spec, args: &Args<'_>, bug: Bug) {
+        let index = self.base.raft.log.last().next();
+        let takes = spec.waits_for_element();
+        if spec.is_plain {
+            self.touched.note(args.at(1), index);
+            return self.blocked.note(index, args.at(1), takes);
+        }
+        if !planted!(ReadPassesLongBatch, bug) {
+            self.note_consulted(spec, args, index);
+        }
+        command::written(spec, args, |name| {
+            let Some(name) = name else {
+                self.touched.note_all(index);
+                // The run of a script names its keys.
+                if !spec.runs_script() {
+                    self.blocked.note_all(index);
+                }
+                return;
+            };
+            self.touched.note(name, index);
+            if planted!(true, bug, RenameWakesNobody => spec.name != "rename") {
+                self.blocked.note(index, name, takes);
+            }
+        });
+    }
+
+    /// Lets reads wait for a write that only reads their keys, if those may have deadlines. A large
+    /// batch is stamped in a later turn, so a read that passed it could find a key alive that the
+    /// write has seen ended.
+    fn note_consulted(&mut self, spec: &Spec, args: &Args<'_>, index: Index) {
+        let inherited =
+            self.base.raft.leading().map_or(self.base.applied, |leading| leading.inherited);
+        let any_may_end = self.base.store.may_expire()
+            || self.touched.last_write_of_all().max(inherited) > self.base.applied;
+        command::consulted(spec, args, &mut |name| match name {
+            None => self.touched.note_all(index),
+            Some(name) if any_may_end || self.touched.last_write(name) > self.base.applied => {
+                self.touched.note(name, index);
+            }
+            Some(_) => {}
+        });
+    }
+
+    /// Adds operations to this turn's batch that remove expired keys. Returns the index of the
+    /// batch.
+    pub(crate) fn push_expiry(&mut self, context: &mut Context<'_>) -> Index {
+        assert!(self.base.raft.leads(), "only a leader lets keys end");
+        let index = self.base.batch_index();
+        if (self.expiry.index == index && !self.base.batch.is_empty()) || self.base.batch.is_cut() {
+            // The entry alone lets the log's time go on.
+            self.expiry.index = index;
+            return index;
+        }
+        let progress = Progress { clock: self.base.clock(context), commands: self.commands };
+        for _ in 0..self.expiry.operations(progress, &self.base.store, context) {
+            self.base.push_operation(|entry| {
+                command::encode_expire(context.config.limits.expire_batch, entry);
+            });
+        }
+        self.expiry.index = index;
+        index
+    }
+
+    /// Proposes an operation that may refuse later commands, in an entry that is always synced.
+    /// Reads wait for it, and no write is answered early until it is applied.
+    pub(in crate::replica) fn propose_barrier(
+        &mut self,
+        encode: impl FnOnce(&mut Vec<u8>),
+        context: &mut Context<'_>,
+    ) {
+        self.propose_whole(context);
+        self.base.push_operation(encode);
+        self.touched.note_all(self.base.batch_index());
+        self.base.batch.synced = true;
+        self.propose_whole(context);
+    }
+
+    /// Before the first WATCH reads its keys, lets the log begin to trace removals. So partitions
+    /// without WATCH pay nothing for that. The entry is synced: a watch may outlive a power cut.
+    #[inline]
+    pub(in crate::replica) fn prepare_watch(&mut self, spec: &Spec, context: &mut Context<'_>) {
+        if spec.id != WATCH || self.base.store.traces_removals() {
+            return;
+        }
+        cold_path();
+        let has_level = context.ring.level() >= Level::RELEASE_0_3;
+        if self.base.accepts() && (has_level || Flaw::OperationAboveLevel.active(context.flaw)) {
+            // Until it is applied, further commands repeat it, which does no harm.
+            self.propose_barrier(command::encode_trace_removals, context);
+        }
+    }
+
+    /// Removes keys that have expired by the clock.
+    pub(in crate::replica) fn expire_if_due(&mut self, context: &mut Context<'_>) {
+        let deadline = self.next_expiry(context);
+        let due = deadline.is_some_and(|deadline| deadline <= self.base.clock(context));
+        let paused = context.sessions.pause.lasts(context.now.mono);
+        if due && !paused && self.base.accepts() && self.expiry.index <= self.base.applied {
+            self.push_expiry(context);
+        }
+    }
+
+    /// Proposes the first entry of a term, before any command of the term.
+    #[inline]
+    pub(crate) fn open_term(&mut self, context: &mut Context<'_>) {
+        if self.base.raft.leading().is_some_and(|leading| leading.opening) {
+            self.propose_first(context);
+        }
+    }
+
+    #[cold]
+    fn propose_first(&mut self, context: &mut Context<'_>) {
+        assert!(self.base.batch.is_empty(), "nothing is taken before the term is opened");
+        self.backlog = Backlog::default();
+        participant::inherit(self, context.now.mono);
+        crate::replica::sparing::begin_term(self, context);
+        self.base.find_last_seal(context.config.bug);
+        if self.base.raft.term().is_unclean() {
+            self.report_loss(context);
+        }
+        // A log begins with its voters. From then on the log decides what a majority is, not
+        // the settings. It also holds the length of leases.
+        let first = self.base.raft.log.last() == Index(0);
+        let lease = Raft::lease_bound(self.wanted_lease(context), context.config);
+        let known = self.base.raft.config().lease == lease;
+        let members = self.base.raft.members_after_loss();
+        if first || !known || members.is_some() {
+            let config = Config { lease, ..members.unwrap_or(self.base.raft.config()).clone() };
+            self.base.propose_entry(Kind::Config, |entry| config.put(entry), context);
+        } else {
+            self.base.propose_plain(Kind::Open, context);
+        }
+        self.note_lost_time(context);
+    }
+
+    /// Proposes the batch, or its next part. If leadership was lost, passes its writes on.
+    pub(crate) fn propose_batch(&mut self, context: &mut Context<'_>) {
+        if self.base.batch.is_empty() {
+            return;
+        }
+        let most = context.config.limits.entry_bytes;
+        let long = self.base.batch.bytes() > most;
+        let parts = planted!(long, context.config.bug, EntryUncut => false);
+        if parts && self.base.raft.leads() {
+            let waits = !self.base.batch.is_cut()
+                && self.base.batch.entry.len() > ENOUGH.within(&context.config.limits);
+            self.cut_batch(most);
+            if !waits && self.base.may_propose_part(context.config) {
+                self.propose_part(most, context);
+            }
+            return;
+        }
+        self.propose_rest(context);
+    }
 
     /// Proposes the whole batch now, however large it is.
     pub(in crate::replica) fn propose_whole(&mut self, context: &mut Context<'_>) {
         self.propose_batch(context);
-        while self.batch.is_cut() {
+        while self.base.batch.is_cut() {
             self.propose_part(context.config.limits.entry_bytes, context);
         }
     }
@@ -460,14 +460,14 @@ impl Replica {
     /// Begins to propose the batch in parts of at most `most` bytes. The last part has a later
     /// index than the whole batch, so the reads for that index move.
     fn cut_batch(&mut self, most: usize) {
-        if self.batch.is_cut() {
+        if self.base.batch.is_cut() {
             return;
         }
-        let first = self.raft.log.last().next();
-        let body = self.batch.bytes() - entry::HEADER;
+        let first = self.base.raft.log.last().next();
+        let body = self.base.batch.bytes() - entry::HEADER;
         let parts = body.div_ceil(most) as u64 - 1;
         let index = Index(first.0 + parts);
-        self.batch.cut = Some(Cut { proposed: entry::HEADER, index });
+        self.base.batch.cut = Some(Cut { proposed: entry::HEADER, index });
         if self.expiry.index == first {
             self.expiry.index = index;
         }
@@ -478,24 +478,28 @@ impl Replica {
     }
 
     fn propose_part(&mut self, most: usize, context: &mut Context<'_>) {
-        self.batch.copy_shared(most);
-        let length = self.batch.bytes();
-        let cut = self.batch.cut.as_mut().expect("the batch was cut");
+        self.base.batch.copy_shared(most);
+        let length = self.base.batch.bytes();
+        let cut = self.base.batch.cut.as_mut().expect("the batch was cut");
         let from = cut.proposed;
         let left = length - from;
         cut.proposed += left.min(most);
         if left <= most {
-            assert_eq!(self.raft.log.last().next(), cut.index, "the rest comes where it was said");
+            assert_eq!(
+                self.base.raft.log.last().next(),
+                cut.index,
+                "the rest comes where it was said"
+            );
             // The header stands directly before the rest.
-            self.batch.entry.drain(entry::HEADER..from);
-            entry::rename(&mut self.batch.entry, Kind::Rest);
+            self.base.batch.entry.drain(entry::HEADER..from);
+            entry::rename(&mut self.base.batch.entry, Kind::Rest);
             return self.propose_rest(context);
         }
-        let stamp = self.next_stamp(context);
+        let stamp = self.base.next_stamp(context);
         let mut part = core::mem::take(context.scratch);
         entry::begin(&mut part, Kind::Part, stamp);
-        part.extend_from_slice(&self.batch.entry[from..from + most]);
-        self.raft.propose(&part, &mut context.raft());
+        part.extend_from_slice(&self.base.batch.entry[from..from + most]);
+        self.base.raft.propose(&part, &mut context.raft());
         *context.scratch = part;
     }
 
@@ -505,9 +509,9 @@ impl Replica {
             return;
         }
         cold_path();
-        let term = self.raft.leading_term();
+        let term = self.base.raft.leading_term();
         for waiter in self.waiters.iter_mut().filter(|it| it.local && Some(it.term) == term) {
-            if waiter.index > self.raft.durable() {
+            if waiter.index > self.base.raft.durable() {
                 self.has_local_writes = true;
                 return;
             }
@@ -520,38 +524,38 @@ impl Replica {
                 continue;
             }
             let origin = core::mem::replace(&mut waiter.origin, Origin::None);
-            context.answer_early(self.id, origin, (waiter.term, waiter.index));
+            context.answer_early(self.base.id, origin, (waiter.term, waiter.index));
         }
     }
 
     /// Proposes the rest of the batch as one entry.
     fn propose_rest(&mut self, context: &mut Context<'_>) {
-        self.batch.copy_shared(usize::MAX);
-        if !self.raft.leads() {
+        self.base.batch.copy_shared(usize::MAX);
+        if !self.base.raft.leads() {
             step_down::copy_writes(self, context);
-            for (origin, ..) in core::mem::take(&mut self.batch.waiters) {
+            for (origin, ..) in core::mem::take(&mut self.base.batch.waiters) {
                 step_down::overwritten(self, origin, context);
             }
-            self.batch.clear(&self.memory.portion);
+            self.base.batch.clear(&self.memory.portion);
             return;
         }
-        let stamp = self.next_stamp(context);
-        entry::restamp(&mut self.batch.entry, stamp);
-        if self.batch.synced {
-            entry::demand_sync(&mut self.batch.entry);
+        let stamp = self.base.next_stamp(context);
+        entry::restamp(&mut self.base.batch.entry, stamp);
+        if self.base.batch.synced {
+            entry::demand_sync(&mut self.base.batch.entry);
         }
-        let index = self.raft.propose_buffer(&mut self.batch.entry, &mut context.raft());
-        let term = self.raft.term();
-        for (origin, proto, local) in self.batch.waiters.drain(..) {
+        let index = self.base.raft.propose_buffer(&mut self.base.batch.entry, &mut context.raft());
+        let term = self.base.raft.term();
+        for (origin, proto, local) in self.base.batch.waiters.drain(..) {
             let mut origin = origin;
             if planted!(ReplyBeforeCommit, context.config.bug) {
-                context.answer(self.id, origin, proto, |reply| reply.simple("OK"));
+                context.answer(self.base.id, origin, proto, |reply| reply.simple("OK"));
                 origin = Origin::None;
             }
             self.waiters.push_back(Waiter { index, term, origin, proto, local });
             self.has_local_writes |= local;
         }
-        self.batch.clear(&self.memory.portion);
+        self.base.batch.clear(&self.memory.portion);
     }
 }
 

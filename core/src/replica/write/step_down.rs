@@ -21,6 +21,7 @@ use crate::entry::{self, Kind};
 use crate::ids::{Index, PartitionId, Term};
 use crate::message::Fate;
 use crate::raft::Log;
+use crate::replica::base::Base;
 use crate::replica::forwarding::{NO_LEADER, OVERTAKEN};
 use crate::replica::{Outbox, Replica};
 use crate::resp::{ArgsBuffer, Proto};
@@ -208,8 +209,9 @@ pub(in crate::replica) fn all(
     outbox: &mut Outbox,
     context: &mut Context<'_>,
 ) {
-    let Replica { raft, recalled, reads, channels, held, commands, .. } = &*replica;
-    if (!raft.leads() || replica.is_corrupt())
+    let Replica { base, recalled, reads, channels, held, commands, .. } = &*replica;
+    let raft = &base.raft;
+    if (!raft.leads() || replica.base.is_corrupt())
         && (recalled.copied_at != *commands
             || recalled.has_new
             || reads.len() + channels.len() + held.len() > 0)
@@ -232,7 +234,8 @@ fn take_back(replica: &mut Replica, outbox: &mut Outbox, context: &mut Context<'
 /// Copies the unapplied writes of this node's clients, before the log or the batch drops them.
 #[cold]
 pub(in crate::replica) fn copy_writes(replica: &mut Replica, context: &mut Context<'_>) {
-    let Replica { raft, recalled, waiters, batch, commands, log_clock, .. } = replica;
+    let Replica { base, recalled, waiters, commands, .. } = replica;
+    let Base { raft, batch, log_clock, .. } = base;
     if core::mem::replace(&mut recalled.copied_at, *commands) == *commands {
         return;
     }
@@ -270,7 +273,7 @@ pub(in crate::replica) fn overwritten(
     write: Origin,
     context: &mut Context<'_>,
 ) {
-    let Replica { id, raft, recalled, .. } = replica;
+    let Replica { base: Base { id, raft, .. }, recalled, .. } = replica;
     let place = place_of(write).filter(|_| !Flaw::DeposedLeaderRefuses.active(context.flaw));
     if let Some((place, write)) = place.and_then(|place| recalled.logged.remove_entry(&place)) {
         recalled.unsent.insert(place, write);
@@ -292,8 +295,12 @@ pub(in crate::replica) fn committed(
     let mut buffer = ArgsBuffer::default();
     for read in replica.recalled.settle(write) {
         match replica.read_at_once(&read.request(&mut buffer), context) {
-            Some((reply, lookups)) => context.answer_read(replica.id, read.origin, &reply, lookups),
-            None => context.answer(replica.id, read.origin, read.proto, |it| it.error(OVERTAKEN)),
+            Some((reply, lookups)) => {
+                context.answer_read(replica.base.id, read.origin, &reply, lookups)
+            }
+            None => {
+                context.answer(replica.base.id, read.origin, read.proto, |it| it.error(OVERTAKEN))
+            }
         }
     }
 }
@@ -302,6 +309,6 @@ pub(in crate::replica) fn committed(
 #[cold]
 pub(in crate::replica) fn forget(replica: &mut Replica, write: Origin, context: &mut Context<'_>) {
     for read in replica.recalled.settle(write) {
-        context.answer(replica.id, read.origin, read.proto, |reply| reply.error(OVERTAKEN));
+        context.answer(replica.base.id, read.origin, read.proto, |reply| reply.error(OVERTAKEN));
     }
 }

@@ -44,9 +44,9 @@ fn forecast(
     context: &Context<'_>,
 ) -> Option<usize> {
     let replica = partitions.replica(command.home?)?;
-    if replica.is_corrupt() || !replica.lag.is_close(context.now.mono) {
+    if replica.base.is_corrupt() || !replica.lag.is_close(context.now.mono) {
         return None;
     }
     let key = Key { keyspace: command.keyspace, name: command.args.get(1)? };
-    reply_bound(command.spec, key, &replica.store)
+    reply_bound(command.spec, key, &replica.base.store)
 }

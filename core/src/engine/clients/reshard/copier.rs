@@ -76,7 +76,7 @@ struct Pass {
 impl Copier {
     /// Begins an attempt, once each of its new partitions has had a leader.
     pub(super) fn begin(number: u64, replica: &mut Replica, context: &Context<'_>) -> Option<Self> {
-        let source = replica.id;
+        let source = replica.base.id;
         let from = context.partitioning;
         let to = context.ring.reshard()?.to;
         // Under another list of prefixes, a key may go to any partition.
@@ -90,10 +90,10 @@ impl Copier {
         if ids.clone().any(|id| context.ring.row(id).is_new()) {
             return None;
         }
-        replica.store.track_keys(true);
+        replica.base.store.track_keys(true);
         Some(Self {
             source,
-            attempt: (replica.raft().term(), number),
+            attempt: (replica.base.raft().term(), number),
             to,
             streams: ids.map(|id| (id, Stream::new())).collect(),
             queued: 0,
@@ -112,9 +112,9 @@ impl Copier {
     /// Whether this attempt can still succeed.
     pub(super) fn goes_on(&self, replica: &Replica, context: &Context<'_>) -> bool {
         context.ring.reshard().is_some_and(|reshard| reshard.to == self.to)
-            && replica.raft().leading_term() == Some(self.attempt.0)
-            && replica.store.tracks_keys()
-            && !replica.is_corrupt()
+            && replica.base.raft().leading_term() == Some(self.attempt.0)
+            && replica.base.store.tracks_keys()
+            && !replica.base.is_corrupt()
             && !self.refused
     }
 
@@ -169,7 +169,8 @@ impl Copier {
 
     /// Makes as many records as this turn may.
     pub(super) fn fill(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
-        let waits = context.ring.level() < Level::PATCHES && !replica.store.cleared().is_empty();
+        let waits =
+            context.ring.level() < Level::PATCHES && !replica.base.store.cleared().is_empty();
         if self.is_pass_over() && self.has_all_answers() && !waits {
             self.end_pass(replica, context);
         }
@@ -177,7 +178,7 @@ impl Copier {
         while context.may_copy()
             && self.queued < limits.in_flight_bytes
             && earliest_copy(context) <= context.now.mono
-            && let Some(cost) = self.add_record(&replica.store, context)
+            && let Some(cost) = self.add_record(&replica.base.store, context)
         {
             self.queued += cost;
             self.pass.cost += cost;
@@ -267,29 +268,30 @@ impl Copier {
                 let mut last = Batch { seal, ..Batch::default() };
                 if context.partitioning.partition_of_slot(self.to.slots_of(*id).0) == self.source {
                     // An earlier seal may have copied scripts that are flushed by now.
-                    let has_any = replica.store.len(Keyspace::SCRIPTS) > 0;
+                    let has_any = replica.base.store.len(Keyspace::SCRIPTS) > 0;
                     if has_any || context.ring.level() >= Level::SCRIPTS {
-                        stream.add_scripts(&replica.store);
+                        stream.add_scripts(&replica.base.store);
                     }
-                    replica.store.export(EVENTS_SETTING, 0, usize::MAX, &mut last.records);
-                    if replica.store.get(CLOSED).is_some() {
-                        replica.store.export(CLOSED, 0, usize::MAX, &mut last.records);
+                    replica.base.store.export(EVENTS_SETTING, 0, usize::MAX, &mut last.records);
+                    if replica.base.store.get(CLOSED).is_some() {
+                        replica.base.store.export(CLOSED, 0, usize::MAX, &mut last.records);
                     }
                 }
                 stream.push(last);
             }
             self.completed = since;
         } else if seal.is_some()
-            || (!replica.store.is_sealed() && now.since(self.pass.begun) >= PAUSE)
+            || (!replica.base.store.is_sealed() && now.since(self.pass.begun) >= PAUSE)
         {
             self.passes = self.passes.saturating_add(1);
             let short = self.pass.cost <= context.config.limits.snapshot_bytes;
             let phase = context.ring.reshard().map(|reshard| reshard.since);
             self.caught_up = phase.filter(|_| short || self.passes >= MOST_PASSES);
-            for keyspace in replica.store.take_cleared().iter() {
+            for keyspace in replica.base.store.take_cleared().iter() {
                 self.clear(keyspace, context);
             }
-            let keys = core::mem::take(replica.store.dirty_keys().expect("the attempt goes on"));
+            let keys =
+                core::mem::take(replica.base.store.dirty_keys().expect("the attempt goes on"));
             self.pass = Pass { keys, begun: now, seal, ..Pass::default() };
             if core::mem::take(&mut self.is_mistimed) {
                 self.repeats += 1;

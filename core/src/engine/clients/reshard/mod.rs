@@ -83,13 +83,13 @@ impl Resharding {
         });
         for (id, copier) in ended.collect::<Vec<_>>() {
             if let Some(replica) = partitions.replica_mut(id) {
-                replica.store.track_keys(false);
+                replica.base.store.track_keys(false);
             }
             context.drop_apart(copier);
         }
         partitions.each(context, |partition, context| {
             let old = context.partitioning.has(partition.id);
-            if let Some(replica) = partition.replica.as_mut().filter(|it| old && it.accepts())
+            if let Some(replica) = partition.replica.as_mut().filter(|it| old && it.base.accepts())
                 && !self.copiers.contains_key(&partition.id)
             {
                 self.attempts += 1;
@@ -138,8 +138,8 @@ impl Clients {
         copiers.rotate_left(first);
         for (id, copier) in copiers {
             let replica = partitions.replica_mut(*id).expect("its replica leads");
-            copier.ask_for_level(&mut checks.raising, &replica.store, context);
-            let clock = replica.clock(context);
+            copier.ask_for_level(&mut checks.raising, &replica.base.store, context);
+            let clock = replica.base.clock(context);
             copier.compare_clocks(clock, context.config.timing.drift_ppm);
             copier.fill(replica, context);
             copier.send(&mut allowance, clock, router, partitions, context);

@@ -337,17 +337,17 @@ impl Partitions {
         }
         let Some(partition) = self.get_mut(id) else { return false };
         let Some(replica) = &mut partition.replica else { return false };
-        if replica.raft().leads()
-            || replica.raft().damaged()
-            || replica.is_corrupt()
-            || replica.store.is_sealed()
+        if replica.base.raft().leads()
+            || replica.base.raft().damaged()
+            || replica.base.is_corrupt()
+            || replica.base.store.is_sealed()
         {
             return false;
         }
         let now = context.now.mono;
         let timing = &context.config.timing;
         let most = timing.max_staleness;
-        let age = replica.freshness.age(replica.applied(), now);
+        let age = replica.freshness.age(replica.base.applied(), now);
         // The next answer will be fresher, so the replica asks before this one is too old.
         let asks = age.is_none_or(|age| age.0 >= most.0 / 2)
             && replica.freshness.ask(now, Span(timing.resend_every.0 * 2), most);

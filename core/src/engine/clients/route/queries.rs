@@ -19,7 +19,7 @@ impl Partitions {
         let engine = id.engine(context.config.engines);
         if context.is_long_locally(&Message::Query(*query)) {
             // A leader needs the payload in one piece of memory.
-            let leads = self.replica(id).is_some_and(|replica| replica.raft().leads());
+            let leads = self.replica(id).is_some_and(|replica| replica.base.raft().leads());
             if engine != context.config.engine || leads && query.question.payload().is_scattered() {
                 return context.lines.push_local(engine, &Message::Query(*query));
             }
@@ -38,10 +38,11 @@ impl Partitions {
         let Some(partition) = self.open(id, context) else { return };
         if let Question::Kept { term, index } = query.question
             && !context.forwards_local_writes()
-            && partition.replica.as_ref().is_none_or(|replica| !replica.raft().leads())
+            && partition.replica.as_ref().is_none_or(|replica| !replica.base.raft().leads())
         {
             // The leader may not know this question. But the replica here has taken the write.
-            let kept = partition.replica.as_ref().map_or(Some(Index(0)), |it| it.kept(term, index));
+            let kept =
+                partition.replica.as_ref().map_or(Some(Index(0)), |it| it.base.kept(term, index));
             if let Some(kept) = kept {
                 context.answer_query(me, &query.reply(Finding::Kept { term, index, kept }));
             }
@@ -49,11 +50,11 @@ impl Partitions {
         }
         let leader = match &mut partition.replica {
             Some(replica)
-                if replica.raft().leads() || replica.answers_as_follower(&query.question) =>
+                if replica.base.raft().leads() || replica.answers_as_follower(&query.question) =>
             {
                 return self.on_query(me, query, context);
             }
-            Some(replica) if replica.learns_leader(context) => replica.raft().leader(),
+            Some(replica) if replica.base.learns_leader(context) => replica.base.raft().leader(),
             _ => partition.outbox.whom_to_ask(id, context).map(|(node, _)| node),
         };
         if let Some(leader) = leader.filter(|leader| *leader != me) {
@@ -129,9 +130,9 @@ impl Partitions {
         };
         let leader = leader.map(|leader| (leader, term));
         // A replica here learns of new leaders by itself.
-        let partition = self
-            .get_mut(id)
-            .filter(|it| it.replica.as_ref().is_none_or(|replica| !replica.learns_leader(context)));
+        let partition = self.get_mut(id).filter(|it| {
+            it.replica.as_ref().is_none_or(|replica| !replica.base.learns_leader(context))
+        });
         if partition.is_some_and(|partition| partition.outbox.redirect(from, leader, context)) {
             self.ask(&Query { partition: id, engine, life, question }, context);
             // The other engines of this node learn of the leader.

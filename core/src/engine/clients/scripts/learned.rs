@@ -69,7 +69,7 @@ impl Learned {
         if self.confined.len() == MOST_REMEMBERED.within(&context.config.limits) {
             self.confined.clear();
         }
-        let store = partitions.with_keys(context.partitioning).next().map(|it| &it.store);
+        let store = partitions.with_keys(context.partitioning).next().map(|it| &it.base.store);
         command::is_confined(spec, args, store)
             .is_some_and(|found| *self.confined.entry(name).or_insert(found))
     }

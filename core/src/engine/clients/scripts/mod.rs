@@ -315,7 +315,7 @@ impl Clients {
         let is_missing = || {
             let mut replicas = partitions.with_keys(context.partitioning);
             let replica = replicas.find(|it| !it.sparing.is_behind());
-            replica.is_some_and(|replica| !command::keeps_script(sha, &replica.store))
+            replica.is_some_and(|replica| !command::keeps_script(sha, &replica.base.store))
         };
         let age = spread.get(&sha).map(|at| now.since(*at));
         let is_due =
@@ -415,7 +415,7 @@ pub(super) fn only_reads(
     partitioning: &Partitioning,
 ) -> bool {
     let replica = partitions.with_keys(partitioning).find(|it| !it.sparing.is_behind());
-    spec.declares_no_writes(args, replica.map(|it| &it.store))
+    spec.declares_no_writes(args, replica.map(|it| &it.base.store))
 }
 
 /// Whether so many commands wait for their leaders that a text is not cached this time. No client

@@ -104,17 +104,17 @@ impl Clients {
         facts.full = context.peers.rooms.full;
         for replica in partitions.with_keys(context.partitioning) {
             facts.partitions += 1;
-            facts.memory += replica.store.memory() as u64;
-            facts.term = facts.term.max(replica.raft().term().0);
-            let commit = replica.raft().commit().0;
+            facts.memory += replica.base.store.memory() as u64;
+            facts.term = facts.term.max(replica.base.raft().term().0);
+            let commit = replica.base.raft().commit().0;
             facts.log_offset += commit;
-            let leads = replica.raft().leads();
-            if counts_here(replica.id, leads, facts, context) {
-                count_keys(facts, &replica.store);
+            let leads = replica.base.raft().leads();
+            if counts_here(replica.base.id, leads, facts, context) {
+                count_keys(facts, &replica.base.store);
             }
-            let Some(leading) = replica.raft().leading() else { continue };
+            let Some(leading) = replica.base.raft().leading() else { continue };
             facts.partitions_led += 1;
-            facts.commit_lag += replica.raft().log.last().0 - commit;
+            facts.commit_lag += replica.base.raft().log.last().0 - commit;
             for (node, matched) in &leading.matched {
                 *behind.entry(*node).or_default() += commit.saturating_sub(matched.0);
             }

@@ -39,7 +39,7 @@ use crate::eventual::is_founded;
 use crate::extra::ExtraEvent;
 use crate::ids::{Index, Keyspace, NodeId, PartitionId, Term};
 use crate::message::{self, Finding, Message, Query, Question, UserList};
-use crate::replica::{Replica, put_users};
+use crate::replica::put_users;
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::ring::{Change, Level, Ring};
 use crate::session::Client;
@@ -128,9 +128,10 @@ impl Users {
 
     /// The engine begins: checks whether the disk here knows of users.
     pub(in crate::engine) fn begin(&mut self, partitions: &Partitions, context: &mut Context<'_>) {
-        self.on_disk =
-            partitions.replica(context.partitioning.first()).is_some_and(Replica::may_have_users)
-                || self.stored.has_users();
+        self.on_disk = partitions
+            .replica(context.partitioning.first())
+            .is_some_and(|replica| replica.base.may_have_users())
+            || self.stored.has_users();
         context.peers.has_users = self.exist();
     }
 
@@ -355,11 +356,11 @@ impl Users {
             && let Some(replica) = partitions.replica(keeper)
             && !replica.is_within_entry()
         {
-            let as_of = (keeper, replica.applied());
-            let digest = replica.store.digest_of(Keyspace::USERS);
-            let term = || Some(replica.applied_term());
+            let as_of = (keeper, replica.base.applied());
+            let digest = replica.base.store.digest_of(Keyspace::USERS);
+            let term = || Some(replica.base.applied_term());
             if digest != self.digest && !self.is_after(as_of, term()) {
-                self.load(as_of, term(), digest, kept_users(&replica.store), context);
+                self.load(as_of, term(), digest, kept_users(&replica.base.store), context);
             } else if self.term.is_none() && as_of >= self.as_of {
                 self.as_of = as_of;
                 self.term = term();
@@ -581,8 +582,8 @@ impl Users {
 pub(in crate::engine) fn news(partitions: &Partitions, context: &Context<'_>) -> Option<Change> {
     let replica = partitions
         .replica(context.partitioning.first())
-        .filter(|it| context.peers.large && it.accepts())?;
-    let change = Change::Users(replica.store.digest_of(Keyspace::USERS));
+        .filter(|it| context.peers.large && it.base.accepts())?;
+    let change = Change::Users(replica.base.store.digest_of(Keyspace::USERS));
     context.ring.is_changed_by(&change).then_some(change)
 }
 

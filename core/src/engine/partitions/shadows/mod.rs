@@ -76,7 +76,7 @@ impl Asker {
 
     /// Names the leader, as far as a partition knows it.
     fn redirect(&self, partition: Option<&Partition>, context: &mut Context<'_>) {
-        let raft = partition.and_then(|it| Some(it.replica.as_ref()?.raft()));
+        let raft = partition.and_then(|it| Some(it.replica.as_ref()?.base.raft()));
         let (term, leader) = raft.map_or((Term(0), None), |raft| (raft.term(), raft.leader()));
         let finding = Finding::NotLeader { question: self.query.question, term, leader };
         context.answer_query(self.node, &self.query.reply(finding));
@@ -324,7 +324,7 @@ impl Partitions {
         }
         let memory = |((id, _), served): (&(PartitionId, u64), &Served)| {
             self.replica(*id)
-                .map_or(0, |replica| replica.store.shadow_memory(served.shadow.id) as u64)
+                .map_or(0, |replica| replica.base.store.shadow_memory(served.shadow.id) as u64)
         };
         shadows.drop_remains(context);
         let remains = shadows.remains.iter().map(|store| store.memory() as u64);

@@ -54,7 +54,7 @@ impl Shadow {
         let until = context.now.mono.plus(context.config.longest_hold());
         let (phase, term, keys) = if let Some(replica) = &mut partition.replica {
             replica.begin_hold(id);
-            (Phase::Applying(None), replica.raft().term(), 0)
+            (Phase::Applying(None), replica.base.raft().term(), 0)
         } else {
             partition.eventual.iter_mut().for_each(|eventual| eventual.begin_scan());
             (Phase::Scanning(Scan::default()), Term(0), partition.view().map_or(0, keys_in))
@@ -93,7 +93,7 @@ impl Shadow {
     ) -> Option<BackupOutcome<'static>> {
         if matches!(self.phase, Phase::Held) {
             let replica = partition.as_deref_mut().and_then(|it| it.replica.as_mut());
-            let leader = replica.filter(|it| self.is_led_by(it) && it.serves());
+            let leader = replica.filter(|it| self.is_led_by(it) && it.base.serves());
             let round = leader.and_then(|it| it.end_hold(self.id).then(|| it.confirm_leadership()));
             match round {
                 Some(round) => self.phase = Phase::Confirming(round),
@@ -120,7 +120,7 @@ impl Shadow {
 
     /// Whether a replica still leads the term of the hold.
     pub(super) fn is_led_by(&self, replica: &Replica) -> bool {
-        replica.raft().leading_term() == Some(self.term)
+        replica.base.raft().leading_term() == Some(self.term)
     }
 
     /// Goes on after a turn of its leader. Returns the answer, if that is ready now.
@@ -132,20 +132,20 @@ impl Shadow {
         assert!(self.is_led_by(leader), "another term may have other writes");
         match &mut self.phase {
             Phase::Applying(last) => {
-                *last = last.or_else(|| leader.last_taken());
+                *last = last.or_else(|| leader.base.last_taken());
                 // Other partitions may have applied their pieces of the locked batch.
                 let is_locked =
-                    leader.store.has_locks() && !Flaw::BackupIgnoresLocks.active(context.flaw);
-                if leader.applied() < (*last)? || leader.is_within_entry() || is_locked {
+                    leader.base.store.has_locks() && !Flaw::BackupIgnoresLocks.active(context.flaw);
+                if leader.base.applied() < (*last)? || leader.is_within_entry() || is_locked {
                     return None;
                 }
                 assert!(leader.is_held(), "no write has come after the last entry");
                 (self.head.now, self.head.skew) = leader.begin_shadow(self.id, context);
                 self.phase = Phase::Held;
-                self.keys = keys_in(&leader.store);
+                self.keys = keys_in(&leader.base.store);
                 self.held()
             }
-            Phase::Confirming(round) if *round <= leader.raft().confirmed_round() => {
+            Phase::Confirming(round) if *round <= leader.base.raft().confirmed_round() => {
                 self.phase = Phase::Readable;
                 Some(BackupOutcome::Released)
             }
@@ -192,8 +192,8 @@ impl Shadow {
                 &context.config.limits,
             ));
         }
-        let replica = || partition?.replica.as_mut().filter(|replica| !replica.is_corrupt());
-        let store = remains.or_else(|| Some(&mut replica()?.store))?;
+        let replica = || partition?.replica.as_mut().filter(|replica| !replica.base.is_corrupt());
+        let store = remains.or_else(|| Some(&mut replica()?.base.store))?;
         let is_readable = matches!(self.phase, Phase::Readable) && store.has_shadow(self.id);
         is_readable.then(|| store.shadow_chunk(self.id, chunk, budget))
     }
@@ -206,7 +206,7 @@ impl Shadow {
             }
             (Some(Partition { replica: Some(replica), .. }), _) => {
                 replica.end_hold(self.id);
-                replica.store.end_shadow(self.id);
+                replica.base.store.end_shadow(self.id);
             }
             _ => {}
         }

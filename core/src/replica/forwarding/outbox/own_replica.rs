@@ -23,19 +23,22 @@ impl Outbox {
     /// Gives the commands to the replica here, in order, if it leads.
     pub(crate) fn flush_into(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
         let here = self.target.is_some_and(|(node, _)| node == context.config.node);
-        if here && replica.is_corrupt() {
+        if here && replica.base.is_corrupt() {
             // It withholds answers. So all commands are sent again, even if it remains the leader.
             self.target = None;
         }
-        self.awaits_own_log = !self.queue.is_empty() && replica.store.is_sealed();
-        if self.queue.is_empty() || !replica.serves() || replica.is_proposing() || replica.is_held()
+        self.awaits_own_log = !self.queue.is_empty() && replica.base.store.is_sealed();
+        if self.queue.is_empty()
+            || !replica.base.serves()
+            || replica.base.is_proposing()
+            || replica.is_held()
         {
             return;
         }
         let node = context.config.node;
         let life = context.life;
-        self.aim((node, replica.raft.term()), context);
-        if !self.resolve_unrepeatable(replica.id, Some(replica), context) {
+        self.aim((node, replica.base.raft.term()), context);
+        if !self.resolve_unrepeatable(replica.base.id, Some(replica), context) {
             return self.awaits_own_log = true;
         }
         let settled = self.queue.settled();
@@ -162,10 +165,10 @@ impl Outbox {
         };
         let replies: Option<Vec<_>> = ids.into_iter().map(read).collect();
         for (id, (reply, lookups)) in replies.into_iter().flatten() {
-            if self.queue.admits(replica.id, (id, attempt), context)
+            if self.queue.admits(replica.base.id, (id, attempt), context)
                 && let Some(origin) = self.complete(id, reply.len(), context)
             {
-                context.answer_read(replica.id, origin, &reply, lookups);
+                context.answer_read(replica.base.id, origin, &reply, lookups);
             }
         }
     }

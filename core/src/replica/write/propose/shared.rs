@@ -45,10 +45,10 @@ impl Replica {
     /// Copies short operations at once, and cuts the batch for long ones.
     pub(in crate::replica) fn settle_shared(&mut self, config: &EngineConfig) {
         let most = config.limits.entry_bytes;
-        if self.batch.shared.len() > most.max(ENOUGH.within(&config.limits)) {
+        if self.base.batch.shared.len() > most.max(ENOUGH.within(&config.limits)) {
             self.cut_batch(most);
         } else {
-            self.batch.copy_shared(usize::MAX);
+            self.base.batch.copy_shared(usize::MAX);
         }
     }
 }
