@@ -128,7 +128,7 @@ impl<'e> ReplicaView<'e> {
 
     /// Leader: the rounds that confirm its other reads.
     pub fn rounds(&self) -> Rounds {
-        self.replica.rounds()
+        self.replica.reads.rounds(&self.replica.base)
     }
 
     /// The entry of the last eviction that it has proposed, and the report of the full node.
@@ -180,7 +180,7 @@ impl<'e> ReplicaView<'e> {
 
     /// The number of clients that wait here for an element.
     pub fn waiting_clients(&self) -> usize {
-        self.replica.waiting_clients()
+        self.replica.blocked.waiting_clients()
     }
 
     /// The store of the replica.

@@ -37,7 +37,6 @@ use crate::replica::memory::expiry;
 use crate::replica::memory::usage;
 use crate::replica::pubsub::channels;
 use crate::replica::read::lease;
-use crate::replica::read::read_pace;
 use crate::replica::read::reads;
 use crate::replica::read::tracking;
 use crate::replica::repair::scrub;
@@ -65,7 +64,7 @@ use apply::long_commands::LongCommands;
 use feed::brake;
 use forwarding::Answers;
 use read::freshness::Freshness;
-use read::queries::WaitingQuery;
+use read::queries::Queries;
 use read::reads::Reads;
 pub use read::reads::Rounds;
 use read::touched::Touched;
@@ -93,20 +92,19 @@ pub(crate) struct Replica {
     /// The term whose leadership ends as soon as its events are published.
     retires_in: Option<Term>,
     backlog: backlog::Backlog,
-    lease_fit: lease::LeaseFit,
-    read_pace: read_pace::ReadPace,
+    lease: lease::Lease,
     /// The commands to answer when their entries are applied, in log order.
     waiters: VecDeque<Waiter>,
     /// Whether some of them wait only for the disk here.
     has_local_writes: bool,
-    reads: Reads,
+    pub(crate) reads: Reads,
     recalled: step_down::Recalled,
-    queries: Vec<WaitingQuery>,
+    queries: Queries,
     authors: tracking::Authors,
     pub(crate) freshness: Freshness,
     unapplied: Unapplied,
-    channels: channels::Channels,
-    blocked: blocking::Blocked,
+    pub(crate) channels: channels::Channels,
+    pub(crate) blocked: blocking::Blocked,
     held: held::Held,
     participant: participant::Participant,
     /// Only in partition 0.
@@ -156,8 +154,7 @@ impl Replica {
             retires_in: None,
             noting: clock::Noting::default(),
             backlog: backlog::Backlog::default(),
-            lease_fit: lease::LeaseFit::default(),
-            read_pace: read_pace::ReadPace::default(),
+            lease: lease::Lease::default(),
             applying: Applying::default(),
             long_commands: LongCommands::default(),
             scripts: scripts::Scripts::default(),
@@ -165,7 +162,7 @@ impl Replica {
             has_local_writes: false,
             reads: Reads::default(),
             recalled: step_down::Recalled::default(),
-            queries: Vec::new(),
+            queries: Queries::default(),
             authors: tracking::Authors::default(),
             freshness: Freshness::default(),
             unapplied: Unapplied::default(),
@@ -328,7 +325,7 @@ impl Replica {
         if self.participant.is_active {
             participant::lock(self, outbox, context);
         }
-        self.renew_lease(context);
+        self.lease.renew(&mut self.base, context);
         self.propose_batch(context);
         self.base.mark_damage(context);
         self.base.raft.advance_commit(&mut context.raft());
@@ -353,23 +350,28 @@ impl Replica {
         self.resume_script_read(context);
         self.answer_local_writes(context);
         self.serve_reads(outbox, context);
-        self.serve_channels(outbox, context);
-        self.serve_blocked(context);
+        if let Some(returned) =
+            self.channels.serve(&mut self.base, &mut self.reads, &mut self.long_commands, context)
+        {
+            self.give_back(returned, outbox, context);
+        }
+        self.blocked.serve(&self.base, context);
         self.report_running(context);
-        self.serve_queries(context);
+        let is_within_entry = self.is_within_entry();
+        self.queries.serve(&mut self.base, &self.participant, is_within_entry, context);
         let now = context.now.mono;
         let timing = &context.config.timing;
         if self.base.raft.leads() {
             self.lag.hear(self.base.raft.term(), self.base.raft.commit(), now, timing);
             self.base.follow_ring(context);
-            self.fit_lease(context);
+            self.lease.fit(&mut self.base, context);
             self.follow_reshard(context);
             self.follow_closing(context);
             self.note_offset(context);
         }
         brake::acknowledge(self, context);
         self.base.raft.has_duties = self.reads.needs_leader()
-            || self.owes_events(context.flaw)
+            || self.channels.owes_events(&self.base, context.flaw)
             || self.base.owes_parts(context);
         self.base.raft.send_appends(&mut context.raft());
         self.continue_snapshot(context);
@@ -433,7 +435,7 @@ impl Replica {
         if let Some(report) = self.long_commands.deadline() {
             sooner(report);
         }
-        if let Some(until) = self.queries_until() {
+        if let Some(until) = self.queries.deadline() {
             sooner(until);
         }
         if let Some(channels) = self.channels.deadline() {

@@ -37,6 +37,12 @@ impl Replica {
         self.link_reset(node, context) || lost
     }
 
+    /// A node is lost or has restarted: forgets its clients. If they still wait, it asks again.
+    fn forget_clients(&mut self, node: NodeId, context: &Context<'_>) {
+        self.channels.forget_node(node, context);
+        self.blocked.forget_node(node);
+    }
+
     /// A node cannot lead, so this replica stops following it.
     pub(crate) fn peer_unfit(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
         let lost = self.base.raft.leader() == Some(node);
@@ -135,7 +141,7 @@ impl Replica {
         if !self.base.raft.leads() || !owes_parts && self.base.raft.transfer(&mut context.raft()) {
             return;
         }
-        if owes_parts || self.owes_events(context.flaw) {
+        if owes_parts || self.channels.owes_events(&self.base, context.flaw) {
             self.retires_in = Some(self.base.raft.term());
         } else {
             self.resign(context);
@@ -145,7 +151,8 @@ impl Replica {
     /// Retires at the end of a turn, unless events or a large write still hold that up.
     #[cold]
     pub(super) fn resume_retiring(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        let is_held_up = self.owes_events(context.flaw) || self.base.owes_parts(context);
+        let is_held_up =
+            self.channels.owes_events(&self.base, context.flaw) || self.base.owes_parts(context);
         if !is_held_up && self.retires_in.take() == Some(self.base.raft.term()) {
             self.retire(context);
             // A former leader gives its waiting commands back.

@@ -265,7 +265,7 @@ impl Partitions {
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         self.try_replica(list.partition, context, |replica, context| {
-            replica.on_subscribers(from, list, context)
+            replica.channels.on_subscribers(&replica.base, from, list, context)
         })
     }
 

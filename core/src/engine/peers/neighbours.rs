@@ -13,7 +13,6 @@ use crate::engine::Engine;
 use crate::engine::partitions::Partitions;
 use crate::engine::ring::FIRST;
 use crate::ids::NodeId;
-use crate::replica::Replica;
 use crate::ring::State;
 
 /// Finds the neighbours in a new ring.
@@ -43,7 +42,7 @@ pub(in crate::engine) fn keep_contacts(partitions: &Partitions, context: &mut Co
         return;
     }
     let audience: BTreeSet<NodeId> =
-        partitions.replicas().flat_map(Replica::subscribing_nodes).collect();
+        partitions.replicas().flat_map(|it| it.channels.subscribing_nodes(&it.base)).collect();
     let is_full = context.config.engine == FIRST && context.peers.rooms.full.is_some();
     for node in context.ring.nodes() {
         let is_owed = context.peers.owes_heartbeats(node, context.now.mono);

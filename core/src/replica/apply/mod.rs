@@ -277,7 +277,7 @@ impl Replica {
                 Applied::Whole(expired) => {
                     self.count_items(before, weight, context);
                     context.counts.expired += u64::from(expired) * leads;
-                    self.name_author(waiter.origin, version, context);
+                    self.authors.name_author(&self.base, waiter.origin, version, context);
                     self.answer_write(receivers, (&answer, version), outbox, context);
                 }
                 Applied::Evicted(keys) => context.counts.evicted += u64::from(keys) * leads,

@@ -6,11 +6,12 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use super::wake::live_stream;
 use super::{Blocked, PATIENCE, Waiter};
 use crate::command::{Awaited, count_pending, longest_idle};
 use crate::context::Context;
 use crate::ids::{Key, Keyspace};
-use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::time::{Instant, Span};
 
 /// A look follows a write after this time for each pending entry, so that many writes share it.
@@ -72,44 +73,42 @@ impl Blocked {
         }
         first
     }
-}
 
-impl Replica {
     /// A stream or its readers have changed.
-    pub(super) fn plan_look(&mut self, key: Key<'_>, context: &Context<'_>) {
-        let Some(stream) = self.stream(key, context) else { return };
-        let groups = self.blocked.claimers(key).into_keys();
+    pub(super) fn plan_look(&mut self, base: &Base, key: Key<'_>, context: &Context<'_>) {
+        let Some(stream) = live_stream(base, key, context) else { return };
+        let groups = self.claimers(key).into_keys();
         let pending: u64 = groups.map(|group| count_pending(stream, &group) as u64).sum();
         if pending > 0 {
-            self.blocked.looks.plan(key, context.now.mono.plus(Span(pending * DELAY_AN_ENTRY.0)));
+            self.looks.plan(key, context.now.mono.plus(Span(pending * DELAY_AN_ENTRY.0)));
         }
     }
 
     /// Takes the looks that are due. Each wakes at most one consumer of a group, whose write leads
     /// to the next look.
-    pub(super) fn serve_claimers(&mut self, context: &mut Context<'_>) {
+    pub(super) fn serve_claimers(&mut self, base: &Base, context: &mut Context<'_>) {
         let now = context.now.mono;
-        while let Some((keyspace, name)) = self.blocked.looks.take_due(now) {
+        while let Some((keyspace, name)) = self.looks.take_due(now) {
             let key = Key { keyspace, name: &name };
-            for (group, Claimer { waiter, min_idle }) in self.blocked.claimers(key) {
-                let Some(stream) = self.stream(key, context) else { break };
+            for (group, Claimer { waiter, min_idle }) in self.claimers(key) {
+                let Some(stream) = live_stream(base, key, context) else { break };
                 let left_ms = if count_pending(stream, &group) > MOST_VISITED {
                     Some(0)
                 } else {
-                    longest_idle(stream, &group, self.base.clock(context))
+                    longest_idle(stream, &group, base.clock(context))
                         .map(|idle| min_idle.saturating_sub(idle))
                 };
                 match left_ms {
                     None => {}
                     Some(0) => {
-                        self.blocked.remove(waiter);
-                        self.blocked.tell(self.base.id, waiter, context);
+                        self.remove(waiter);
+                        self.tell(base.id, waiter, context);
                         // If it does not come, its entries go to the next one.
-                        self.blocked.told.push_back((now.plus(PATIENCE), name.clone()));
+                        self.told.push_back((now.plus(PATIENCE), name.clone()));
                     }
                     Some(left) => {
                         let pause = Span::millis(left.min(LONGEST_PAUSE_MS));
-                        self.blocked.looks.plan(key, now.plus(pause));
+                        self.looks.plan(key, now.plus(pause));
                     }
                 }
             }

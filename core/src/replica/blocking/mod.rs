@@ -33,8 +33,9 @@ use crate::config::{Flaw, planted};
 use crate::context::Context;
 use crate::ids::{EngineId, Index, Key, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Finding, Query, QueryReply, Question, Rank};
-use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::replica::blocking::claims::{Claims, Names};
+use crate::replica::blocking::wake::live_content;
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
 use crate::session::NAME_BYTES;
@@ -52,7 +53,7 @@ const QUEUE_BYTES: usize = 6 * NAME_BYTES;
 
 /// The clients that wait for keys of one partition.
 #[derive(Debug, Default)]
-pub(super) struct Blocked {
+pub(crate) struct Blocked {
     waits: BTreeMap<Waiter, Wait>,
     queues: BTreeMap<Vec<u8>, BTreeMap<Keyspace, Queue>>,
     /// Writes to these keys that are not applied yet, by their entries.
@@ -66,7 +67,7 @@ pub(super) struct Blocked {
     pub(super) claims: Claims,
     looks: idle::Looks,
     /// Bytes for the clients of other nodes.
-    pub(super) for_others: usize,
+    for_others: usize,
 }
 
 /// The questions that an engine has asked in a row.
@@ -328,7 +329,7 @@ impl Blocked {
     }
 
     /// Forgets the clients of a node, or of one of its engines.
-    pub(super) fn forget(&mut self, node: NodeId, engine: Option<EngineId>) {
+    fn forget(&mut self, node: NodeId, engine: Option<EngineId>) {
         let of = |other: NodeId, its: EngineId| {
             other == node && engine.is_none_or(|engine| its == engine)
         };
@@ -340,12 +341,22 @@ impl Blocked {
             self.remove(waiter);
         }
     }
-}
 
-impl Replica {
+    /// A node is lost or has restarted: forgets its clients and their claims.
+    pub(super) fn forget_node(&mut self, node: NodeId) {
+        self.forget(node, None);
+        self.claims.cancel(|waiter| waiter.node == node);
+    }
+
+    /// Bytes for the clients of other nodes.
+    pub(super) fn bytes_for_others(&self) -> usize {
+        self.for_others
+    }
+
     /// Takes the question of an engine whose client waits for an element.
     pub(super) fn await_elements(
         &mut self,
+        base: &Base,
         from: NodeId,
         query: &Query<'_>,
         context: &mut Context<'_>,
@@ -355,7 +366,7 @@ impl Replica {
         else {
             return;
         };
-        let Some(series) = self.blocked.series_of((from, engine), life, series) else { return };
+        let Some(series) = self.series_of((from, engine), life, series) else { return };
         // A question that comes twice must not make up for a lost one.
         if planted!(place <= series.last, context.config.bug, RepeatedQuestionCounts => false) {
             return;
@@ -365,17 +376,17 @@ impl Replica {
         let waiter = Waiter { node: from, engine, number };
         let mut buffer = ArgsBuffer::default();
         let Some((spec, args)) = blocking_command(args, &mut buffer) else {
-            self.blocked.claims.cancel(|other| other == waiter);
-            return self.blocked.remove(waiter);
+            self.claims.cancel(|other| other == waiter);
+            return self.remove(waiter);
         };
-        if self.blocked.claims.has_offer_to(waiter) {
+        if self.claims.has_offer_to(waiter) {
             // Its engine has begun a new series, and so ignores the first answer.
-            return self.blocked.tell(self.base.id, waiter, context);
+            return self.tell(base.id, waiter, context);
         }
         let mut names: Vec<Vec<u8>> = awaited_keys(spec, &args).map(<[u8]>::to_vec).collect();
         let target = spec.keys_in(&args).nth(names.len()).map(|(at, _)| args.at(at).to_vec());
-        let partitioning = context.ring.partitioning_of(self.base.id);
-        let is_own = |name: &Vec<u8>| partitioning.home_of(Key { keyspace, name }) == self.base.id;
+        let partitioning = context.ring.partitioning_of(base.id);
+        let is_own = |name: &Vec<u8>| partitioning.home_of(Key { keyspace, name }) == base.id;
         let is_across = !names.iter().chain(&target).all(is_own);
         names.retain(is_own);
         let entries = Awaited::of(spec, &args);
@@ -383,7 +394,7 @@ impl Replica {
             names.truncate(1);
         }
         let since = Instant(context.now.mono.0.saturating_sub(waited.0));
-        let earlier = rank.filter(|rank| self.honours(*rank, since));
+        let earlier = rank.filter(|rank| honours(base, *rank, since));
         let kind = awaited_kind(spec);
         // The command refuses a key of another type when it begins. A question that is asked again
         // may be the first one that reaches a leader.
@@ -391,85 +402,54 @@ impl Replica {
             && earlier.is_none()
             && planted!(true, context.config.bug, LateQuestionUnchecked => waited == Span(0))
             && names.iter().any(|name| {
-                self.content(Key { keyspace, name }, context).is_some_and(|it| it.kind() != kind)
+                live_content(base, Key { keyspace, name }, context)
+                    .is_some_and(|it| it.kind() != kind)
             });
         // A locked key may have an element from a transaction that is acknowledged already.
-        let locks = self.base.store.locks().filter(|_| waited == Span(0));
+        let locks = base.store.locks().filter(|_| waited == Span(0));
         if refused || locks.is_some_and(|it| names.iter().any(|name| it.keys.covers(name))) {
-            return self.blocked.tell(self.base.id, waiter, context);
+            return self.tell(base.id, waiter, context);
         }
         let rank = earlier
-            .filter(|it| it.partition == self.base.id)
-            .unwrap_or_else(|| self.give_rank(waiter, query, since, context));
+            .filter(|it| it.partition == base.id)
+            .unwrap_or_else(|| give_rank(base, waiter, query, since, context));
         let copies = 2 * args.bytes_len() + QUEUE_BYTES * names.len();
         let bytes = if from == context.config.node { 0 } else { copies };
         let wait =
             Wait { rank, kind, keyspace, names: names.clone(), target, entries, is_across, bytes };
         context.sessions.room.take(bytes);
-        self.blocked.add(waiter, wait);
+        self.add(waiter, wait);
         // Entries on their way may bring elements too.
         for name in names {
-            self.blocked.note(self.base.last_write(), &name, false);
+            self.note(base.last_write(), &name, false);
         }
-    }
-
-    /// Whether the rank of a client counts. It does not if its leader was already deposed.
-    fn honours(&self, rank: Rank, waits_since: Instant) -> bool {
-        rank.partition != self.base.id
-            || rank.term == self.base.raft.term()
-            || self.base.raft.leading().is_some_and(|it| waits_since <= it.elected_at)
-    }
-
-    /// Ranks a client behind those of earlier leaders, and tells its engine.
-    fn give_rank(
-        &self,
-        Waiter { node, number, .. }: Waiter,
-        query: &Query<'_>,
-        since: Instant,
-        context: &mut Context<'_>,
-    ) -> Rank {
-        let rank = Rank { partition: self.base.id, term: self.base.raft.term(), since };
-        if context.ring.level() >= Level::RELEASE_0_5 {
-            context.answer_query(node, &query.reply(Finding::Queued { number, rank }));
-        }
-        rank
     }
 
     /// Counts the questions of a series for the engine that has asked them.
     pub(super) fn received(
         &mut self,
+        base: &Base,
         from: NodeId,
         query: &Query<'_>,
         series: u64,
         sent: u64,
     ) -> Finding<'static> {
         // No write names a stream that expires or is evicted.
-        self.blocked.note_consumers(self.base.last_write(), (from, query.engine));
-        let known = self.blocked.series_of((from, query.engine), query.life, series);
+        self.note_consumers(base.last_write(), (from, query.engine));
+        let known = self.series_of((from, query.engine), query.life, series);
         let (received, answered) = known.map_or((0, 0), |known| (known.received, known.answered));
         Finding::Received { series, sent, received, answered }
     }
 
-    /// A node is lost or has restarted: forgets its clients. If they still wait, it asks again.
-    pub(super) fn forget_clients(&mut self, node: NodeId, context: &Context<'_>) {
-        let is_known =
-            context.peers.peer(node).is_some_and(|it| self.channels.needs_no_contact(it));
-        if self.channels.for_others > 0 && !is_known {
-            self.channels.forget(node, context.config.node);
-        }
-        self.blocked.forget(node, None);
-        self.blocked.claims.cancel(|waiter| waiter.node == node);
-    }
-
     /// The number of clients that wait here for an element.
     pub(crate) fn waiting_clients(&self) -> usize {
-        self.blocked.waits.len()
+        self.waits.len()
     }
 
     /// Whether any woken client has yet to take its element.
     #[inline]
     pub(crate) fn has_claims(&self) -> bool {
-        !self.blocked.claims.is_empty()
+        !self.claims.is_empty()
     }
 }
 
@@ -481,4 +461,27 @@ fn blocking_command<'a>(
     let args = buffer.decode(bytes).ok()?;
     let spec = command::resolve(&args).ok()?;
     (spec.waits_for_element() || spec.may_wait_for_entries()).then_some((spec, args))
+}
+
+/// Whether the rank of a client counts. It does not if its leader was already deposed.
+fn honours(base: &Base, rank: Rank, waits_since: Instant) -> bool {
+    rank.partition != base.id
+        || rank.term == base.raft.term()
+        || base.raft.leading().is_some_and(|it| waits_since <= it.elected_at)
+}
+
+/// Ranks a client behind those of earlier leaders, and tells its engine.
+fn give_rank(
+    base: &Base,
+    waiter: Waiter,
+    query: &Query<'_>,
+    since: Instant,
+    context: &mut Context<'_>,
+) -> Rank {
+    let Waiter { node, number, .. } = waiter;
+    let rank = Rank { partition: base.id, term: base.raft.term(), since };
+    if context.ring.level() >= Level::RELEASE_0_5 {
+        context.answer_query(node, &query.reply(Finding::Queued { number, rank }));
+    }
+    rank
 }

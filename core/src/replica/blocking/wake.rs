@@ -9,25 +9,26 @@ use crate::command::{self, Awaited, Use, awaited_keys};
 use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::ids::{Key, Keyspace};
-use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::store::{Content, Kind, Stream};
 
-impl Replica {
+impl Blocked {
     /// Whether a command could see or change an element that a woken client is about to take. A
     /// push that wakes another client does not count, if it `may_pass`.
     pub(in crate::replica) fn meets_claim(
         &self,
+        base: &Base,
         request: &Request<'_>,
         may_pass: bool,
         context: &Context<'_>,
     ) -> bool {
-        let claims = &self.blocked.claims;
+        let claims = &self.claims;
         let mut meets = false;
         command::uses(request.spec, request.keyspace, &request.args, |one| {
             meets |= match one {
                 Use::Adds(key, kind, _) => {
                     claims.covers(key.name)
-                        && !(may_pass && self.woken(key, kind, context).is_some())
+                        && !(may_pass && self.woken(base, key, kind, context).is_some())
                 }
                 Use::MayAdd(key) | Use::Sees(key) => claims.covers(key.name),
                 Use::SeesAll => !claims.is_empty(),
@@ -41,65 +42,57 @@ impl Replica {
     #[inline]
     pub(in crate::replica) fn wake_clients(
         &mut self,
+        base: &Base,
         request: &Request<'_>,
         context: &mut Context<'_>,
     ) {
-        if self.blocked.queues.is_empty() && !self.has_claims() {
+        if self.queues.is_empty() && !self.has_claims() {
             return;
         }
         cold_path();
         let Request { spec, keyspace, ref args, forwarded, .. } = *request;
         if spec.waits_for_element() {
             let node = forwarded.map_or(context.config.node, |forwarded| forwarded.node);
-            self.blocked.claims.take(node, |name| awaited_keys(spec, args).any(|own| own == name));
+            self.claims.take(node, |name| awaited_keys(spec, args).any(|own| own == name));
         }
         if planted!(false, context.config.bug, RenameWakesNobody => spec.name == "rename") {
             return;
         }
         command::uses(spec, keyspace, args, |one| match one {
-            Use::Adds(key, kind, count) if self.woken(key, kind, context).is_some() => {
+            Use::Adds(key, kind, count) if self.woken(base, key, kind, context).is_some() => {
                 for _ in 0..count {
                     let Some(waiter) = self.next_waiter(key, kind, context) else { break };
-                    self.blocked.offer(key, waiter, true, context.now.mono);
-                    self.blocked.tell(self.base.id, waiter, context);
+                    self.offer(key, waiter, true, context.now.mono);
+                    self.tell(base.id, waiter, context);
                 }
             }
-            one => self.claim_added(one, context),
+            one => self.claim_added(base, one, context),
         });
     }
 
     /// A write of the batch may add elements. Claims them until it is applied, if clients wait.
-    pub(in crate::replica) fn claim_added(&mut self, one: Use<'_>, context: &Context<'_>) {
+    pub(in crate::replica) fn claim_added(
+        &mut self,
+        base: &Base,
+        one: Use<'_>,
+        context: &Context<'_>,
+    ) {
         if let Use::Adds(key, ..) | Use::MayAdd(key) = one
-            && self.lacks_elements(key, context)
+            && self.lacks_elements(base, key, context)
         {
-            let waits = self.blocked.waiting(key).take(MOST_COVERED).map(|(_, wait)| wait);
-            let index = self.base.batch_index();
-            let covers = self.blocked.reach(waits);
-            self.blocked.claims.add_write(index, key.name, covers);
-        }
-    }
-
-    /// The value of a key that has not ended.
-    pub(super) fn content(&self, key: Key<'_>, context: &Context<'_>) -> Option<Content<'_>> {
-        let value = self.base.store.get(key)?;
-        value.ends_at().is_none_or(|at| at > self.base.clock(context)).then_some(value.content)
-    }
-
-    /// The same if it is a stream.
-    pub(super) fn stream(&self, key: Key<'_>, context: &Context<'_>) -> Option<Stream<'_>> {
-        match self.content(key, context)? {
-            Content::Items(items) if items.kind() == Kind::Stream => Some(Stream::of(items)),
-            _ => None,
+            let waits = self.waiting(key).take(MOST_COVERED).map(|(_, wait)| wait);
+            let index = base.batch_index();
+            let covers = self.reach(waits);
+            self.claims.add_write(index, key.name, covers);
         }
     }
 
     /// Whether clients wait for a key that has nothing for them: its elements were offered to
     /// others, or are of another kind.
-    fn lacks_elements(&self, key: Key<'_>, context: &Context<'_>) -> bool {
-        let queue = self.blocked.queue(key).filter(|queue| !queue.waiters.is_empty());
-        queue.is_some_and(|queue| match self.content(key, context) {
-            Some(Content::Items(items)) if self.blocked.first(key, items.kind()).is_some() => {
+    fn lacks_elements(&self, base: &Base, key: Key<'_>, context: &Context<'_>) -> bool {
+        let queue = self.queue(key).filter(|queue| !queue.waiters.is_empty());
+        queue.is_some_and(|queue| match live_content(base, key, context) {
+            Some(Content::Items(items)) if self.first(key, items.kind()).is_some() => {
                 items.len() <= queue.told
             }
             _ => true,
@@ -108,88 +101,109 @@ impl Replica {
 
     /// The client that is offered the next element.
     fn next_waiter(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
-        let newest = || self.blocked.waiting(key).last().map(|(waiter, _)| waiter);
-        planted!(self.blocked.first(key, kind), context.config.bug, NewestWaiterFirst => newest())
+        let newest = || self.waiting(key).last().map(|(waiter, _)| waiter);
+        planted!(self.first(key, kind), context.config.bug, NewestWaiterFirst => newest())
     }
 
     /// The client that a push surely wakes: the key has no other type, and cannot get one first.
-    fn woken(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
-        let waiter = self.blocked.first(key, kind)?;
+    fn woken(
+        &self,
+        base: &Base,
+        key: Key<'_>,
+        kind: Kind,
+        context: &Context<'_>,
+    ) -> Option<Waiter> {
+        let waiter = self.first(key, kind)?;
         // Before the first commit of this leader, the questions of other nodes are on their way.
-        self.base.raft.lease_age(context.now.mono)?;
-        let fits = self.content(key, context).is_none_or(|content| content.kind() == kind);
-        let is_sure = fits && !self.blocked.claims.has_write(key.name);
-        (is_sure && self.lacks_elements(key, context)).then_some(waiter)
+        base.raft.lease_age(context.now.mono)?;
+        let fits = live_content(base, key, context).is_none_or(|content| content.kind() == kind);
+        let is_sure = fits && !self.claims.has_write(key.name);
+        (is_sure && self.lacks_elements(base, key, context)).then_some(waiter)
     }
 
     /// Tells clients of new elements.
-    pub(in crate::replica) fn serve_blocked(&mut self, context: &mut Context<'_>) {
-        let Blocked { queues, series, claims, .. } = &self.blocked;
-        let has_timer = self.blocked.deadline().is_some();
-        if queues.is_empty() && !has_timer && series.is_empty() && claims.is_empty() {
-            return self.blocked.writes.clear();
+    pub(in crate::replica) fn serve(&mut self, base: &Base, context: &mut Context<'_>) {
+        let has_timer = self.deadline().is_some();
+        if self.queues.is_empty() && !has_timer && self.series.is_empty() && self.claims.is_empty()
+        {
+            return self.writes.clear();
         }
         cold_path();
-        if !self.base.raft.leads() {
+        if !base.raft.leads() {
             // Engines ask the next leader.
-            self.blocked = Blocked::default();
+            *self = Self::default();
             return;
         }
-        let claimed = self.blocked.claims.advance(self.base.applied, context.now.mono);
-        for name in self.blocked.changed(self.base.applied, context.now.mono) {
+        let claimed = self.claims.advance(base.applied, context.now.mono);
+        for name in self.changed(base.applied, context.now.mono) {
             let claims = claimed.contains(&name);
             // Clients that came after the elements wait for those that came before.
-            let is_open = claims || !self.blocked.claims.has_offer(&name);
-            let keyspaces: Vec<Keyspace> = self
-                .blocked
-                .queues
-                .get(&name)
-                .into_iter()
-                .flat_map(BTreeMap::keys)
-                .copied()
-                .collect();
+            let is_open = claims || !self.claims.has_offer(&name);
+            let keyspaces: Vec<Keyspace> =
+                self.queues.get(&name).into_iter().flat_map(BTreeMap::keys).copied().collect();
             for keyspace in keyspaces {
                 let key = Key { keyspace, name: &name };
-                self.serve_readers(key, context);
+                self.serve_readers(base, key, context);
                 if is_open {
-                    self.serve_key(key, claims, context);
+                    self.serve_key(base, key, claims, context);
                 }
             }
-            self.blocked.drop_unused(&name);
+            self.drop_unused(&name);
         }
-        self.serve_claimers(context);
+        self.serve_claimers(base, context);
     }
 
     /// Tells the readers of a key that would find something.
-    fn serve_readers(&mut self, key: Key<'_>, context: &mut Context<'_>) {
-        let Some(queue) = self.blocked.queue(key).filter(|it| !it.readers.is_empty()) else {
+    fn serve_readers(&mut self, base: &Base, key: Key<'_>, context: &mut Context<'_>) {
+        let Some(queue) = self.queue(key).filter(|it| !it.readers.is_empty()) else {
             return;
         };
-        let stream = self.stream(key, context);
-        let awaited =
-            |waiter: &Waiter| Some((*waiter, self.blocked.waits[waiter].entries.as_ref()?));
+        let stream = live_stream(base, key, context);
+        let awaited = |waiter: &Waiter| Some((*waiter, self.waits[waiter].entries.as_ref()?));
         let woken =
             Awaited::woken(key.name, stream, queue.readers.iter().filter_map(|it| awaited(&it.1)));
         if !woken.is_empty() && woken.len() < queue.readers.len() {
             // If a woken consumer does not come, its entries go to the next one.
-            self.blocked.told.push_back((context.now.mono.plus(PATIENCE), key.name.to_vec()));
+            self.told.push_back((context.now.mono.plus(PATIENCE), key.name.to_vec()));
         }
         for waiter in woken {
-            self.blocked.remove(waiter);
-            self.blocked.tell(self.base.id, waiter, context);
+            self.remove(waiter);
+            self.tell(base.id, waiter, context);
         }
-        self.plan_look(key, context);
+        self.plan_look(base, key, context);
     }
 
     /// Tells as many clients as a key has elements.
-    fn serve_key(&mut self, key: Key<'_>, claims: bool, context: &mut Context<'_>) {
-        let Some(Content::Items(items)) = self.content(key, context) else { return };
-        let told = self.blocked.queue(key).map_or(0, |queue| queue.told);
+    fn serve_key(&mut self, base: &Base, key: Key<'_>, claims: bool, context: &mut Context<'_>) {
+        let Some(Content::Items(items)) = live_content(base, key, context) else { return };
+        let told = self.queue(key).map_or(0, |queue| queue.told);
         let kind = items.kind();
         for _ in told..items.len() {
             let Some(waiter) = self.next_waiter(key, kind, context) else { return };
-            self.blocked.offer(key, waiter, claims, context.now.mono);
-            self.blocked.tell(self.base.id, waiter, context);
+            self.offer(key, waiter, claims, context.now.mono);
+            self.tell(base.id, waiter, context);
         }
+    }
+}
+
+/// The value of a key that has not ended.
+pub(super) fn live_content<'a>(
+    base: &'a Base,
+    key: Key<'_>,
+    context: &Context<'_>,
+) -> Option<Content<'a>> {
+    let value = base.store.get(key)?;
+    value.ends_at().is_none_or(|at| at > base.clock(context)).then_some(value.content)
+}
+
+/// The same if it is a stream.
+pub(super) fn live_stream<'a>(
+    base: &'a Base,
+    key: Key<'_>,
+    context: &Context<'_>,
+) -> Option<Stream<'a>> {
+    match live_content(base, key, context)? {
+        Content::Items(items) if items.kind() == Kind::Stream => Some(Stream::of(items)),
+        _ => None,
     }
 }

@@ -19,14 +19,16 @@ use core::hint::cold_path;
 
 use crate::bytes::Malformed;
 use crate::command::{ChannelKind, SEALED, Scope, Spec, Subscribers};
-use crate::config::{Reads, planted};
+use crate::config::{self, planted};
 use crate::context::{Context, Origin, Request};
 use crate::ids::{Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::message::{self, EventPlace, Message, Published, SubscriberList};
 use crate::peers::{Peer, Peers};
-use crate::replica::Replica;
+use crate::replica::apply::long_commands::LongCommands;
+use crate::replica::base::Base;
 use crate::replica::forwarding::Outbox;
 use crate::replica::pubsub::notifications::lose_events;
+use crate::replica::read::reads::Reads;
 use crate::replica::read::reads::WaitingRead;
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::session::NAME_BYTES;
@@ -40,19 +42,19 @@ const ASK_EVERY: Span = Span::millis(50);
 
 /// The subscribers that a leader knows of, and the commands that wait.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct Channels {
+pub(crate) struct Channels {
     /// The term of this leadership.
     term: Term,
     nodes: BTreeMap<NodeId, Known>,
-    pub(in crate::replica) subscribers: Subscribers<NodeId>,
+    pub(super) subscribers: Subscribers<NodeId>,
     /// Bytes of the names to which clients of other nodes have subscribed.
-    pub(in crate::replica) for_others: usize,
+    for_others: usize,
     waiting: Vec<WaitingRead>,
     /// Events of keys that are not published yet, oldest first.
-    pub(in crate::replica) events: Vec<(EventPlace, KeyEvent)>,
+    pub(super) events: Vec<(EventPlace, KeyEvent)>,
     /// The last entry that was committed here and had to wait: a long write or the end of the turn
     /// held it up.
-    pub(in crate::replica) held_up: Index,
+    pub(super) held_up: Index,
 }
 
 /// What is known of the subscribers of one node.
@@ -109,6 +111,16 @@ impl Channels {
         }
     }
 
+    /// Bytes of the names to which clients of other nodes have subscribed.
+    pub(in crate::replica) fn bytes_for_others(&self) -> usize {
+        self.for_others
+    }
+
+    /// Whether events of keys wait to be published.
+    pub(in crate::replica) fn has_events(&self) -> bool {
+        !self.events.is_empty()
+    }
+
     /// Whether nodes were asked for their subscribers.
     pub(super) fn knows_nodes(&self) -> bool {
         !self.nodes.is_empty()
@@ -126,7 +138,7 @@ impl Channels {
 
     /// Whether the contact with a node has ended, and what is known of it still holds. It had no
     /// subscribers, or the contact would have lasted, and it gets none without asking this leader.
-    pub(in crate::replica) fn needs_no_contact(&self, peer: &Peer) -> bool {
+    fn needs_no_contact(&self, peer: &Peer) -> bool {
         let is_listed = |known: &Known| known.listed && known.life == peer.life;
         !peer.contact.is_open() && self.nodes.get(&peer.node).is_some_and(is_listed)
     }
@@ -156,8 +168,16 @@ impl Channels {
         Ok(())
     }
 
+    /// A node is lost or has restarted: forgets its subscribers, if it may have any.
+    pub(in crate::replica) fn forget_node(&mut self, node: NodeId, context: &Context<'_>) {
+        let is_known = context.peers.peer(node).is_some_and(|it| self.needs_no_contact(it));
+        if self.for_others > 0 && !is_known {
+            self.forget(node, context.config.node);
+        }
+    }
+
     /// Forgets a node and its subscribers. It is asked again before the next command.
-    pub(in crate::replica) fn forget(&mut self, node: NodeId, me: NodeId) {
+    fn forget(&mut self, node: NodeId, me: NodeId) {
         self.nodes.remove(&node);
         self.subscribers.remove(node);
         self.count_for_others(me);
@@ -208,61 +228,61 @@ impl Channels {
         }
         true
     }
-}
 
-impl Replica {
     /// Takes a command on channels. It runs at the end of the turn, or once that is possible.
-    pub(in crate::replica) fn accept_channel_command(&mut self, command: WaitingRead) {
-        self.channels.waiting.push(command);
+    pub(in crate::replica) fn accept(&mut self, command: WaitingRead) {
+        self.waiting.push(command);
     }
 
-    /// Runs the commands that are ready. If this replica no longer leads, all of them return to
+    /// Runs the commands that are ready. If this replica no longer leads, returns all of them for
     /// the outbox.
-    pub(in crate::replica) fn serve_channels(
+    pub(in crate::replica) fn serve(
         &mut self,
-        outbox: &mut Outbox,
+        base: &mut Base,
+        reads: &mut Reads,
+        long_commands: &mut LongCommands,
         context: &mut Context<'_>,
-    ) {
-        if self.base.applied < self.base.raft.commit() && self.base.raft.leads() {
-            self.channels.held_up = self.base.raft.commit();
-        } else if self.base.applied < self.channels.held_up && self.base.store.has_event_setting() {
-            self.channels.held_up = Index(0);
+    ) -> Option<Vec<WaitingRead>> {
+        if base.applied < base.raft.commit() && base.raft.leads() {
+            self.held_up = base.raft.commit();
+        } else if base.applied < self.held_up && base.store.has_event_setting() {
+            self.held_up = Index(0);
             lose_events(context);
         }
-        if self.base.store.has_events() {
-            self.collect_events(context);
+        if base.store.has_events() {
+            self.collect_events(base, context);
         }
-        if self.channels.waiting.is_empty() && self.channels.events.is_empty() {
-            if self.channels.for_others > 0 && !self.base.raft.leads() {
-                self.channels = Channels { held_up: self.channels.held_up, ..Channels::default() };
+        if self.waiting.is_empty() && self.events.is_empty() {
+            if self.for_others > 0 && !base.raft.leads() {
+                *self = Self { held_up: self.held_up, ..Self::default() };
             }
-            return;
+            return None;
         }
         cold_path();
-        let waiting = self.channels.take_waiting();
-        if !self.base.raft.leads() || self.base.is_corrupt() {
-            self.end_events(context);
-            return self.give_back(waiting, outbox, context);
+        let waiting = self.take_waiting();
+        if !base.raft.leads() || base.is_corrupt() {
+            self.end_events(base, context);
+            return Some(waiting);
         }
         let now = context.now.mono;
-        let term = self.base.raft.term();
-        if self.channels.term != term {
-            let events = core::mem::take(&mut self.channels.events);
-            self.channels = Channels { term, events, ..Channels::default() };
+        let term = base.raft.term();
+        if self.term != term {
+            let events = core::mem::take(&mut self.events);
+            *self = Self { term, events, ..Self::default() };
         }
         // Before the first entry of this term is committed, an earlier leader may still publish.
-        let settled = self.base.raft.lease_age(now).is_some();
+        let settled = base.raft.lease_age(now).is_some();
         if settled {
-            self.ask_for_subscribers(context);
-            if !self.channels.awaits_subscribers(now) {
-                self.publish_events(context);
+            self.ask_for_subscribers(base, context);
+            if !self.awaits_subscribers(now) {
+                self.publish_events(base, context);
             }
         }
-        if !waiting.is_empty() && (!settled || self.channels.awaits_subscribers(now)) {
-            self.long_commands.plan_report(context);
+        if !waiting.is_empty() && (!settled || self.awaits_subscribers(now)) {
+            long_commands.plan_report(context);
         }
-        let lease = context.config.reads == Reads::Lease
-            && self.base.raft.lease_holds(context.now.mono, context.config, context.flaw);
+        let lease = context.config.reads == config::Reads::Lease
+            && base.raft.lease_holds(context.now.mono, context.config, context.flaw);
         for mut command in waiting {
             if let Origin::Peer { node, .. } = command.origin {
                 // A node that does not hear this one gets no answer. It sends the command again,
@@ -275,27 +295,28 @@ impl Replica {
                     continue;
                 }
             }
-            if !settled || self.channels.lacks_subscribers(&command, now) {
+            if !settled || self.lacks_subscribers(&command, now) {
                 // The leadership must be confirmed after this.
                 command.round = 0;
-                self.channels.waiting.push(command);
+                self.waiting.push(command);
                 continue;
             }
             if !lease && command.round == 0 {
-                command.round = self.round_of_turn();
+                command.round = reads.round_of_turn(base);
             }
-            if (!lease && command.round > self.base.raft.confirmed_round())
-                || !self.run_channel_command(&command, context)
+            if (!lease && command.round > base.raft.confirmed_round())
+                || !self.run_command(base, &command, context)
             {
-                self.channels.waiting.push(command);
+                self.waiting.push(command);
             }
         }
+        None
     }
 
     /// The nodes that have subscribers at this leader, or have not said yet whether they do.
-    pub(crate) fn subscribing_nodes(&self) -> BTreeSet<NodeId> {
-        let Channels { term, nodes, subscribers, .. } = &self.channels;
-        if self.base.raft.leading_term() != Some(*term) {
+    pub(crate) fn subscribing_nodes(&self, base: &Base) -> BTreeSet<NodeId> {
+        let Self { term, nodes, subscribers, .. } = self;
+        if base.raft.leading_term() != Some(*term) {
             return BTreeSet::new();
         }
         let counts = ChannelKind::ALL.into_iter().flat_map(|kind| subscribers.of(kind).values());
@@ -304,30 +325,29 @@ impl Replica {
     }
 
     /// Asks the nodes whose subscribers are unknown.
-    fn ask_for_subscribers(&mut self, context: &mut Context<'_>) {
-        let partition = self.base.id;
+    fn ask_for_subscribers(&mut self, base: &Base, context: &mut Context<'_>) {
+        let partition = base.id;
         let now = context.now.mono;
-        let channels = &mut self.channels;
-        let term = channels.term;
+        let term = self.term;
         let me = context.config.node;
         let strangers = context.ring.nodes().take_while(|_| context.peers.large);
-        for node in strangers.filter(|it| !channels.nodes.contains_key(it)).collect::<Vec<_>>() {
+        for node in strangers.filter(|it| !self.nodes.contains_key(it)).collect::<Vec<_>>() {
             context.need(node);
         }
         for peer in context.peers.peers() {
-            if channels.needs_no_contact(peer) {
+            if self.needs_no_contact(peer) {
                 continue;
             }
             let may_answer = peer.alive || peer.is_being_contacted(now);
-            let known = channels.nodes.get(&peer.node);
+            let known = self.nodes.get(&peer.node);
             if known.is_some_and(|known| !may_answer || known.life != peer.life) {
-                channels.forget(peer.node, me);
+                self.forget(peer.node, me);
             }
             if !may_answer {
                 continue;
             }
             let listed = planted!(false, context.config.bug, UnansweredHasNoSubscribers => true);
-            let known = channels.nodes.entry(peer.node).or_insert(Known {
+            let known = self.nodes.entry(peer.node).or_insert(Known {
                 life: peer.life,
                 listed,
                 number: 0,
@@ -350,7 +370,7 @@ impl Replica {
                 message::send(&mut context.out.sends, peer.node.0, &ask);
             }
         }
-        if channels.nodes.get(&me).is_none_or(|known| !known.listed) {
+        if self.nodes.get(&me).is_none_or(|known| !known.listed) {
             let listeners = context.sessions.channels.listeners(partition);
             listeners.term = term;
             let mut sums = Vec::new();
@@ -360,9 +380,9 @@ impl Replica {
             let number = 0;
             let known =
                 Known { life, listed, number, asked_since: now, wait_until: now, ask_at: now };
-            channels.nodes.insert(me, known);
+            self.nodes.insert(me, known);
             let taken =
-                channels.take_sums([me, me], listeners.number(context.life, context.flaw), &sums);
+                self.take_sums([me, me], listeners.number(context.life, context.flaw), &sums);
             debug_assert!(taken.is_ok(), "they were just encoded");
         }
     }
@@ -370,13 +390,14 @@ impl Replica {
     /// A node has answered with its subscribers.
     pub(crate) fn on_subscribers(
         &mut self,
+        base: &Base,
         from: NodeId,
         list: &SubscriberList<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         context.sessions.room.take(list.sums.len());
-        if self.base.raft.leading_term() == Some(list.term) && self.channels.term == list.term {
-            self.channels.take_sums([from, context.config.node], list.number, list.sums)?;
+        if base.raft.leading_term() == Some(list.term) && self.term == list.term {
+            self.take_sums([from, context.config.node], list.number, list.sums)?;
             // The node learns of skipped messages before it has new subscribers to close for them.
             if context.peers.peer(from).is_some_and(|peer| peer.published_told < peer.published) {
                 context.peers.heartbeat_now(from);
@@ -386,19 +407,24 @@ impl Replica {
     }
 
     /// Runs a command, now that this replica surely leads. Returns false if it has to wait.
-    fn run_channel_command(&mut self, command: &WaitingRead, context: &mut Context<'_>) -> bool {
+    fn run_command(
+        &mut self,
+        base: &Base,
+        command: &WaitingRead,
+        context: &mut Context<'_>,
+    ) -> bool {
         let mut buffer = ArgsBuffer::default();
         let args = buffer.decode(&command.args).expect("it was encoded here");
         let origin = command.origin;
         let proto = command.proto;
-        if self.base.store.is_sealed() {
-            context.answer(self.base.id, origin, proto, |reply| reply.error(SEALED));
+        if base.store.is_sealed() {
+            context.answer(base.id, origin, proto, |reply| reply.error(SEALED));
             return true;
         }
         if let Scope::Subscribe(kind) = command.spec.scope {
             let node = match origin {
                 // The numbers of an ended life mean nothing, and no client waits for the answer.
-                Origin::Peer { node, life, .. } if self.channels.is_over(node, life) => {
+                Origin::Peer { node, life, .. } if self.is_over(node, life) => {
                     return true;
                 }
                 Origin::Peer { node, .. } => node,
@@ -406,47 +432,49 @@ impl Replica {
             };
             context.need(node);
             let nodes = [node, context.config.node];
-            let before = self.channels.for_others;
-            let counted = self.channels.take_change(nodes, kind, &args, context.now.mono);
-            context.sessions.room.take(self.channels.for_others.saturating_sub(before));
+            let before = self.for_others;
+            let counted = self.take_change(nodes, kind, &args, context.now.mono);
+            context.sessions.room.take(self.for_others.saturating_sub(before));
             if counted {
-                context.answer(self.base.id, origin, proto, |reply| reply.simple("OK"));
+                context.answer(base.id, origin, proto, |reply| reply.simple("OK"));
             }
             return counted;
         }
         if command.spec.scope == Scope::Publish {
             let shard = command.spec.name == "spublish";
-            let message = [args.at(1), args.at(2)];
-            let reached = self.publish(shard, EventPlace::default(), message, context);
-            context.answer(self.base.id, origin, proto, |reply| reply.count(reached));
+            let event = EventPlace::default();
+            let reached = self.publish(base, shard, event, args.at(1), args.at(2), context);
+            context.answer(base.id, origin, proto, |reply| reply.count(reached));
             return true;
         }
-        let subscribers = &self.channels.subscribers;
+        let subscribers = &self.subscribers;
         let ring = context.ring;
-        context.answer(self.base.id, origin, proto, |reply| {
-            subscribers.describe(command.spec, &args, self.base.id, ring, reply);
+        context.answer(base.id, origin, proto, |reply| {
+            subscribers.describe(command.spec, &args, base.id, ring, reply);
         });
         true
     }
 
     /// Sends a message to the subscribers of a channel. Returns how many clients get it.
     pub(super) fn publish(
-        &mut self,
+        &self,
+        base: &Base,
         shard: bool,
         event: EventPlace,
-        [channel, message]: [&[u8]; 2],
+        channel: &[u8],
+        message: &[u8],
         context: &mut Context<'_>,
     ) -> u64 {
         let mut reached = 0;
         let mut nodes = BTreeSet::new();
-        for (_, counts) in self.channels.subscribers.matching(shard, channel) {
+        for (_, counts) in self.subscribers.matching(shard, channel) {
             for (node, count) in counts {
                 reached += u64::from(*count);
                 nodes.insert(*node);
             }
         }
-        let term = self.channels.term;
-        let partition = self.base.id;
+        let term = self.term;
+        let partition = base.id;
         let number = 0;
         let published = Published { partition, term, number, shard, event, channel, message };
         if nodes.remove(&context.config.node) {
@@ -457,7 +485,7 @@ impl Replica {
         }
         // An unknown node may have subscribers, too.
         for peer in context.peers.peers_mut() {
-            let known = self.channels.nodes.get(&peer.node);
+            let known = self.nodes.get(&peer.node);
             if known.is_none_or(|known| !known.listed) && !nodes.contains(&peer.node) {
                 peer.published += 1;
             }

@@ -22,7 +22,8 @@ use crate::context::Context;
 use crate::entry;
 use crate::ids::Index;
 use crate::message::EventPlace;
-use crate::replica::Replica;
+use crate::replica::base::Base;
+use crate::replica::pubsub::channels::Channels;
 use crate::replica::read::changes::index_of;
 use crate::time::Span;
 
@@ -30,76 +31,73 @@ use crate::time::Span;
 /// news if they are older than this. A leader's own entries are news at any age.
 const MOST_AGE: Span = Span::millis(10_000);
 
-impl Replica {
+impl Channels {
     /// Takes the events of this turn. Only the leader keeps them.
     #[cold]
-    pub(super) fn collect_events(&mut self, context: &mut Context<'_>) {
-        let events = self.base.store.take_events();
-        if !self.base.raft.leads() {
-            let held_up = self.channels.held_up;
+    pub(super) fn collect_events(&mut self, base: &mut Base, context: &mut Context<'_>) {
+        let events = base.store.take_events();
+        if !base.raft.leads() {
+            let held_up = self.held_up;
             if events.iter().any(|event| index_of(event.version) <= held_up) {
-                self.channels.held_up = Index(0);
+                self.held_up = Index(0);
                 lose_events(context);
             }
             return;
         }
-        let oldest = self.base.clock(context).0.saturating_sub(MOST_AGE.0 / 1_000_000);
+        let oldest = base.clock(context).0.saturating_sub(MOST_AGE.0 / 1_000_000);
         for event in events {
-            let entry = self.base.raft.log.entry(index_of(event.version));
+            let entry = base.raft.log.entry(index_of(event.version));
             let (term, bytes) = entry.expect("entries are held until the end of the turn");
             let entry = entry::decode(bytes).expect("entries are read before they enter the log");
-            if term < self.base.raft.term() && entry.stamp.wall().0 < oldest {
+            if term < base.raft.term() && entry.stamp.wall().0 < oldest {
                 continue;
             }
             let place =
                 if Flaw::EventsShareTheirPlace.active(context.flaw) { 0 } else { 2 * event.place };
             let place = EventPlace { term, version: event.version.0, place };
-            self.channels.events.push((place, event));
+            self.events.push((place, event));
         }
     }
 
     /// Whether committed entries may have events that only this leader would publish.
     #[inline]
-    pub(in crate::replica) fn owes_events(&self, flaw: Flaw) -> bool {
-        let channels = &self.channels;
-        let has_subscribers = |kind| !channels.subscribers.of(kind).is_empty();
+    pub(in crate::replica) fn owes_events(&self, base: &Base, flaw: Flaw) -> bool {
+        let has_subscribers = |kind| !self.subscribers.of(kind).is_empty();
         // A new leader asks for the subscribers only once it has something for them.
         let may_have_subscribers = || {
             ChannelKind::ALL.into_iter().any(has_subscribers)
-                || self.base.store.has_event_setting()
-                    && !channels.has_asked_in(self.base.raft.term())
+                || base.store.has_event_setting() && !self.has_asked_in(base.raft.term())
         };
-        (!channels.events.is_empty()
-            || self.base.applied < self.base.raft.commit() && may_have_subscribers())
+        (!self.events.is_empty() || base.applied < base.raft.commit() && may_have_subscribers())
             && !Flaw::LeaderMovesBeforeEvents.active(flaw)
     }
 
     /// This replica no longer leads, or must not because its keys are wrong. The next leader may
     /// have applied these entries as a follower, so no other leader publishes their events. Nodes
     /// that miss some of them notice that.
-    pub(super) fn end_events(&mut self, context: &mut Context<'_>) {
-        if self.channels.knows_nodes() {
-            self.publish_events(context);
-        } else if !self.channels.events.is_empty() {
+    pub(super) fn end_events(&mut self, base: &Base, context: &mut Context<'_>) {
+        if self.knows_nodes() {
+            self.publish_events(base, context);
+        } else if !self.events.is_empty() {
             lose_events(context);
         }
-        self.channels.events.clear();
+        self.events.clear();
     }
 
     /// Publishes events to the subscribers that are known.
-    pub(super) fn publish_events(&mut self, context: &mut Context<'_>) {
-        for (place, event) in core::mem::take(&mut self.channels.events) {
+    pub(super) fn publish_events(&mut self, base: &Base, context: &mut Context<'_>) {
+        for (place, event) in core::mem::take(&mut self.events) {
             let keyspace = event.keyspace.0;
             let name = event.event.as_bytes();
             if event.classes.by_key() {
                 let mut channel = format!("__keyspace@{keyspace}__:").into_bytes();
                 channel.extend_from_slice(&event.name);
-                self.publish(false, place, [&channel, name], context);
+                self.publish(base, false, place, &channel, name, context);
             }
             if event.classes.by_name() {
                 let channel = format!("__keyevent@{keyspace}__:{}", event.event);
                 let place = EventPlace { place: place.place + 1, ..place };
-                self.publish(false, place, [channel.as_bytes(), &event.name], context);
+                self.publish(base, false, place, channel.as_bytes(), &event.name, context);
             }
         }
     }

@@ -3,10 +3,12 @@
 //! After a crash, writes wait for the end of the old lease, so it should be short. But only a
 //! commit renews it, and without it each read needs a round trip. So it must outlast a few commits.
 
-use crate::config::{Fsync, Reads};
+use crate::config::{self, Fsync};
 use crate::context::Context;
 use crate::entry::Kind;
-use crate::replica::Replica;
+use crate::replica::base::Base;
+use crate::replica::read::read_pace::ReadPace;
+use crate::replica::read::reads::Reads;
 use crate::time::{Instant, Span};
 
 /// A lease should last this many commits: it is renewed when half of it is over.
@@ -18,9 +20,16 @@ fn calm(fsync: Fsync) -> Span {
     Span::millis(if fsync == Fsync::Always { 10_000 } else { 600_000 })
 }
 
+/// What a leader knows to fit and renew its lease.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Lease {
+    fit: LeaseFit,
+    read_pace: ReadPace,
+}
+
 /// The length of leases that a replica wants while it leads.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct LeaseFit {
+struct LeaseFit {
     /// How often the shortest lease is doubled.
     doublings: u32,
     /// When a commit last needed that length, or the length last changed.
@@ -51,52 +60,51 @@ impl LeaseFit {
     }
 }
 
-impl Replica {
+impl Lease {
     /// The length of leases that this replica writes into the log.
-    pub(in crate::replica) fn wanted_lease(&self, context: &Context<'_>) -> Span {
-        self.lease_fit.length(self.lease_bounds(context))
-    }
-
-    /// The shortest and the longest lease. No successor waits for a replica that is alone.
-    fn lease_bounds(&self, context: &Context<'_>) -> (Span, Span) {
-        let longest = context.config.timing.lease;
-        (if self.base.raft.config().is_alone() { longest } else { context.shortest_lease }, longest)
+    pub(in crate::replica) fn wanted_length(&self, base: &Base, context: &Context<'_>) -> Span {
+        self.fit.length(lease_bounds(base, context))
     }
 
     /// After a commit, proposes another length of leases if that fits better.
-    pub(in crate::replica) fn fit_lease(&mut self, context: &mut Context<'_>) {
-        let Some(took) = self.base.raft.take_commit_time() else { return };
-        let bounds @ (shortest, longest) = self.lease_bounds(context);
-        if shortest == longest || context.config.reads != Reads::Lease {
+    pub(in crate::replica) fn fit(&mut self, base: &mut Base, context: &mut Context<'_>) {
+        let Some(took) = base.raft.take_commit_time() else { return };
+        let bounds @ (shortest, longest) = lease_bounds(base, context);
+        if shortest == longest || context.config.reads != config::Reads::Lease {
             return;
         }
-        self.lease_fit.note_commit(took, (context.now.mono, calm(context.config.fsync)), bounds);
-        if self.base.batch.is_empty()
+        self.fit.note_commit(took, (context.now.mono, calm(context.config.fsync)), bounds);
+        if base.batch.is_empty()
             && let Some(config) =
-                self.base.raft.with_lease(self.wanted_lease(context), context.config)
+                base.raft.with_lease(self.wanted_length(base, context), context.config)
         {
-            self.base.propose_entry(Kind::Config, |entry| config.put(entry), context);
+            base.propose_entry(Kind::Config, |entry| config.put(entry), context);
         }
     }
 
     /// Whether the lease holds for a read. If not, the read needs the round of this turn.
-    pub(super) fn use_lease(&mut self, context: &mut Context<'_>) -> bool {
-        if context.config.reads != Reads::Lease {
+    pub(super) fn covers_read(
+        &mut self,
+        base: &mut Base,
+        reads: &mut Reads,
+        context: &mut Context<'_>,
+    ) -> bool {
+        if context.config.reads != config::Reads::Lease {
             return false;
         }
         self.read_pace.note_read();
-        let holds = self.base.raft.lease_holds(context.now.mono, context.config, context.flaw);
+        let holds = base.raft.lease_holds(context.now.mono, context.config, context.flaw);
         if !holds {
-            let round = self.round_of_turn();
-            self.read_pace.time_round(self.base.raft.term(), round, context.now.mono);
+            let round = reads.round_of_turn(base);
+            self.read_pace.time_round(base.raft.term(), round, context.now.mono);
         }
         holds
     }
 
     /// Appends an entry if half of the lease is over and reads are dense: more of them are likely,
     /// and a lease makes them free.
-    pub(in crate::replica) fn renew_lease(&mut self, context: &mut Context<'_>) {
-        let raft = &self.base.raft;
+    pub(in crate::replica) fn renew(&mut self, base: &mut Base, context: &mut Context<'_>) {
+        let raft = &base.raft;
         let now = context.now.mono;
         self.read_pace.end_round(raft.term(), || raft.confirmed_round(), now);
         if !self.read_pace.end_turn(now, context.shortest_lease) {
@@ -104,11 +112,17 @@ impl Replica {
         }
         let length = context.config.timing.lease.min(raft.logged_lease(context.flaw));
         let is_old = raft.lease_age(now).is_none_or(|age| age > Span(length.0 / 2));
-        let idle = raft.commit() == raft.log.last() && self.base.batch.is_empty();
-        if is_old && idle && self.base.accepts() {
-            self.base.propose_plain(Kind::Open, context);
+        let idle = raft.commit() == raft.log.last() && base.batch.is_empty();
+        if is_old && idle && base.accepts() {
+            base.propose_plain(Kind::Open, context);
         }
     }
+}
+
+/// The shortest and the longest lease. No successor waits for a replica that is alone.
+fn lease_bounds(base: &Base, context: &Context<'_>) -> (Span, Span) {
+    let longest = context.config.timing.lease;
+    (if base.raft.config().is_alone() { longest } else { context.shortest_lease }, longest)
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ pub(super) mod lease;
 mod lookup;
 pub(super) mod queries;
 pub(super) mod read_order;
-pub(super) mod read_pace;
+mod read_pace;
 pub(super) mod reads;
 pub(super) mod touched;
 pub(super) mod tracking;

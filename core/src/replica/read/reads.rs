@@ -13,6 +13,7 @@ use crate::entry::Forwarded;
 use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
 use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::replica::forwarding::{OVERTAKEN, Outbox};
 use crate::replica::read::changes::anyone_tells;
 use crate::replica::read::read_order::{LatestReads, PASSED};
@@ -154,7 +155,7 @@ impl WaitingRead {
 
 /// The reads of a replica that are not answered yet.
 #[derive(Debug)]
-pub(in crate::replica) struct Reads {
+pub(crate) struct Reads {
     waiting: Vec<WaitingRead>,
     /// Those that still need this replica to lead. Later reads of their clients wait for them.
     unfinished: LatestReads,
@@ -317,6 +318,22 @@ impl Reads {
         self.found_bytes -= taken.iter().map(WaitingRead::found_bytes).sum::<usize>();
         taken
     }
+
+    /// The round of this turn, which all its reads share.
+    pub(in crate::replica) fn round_of_turn(&mut self, base: &mut Base) -> u64 {
+        if self.turn_round == 0 {
+            self.turn_round = base.raft.begin_round();
+        }
+        self.asked += 1;
+        self.asked_round = self.turn_round;
+        self.turn_round
+    }
+
+    /// See [`ReplicaView::rounds`](crate::ReplicaView::rounds).
+    pub(crate) fn rounds(&self, base: &Base) -> Rounds {
+        let Self { asked, asked_round, .. } = *self;
+        Rounds { asked, asked_round, confirmed: base.raft.confirmed_round() }
+    }
 }
 
 impl Replica {
@@ -327,7 +344,7 @@ impl Replica {
         if anyone_tells(request) {
             return self.tell_changes(request, context);
         }
-        let lease = self.use_lease(context);
+        let lease = self.lease.covers_read(&mut self.base, &mut self.reads, context);
         if request.spec.has(flag::PUBSUB) {
             let at = (
                 Position::after(self.base.applied),
@@ -336,7 +353,7 @@ impl Replica {
             );
             let command = WaitingRead::new(request, at, State::Waits, 0);
             context.sessions.room.take(command.memory());
-            return self.accept_channel_command(command);
+            return self.channels.accept(command);
         }
         if request.spec.keys.is_empty() && self.kills_scripts(request, context) {
             return;
@@ -381,7 +398,7 @@ impl Replica {
                 State::Waits
             }
         };
-        let round = if lease { 0 } else { self.round_of_turn() };
+        let round = if lease { 0 } else { self.reads.round_of_turn(&mut self.base) };
         let waiting =
             self.reads.waiting.iter().rev().find(|read| matches!(read.state, State::Waits));
         position = waiting.map_or(position, |read| position.max(read.position));
@@ -443,22 +460,6 @@ impl Replica {
             planted!(false, context.config.bug, FirstKeyDecides => true)
         });
         needed
-    }
-
-    /// The round of this turn, which all its reads share.
-    pub(in crate::replica) fn round_of_turn(&mut self) -> u64 {
-        if self.reads.turn_round == 0 {
-            self.reads.turn_round = self.base.raft.begin_round();
-        }
-        self.reads.asked += 1;
-        self.reads.asked_round = self.reads.turn_round;
-        self.reads.turn_round
-    }
-
-    /// See [`ReplicaView::rounds`](crate::ReplicaView::rounds).
-    pub(crate) fn rounds(&self) -> Rounds {
-        let Reads { asked, asked_round, .. } = self.reads;
-        Rounds { asked, asked_round, confirmed: self.base.raft.confirmed_round() }
     }
 
     /// Moves the log's time past this leader's clock. Returns the position after which that is

@@ -8,7 +8,7 @@ use crate::config::Flaw;
 use crate::context::{Context, Origin};
 use crate::ids::{KEYSPACES, NodeId};
 use crate::message::{ChangedKeys, Finding, Query, QueryReply};
-use crate::replica::Replica;
+use crate::replica::base::Base;
 use crate::replica::read::changes::{index_of, version_of};
 use crate::ring::Level;
 use crate::store::{CLOSED, ChangeKind, Changes, Version};
@@ -29,57 +29,32 @@ impl Authors {
         self.0.retain(|(known, _)| *known != node);
         self.0.push((node, now.plus(Span(4 * CHANGES_HOLD.0))));
     }
-}
-
-impl Replica {
-    /// Answers a question for changes, if there are some or it has waited long enough (`over`).
-    /// Returns whether it is answered.
-    pub(super) fn list_changes(
-        &mut self,
-        (from, query): (NodeId, &Query<'_>),
-        (asked, after): (Instant, Option<u64>),
-        over: bool,
-        context: &mut Context<'_>,
-    ) -> bool {
-        // A node whose place is from an earlier leader has waited already.
-        let is_current = |after| {
-            after >= self.base.store.changes().last()
-                && self.base.raft.log.term(index_of(after)) == Some(self.base.raft.term())
-        };
-        if after.map(Version).is_some_and(is_current) && !over {
-            return false;
-        }
-        // The history of the next leader may begin at a snapshot behind the last change.
-        let last = version_of(self.base.applied, u16::MAX.into()).0;
-        let term = self.base.raft.term();
-        let since = |after| keys_since(Version(after), self.base.store.changes(), context.flaw);
-        let keys = after.map_or(Err(Unlisted::Unknown), since);
-        let is_flush = keys == Err(Unlisted::Flushed) && context.ring.level() >= Level::RELEASE_0_3;
-        self.base.store.mark_changes();
-        let changed =
-            ChangedKeys { asked, after, term, last, keys: keys.as_deref().ok(), is_flush };
-        context.answer_query(from, &query.reply(Finding::Changes(changed)));
-        true
-    }
 
     /// Tells the node of a client the version of its write, before the answer and the change.
     #[inline(always)]
     pub(in crate::replica) fn name_author(
         &mut self,
+        base: &Base,
         origin: Origin,
         version: Version,
         context: &mut Context<'_>,
     ) {
-        if !self.authors.0.is_empty() {
-            self.send_version(origin, version, context);
+        if !self.0.is_empty() {
+            self.send_version(base, origin, version, context);
         }
     }
 
     #[cold]
-    fn send_version(&mut self, origin: Origin, version: Version, context: &mut Context<'_>) {
-        self.authors.0.retain(|(_, until)| context.now.mono < *until);
+    fn send_version(
+        &mut self,
+        base: &Base,
+        origin: Origin,
+        version: Version,
+        context: &mut Context<'_>,
+    ) {
+        self.0.retain(|(_, until)| context.now.mono < *until);
         let own = context.config.engine;
-        let term = self.base.raft.term();
+        let term = base.raft.term();
         let version = version.0;
         let written = |ticket| Finding::Written { ticket, term, version };
         let (node, life, engine, finding) = match origin {
@@ -92,9 +67,8 @@ impl Replica {
                 (node, life, own, Finding::Forwarded { attempt, id, term, version })
             }
         };
-        if self.authors.0.iter().any(|(known, _)| *known == node) {
-            context
-                .answer_query(node, &QueryReply { partition: self.base.id, engine, life, finding });
+        if self.0.iter().any(|(known, _)| *known == node) {
+            context.answer_query(node, &QueryReply { partition: base.id, engine, life, finding });
         }
     }
 }
@@ -125,4 +99,35 @@ fn keys_since(after: Version, changes: &Changes, flaw: Flaw) -> Result<Vec<u8>, 
         }
     }
     Ok(keys)
+}
+
+/// Answers a question for changes, if there are some or it has waited long enough (`over`).
+/// Returns whether it is answered.
+pub(super) fn list_changes(
+    base: &mut Base,
+    from: NodeId,
+    query: &Query<'_>,
+    asked: Instant,
+    after: Option<u64>,
+    over: bool,
+    context: &mut Context<'_>,
+) -> bool {
+    // A node whose place is from an earlier leader has waited already.
+    let is_current = |after| {
+        after >= base.store.changes().last()
+            && base.raft.log.term(index_of(after)) == Some(base.raft.term())
+    };
+    if after.map(Version).is_some_and(is_current) && !over {
+        return false;
+    }
+    // The history of the next leader may begin at a snapshot behind the last change.
+    let last = version_of(base.applied, u16::MAX.into()).0;
+    let term = base.raft.term();
+    let since = |after| keys_since(Version(after), base.store.changes(), context.flaw);
+    let keys = after.map_or(Err(Unlisted::Unknown), since);
+    let is_flush = keys == Err(Unlisted::Flushed) && context.ring.level() >= Level::RELEASE_0_3;
+    base.store.mark_changes();
+    let changed = ChangedKeys { asked, after, term, last, keys: keys.as_deref().ok(), is_flush };
+    context.answer_query(from, &query.reply(Finding::Changes(changed)));
+    true
 }

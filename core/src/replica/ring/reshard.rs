@@ -104,7 +104,7 @@ impl Replica {
     /// The time of the log, once the seal of this epoch is applied and all events are published.
     pub(crate) fn sealed_at(&self, since: Epoch, context: &Context<'_>) -> Option<Stamp> {
         let sealed = self.base.store.seal() == (since, true);
-        (sealed && self.channels.events.is_empty()).then(|| self.base.log_time(context))
+        (sealed && !self.channels.has_events()).then(|| self.base.log_time(context))
     }
 
     /// The ring has dropped the partition: gives up all commands. Reads go to the outbox.

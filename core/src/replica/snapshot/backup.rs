@@ -50,6 +50,6 @@ impl Replica {
 
     /// Asks a majority whether this replica still leads now. Returns the number of the round.
     pub(crate) fn confirm_leadership(&mut self) -> u64 {
-        self.round_of_turn()
+        self.reads.round_of_turn(&mut self.base)
     }
 }

@@ -163,7 +163,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
     }
 
     fn supply(&self, is_needed: bool) -> Supply {
-        let is_awaited = is_needed || self.leader.awaits_all_voters();
+        let is_awaited = is_needed || self.leader.queries.awaits_all_voters();
         if self.finishes_copy()
             || (is_awaited && self.lacks_little())
             || Flaw::FullFollowerIsFed.active(self.context.flaw)

@@ -236,17 +236,20 @@ pub(in crate::replica) fn unlock(replica: &mut Replica, context: &mut Context<'_
     let index = propose(replica, &step, context);
     replica.touched.note_locks(LockSet(&keys), index);
     replica.blocked.end_offers_across(LockSet(&keys), index);
-    let claims = replica.waiting_clients() > 0 && !Flaw::PieceClaimsNothing.active(context.flaw);
+    let claims =
+        replica.blocked.waiting_clients() > 0 && !Flaw::PieceClaimsNothing.active(context.flaw);
     command::each_command(Piece(&piece).calls(), |Queued { spec, keyspace, args }| {
         if claims {
-            command::uses(spec, *keyspace, args, |one| replica.claim_added(one, context));
+            command::uses(spec, *keyspace, args, |one| {
+                replica.blocked.claim_added(&replica.base, one, context)
+            });
         }
         command::written(spec, args, |name| match name {
             Some(name) => replica.blocked.note(index, name, false),
             None => replica.blocked.note_all(index),
         });
     });
-    replica.queries.iter_mut().for_each(crate::replica::read::queries::WaitingQuery::note_unlock);
+    replica.queries.note_unlock();
 }
 
 /// After the held commands: proposes the locks of the next batch, if it has come.

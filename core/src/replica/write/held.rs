@@ -205,7 +205,7 @@ impl Replica {
 
     /// The memory for the subscriptions and blocked commands of other nodes' clients.
     pub(crate) fn held_for_others(&self) -> usize {
-        self.channels.for_others + self.blocked.for_others
+        self.channels.bytes_for_others() + self.blocked.bytes_for_others()
     }
 
     /// Holds a command back if it has to wait for a woken client, or behind an earlier command of
@@ -228,7 +228,7 @@ impl Replica {
     /// Whether any key is claimed or locked.
     #[inline]
     pub(in crate::replica) fn may_hold(&self) -> bool {
-        self.has_claims() || self.participant.is_active
+        self.blocked.has_claims() || self.participant.is_active
     }
 
     #[cold]
@@ -306,7 +306,7 @@ impl Replica {
     ) -> bool {
         let waits = context.now.mono.since(since) < MOST_HELD
             && !request.spec.waits_for_element()
-            && self.meets_claim(request, is_first, context);
+            && self.blocked.meets_claim(&self.base, request, is_first, context);
         planted!(waits, context.config.bug, WaiterOvertaken => false)
             || self.participant.delays(request, context)
     }

@@ -282,7 +282,7 @@ impl Replica {
         if self.eviction.tracks_accesses() {
             self.note_accesses(request, context);
         }
-        self.wake_clients(request, context);
+        self.blocked.wake_clients(&self.base, request, context);
         if spec.id == command::RING_IMPORT {
             self.base.expect_import(args, context);
         }
@@ -417,7 +417,8 @@ impl Replica {
         // A log begins with its voters. From then on the log decides what a majority is, not
         // the settings. It also holds the length of leases.
         let first = self.base.raft.log.last() == Index(0);
-        let lease = Raft::lease_bound(self.wanted_lease(context), context.config);
+        let lease =
+            Raft::lease_bound(self.lease.wanted_length(&self.base, context), context.config);
         let known = self.base.raft.config().lease == lease;
         let members = self.base.raft.members_after_loss();
         if first || !known || members.is_some() {
