@@ -6,7 +6,6 @@ use crate::engine::disk::Disk;
 use crate::engine::peers::{neighbours, relay};
 use crate::ids::PartitionId;
 use crate::outputs::Outputs;
-use crate::replica::Replica;
 use crate::time::Instant;
 
 /// The steps at the end of a turn.
@@ -69,7 +68,8 @@ impl Engine {
                 }
                 return;
             }
-            if let Some(level) = partition.replica.as_ref().and_then(Replica::wanted_level) {
+            let replica = partition.replica.as_ref();
+            if let Some(level) = replica.and_then(|it| it.noting.wanted_level(&it.base)) {
                 clients.checks.raising.want(level);
             }
             if partition.id == PartitionId::RING

@@ -185,7 +185,8 @@ impl Engine {
         let spare = meter.capacity.map_or(u64::MAX, |it| it.memory) / SPARE_PART / replicas;
         partitions.each(context, |partition, _| {
             if let Some(replica) = &mut partition.replica {
-                replica.limit_spare_memory(usize::try_from(spare).unwrap_or(usize::MAX));
+                let spare = usize::try_from(spare).unwrap_or(usize::MAX);
+                replica.history.limit_spare_memory(spare, &mut replica.base.store);
             }
             false
         });
@@ -219,7 +220,9 @@ impl Engine {
                 return has_evicted;
             }
             let Some(replica) = &mut partition.replica else { return false };
-            let Some(demand) = replica.eviction_demand(context) else { return false };
+            let Some(demand) = replica.eviction.demand(&replica.base, context) else {
+                return false;
+            };
             evicts = true;
             let allowed = context.ring.level() >= Level::EVICTION || context.ring.is_fixed();
             let has_evicted = allowed && !relief.is_cut_short() && replica.evict(demand, context);

@@ -133,12 +133,12 @@ impl<'e> ReplicaView<'e> {
 
     /// The entry of the last eviction that it has proposed, and the report of the full node.
     pub fn last_eviction(&self) -> Option<(Index, Occupancy)> {
-        self.replica.last_eviction()
+        self.replica.eviction.last()
     }
 
     /// Leader under LRU or LFU: the time up to now for which it has dropped no access data.
     pub fn known_accesses(&self) -> Option<core::ops::Range<Instant>> {
-        Some(self.replica.knows_accesses_since()?..self.engine.shared.now.mono)
+        Some(self.replica.eviction.knows_accesses_since()?..self.engine.shared.now.mono)
     }
 
     /// Leader: whether it has told another replica to take over.
@@ -148,7 +148,7 @@ impl<'e> ReplicaView<'e> {
 
     /// Leader: whether a backup holds its writes back.
     pub fn is_held(&self) -> bool {
-        self.replica.is_held()
+        self.replica.holds.is_active()
     }
 
     /// Leader: the followers that do not count until they are repaired.

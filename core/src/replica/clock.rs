@@ -21,6 +21,7 @@ use crate::entry;
 use crate::ids::{Index, PartitionId};
 use crate::replica::Replica;
 use crate::replica::base::Base;
+use crate::replica::transactions::participant::Participant;
 use crate::replica::write::propose::encode_write;
 use crate::resp::ArgsBuffer;
 use crate::ring::Level;
@@ -38,7 +39,7 @@ const SLEW_DELAY_MS: i64 = 20;
 
 /// What a leader has done to note its offset.
 #[derive(Debug, Default)]
-pub(super) struct Noting {
+pub(crate) struct Noting {
     /// The entry with the last offset that was proposed here.
     proposed: Index,
     /// Whether an offset waits for the level of the cluster.
@@ -116,21 +117,22 @@ impl Base {
     }
 }
 
-impl Replica {
+impl Noting {
     /// Milliseconds by which the time of the log is ahead of Unix time.
-    pub(super) fn skew(&self, context: &Context<'_>) -> i64 {
-        let last = self.noting.last.and_then(|offset| offset.median).map(|median| median.skew);
-        let skew = context.peers.skew(self.base.clock(context), context.now, last);
+    pub(super) fn skew(&self, base: &Base, context: &Context<'_>) -> i64 {
+        let last = self.last.and_then(|offset| offset.median).map(|median| median.skew);
+        let skew = context.peers.skew(base.clock(context), context.now, last);
         planted!(skew, context.config.bug, SkewIgnored => 0)
     }
 
     /// A write as the log holds it, if it names Unix times that the log counts differently.
     pub(super) fn translate(
         &self,
+        base: &Base,
         request: &Request<'_>,
         context: &Context<'_>,
     ) -> Option<Vec<u8>> {
-        let skew = Some(self.skew(context)).filter(|skew| *skew != 0)?;
+        let skew = Some(self.skew(base, context)).filter(|skew| *skew != 0)?;
         cold_path();
         let words = command::shift_moments(request.spec, &request.args, skew)?;
         let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
@@ -143,17 +145,66 @@ impl Replica {
         Some(operation)
     }
 
+    /// The skew, if this log takes it.
+    fn skew_to_log(&self, base: &Base, context: &Context<'_>) -> Option<i64> {
+        let takes = context.ring.level() >= Level::RELEASE_0_5 && base.id != PartitionId::RING;
+        takes.then(|| self.skew(base, context))
+    }
+
+    /// The level that the cluster needs before this leader can note its offset.
+    #[inline]
+    pub(crate) fn wanted_level(&self, base: &Base) -> Option<Level> {
+        (self.lacks_level && base.raft.leads()).then_some(OFFSETS)
+    }
+
+    /// Whether the log needs a new offset, and can take it now.
+    ///
+    /// `matters`: whether the log needs it even without deadlines.
+    #[inline]
+    fn is_due(
+        &mut self,
+        base: &Base,
+        participant: &Participant,
+        matters: bool,
+        context: &Context<'_>,
+    ) -> bool {
+        let noted = base.store.offset();
+        let logged = noted.map_or(0, Offset::skew);
+        // Once the clocks agree again, nothing of a passing skew may stay.
+        let is_near =
+            |skew: i64| skew == logged || (skew != 0 && skew.abs_diff(logged) < OFFSET_STEP_MS);
+        if new_millis(base, noted, context).is_none()
+            && self.skew_to_log(base, context).is_none_or(is_near)
+        {
+            return false;
+        }
+        cold_path();
+        let matters = matters || base.store.next_deadline().is_some();
+        if !matters || !may_log_offset(base, participant) || self.proposed > base.applied {
+            return false;
+        }
+        if context.ring.level() < OFFSETS {
+            self.lacks_level = true;
+            return false;
+        }
+        true
+    }
+}
+
+impl Replica {
     /// Precedes an operation that converts Unix times by the skew in the log, and corrects that.
     #[inline(never)]
     pub(super) fn note_skew(&mut self, context: &mut Context<'_>) {
         if self.noting.checked_at == context.now.mono {
             return;
         }
-        match self.skew_to_log(context) {
+        match self.noting.skew_to_log(&self.base, context) {
             Some(skew) if skew == self.noting.last.map_or(0, Offset::skew) => {
                 self.noting.checked_at = context.now.mono;
             }
-            Some(_) if self.may_log_offset() => return self.log_offset(context),
+            Some(_) if may_log_offset(&self.base, &self.participant) => {
+                return self.log_offset(context);
+            }
             _ => {}
         }
         self.note_offset(context);
@@ -164,8 +215,9 @@ impl Replica {
     pub(super) fn note_offset(&mut self, context: &mut Context<'_>) {
         self.noting.lacks_level = false;
         let matters = self.base.store.offset().is_some() || self.base.keeps_pace(context);
-        if matters || self.base.store.may_expire() {
-            self.propose_offset(matters, context);
+        let may_matter = matters || self.base.store.may_expire();
+        if may_matter && self.noting.is_due(&self.base, &self.participant, matters, context) {
+            self.log_offset(context);
         }
     }
 
@@ -174,79 +226,36 @@ impl Replica {
     pub(super) fn note_lost_time(&mut self, context: &mut Context<'_>) {
         self.noting.last = self.base.last_offset();
         let lags = self.base.clock(context).0 + OFFSET_STEP_MS <= context.now.wall.0;
-        if lags && self.base.id != PartitionId::RING && context.ring.level() >= OFFSETS {
-            self.propose_offset(true, context);
-        }
-    }
-
-    /// `matters`: whether the log needs it even without deadlines.
-    #[inline]
-    fn propose_offset(&mut self, matters: bool, context: &mut Context<'_>) {
-        let noted = self.base.store.offset();
-        let logged = noted.map_or(0, Offset::skew);
-        // Once the clocks agree again, nothing of a passing skew may stay.
-        let is_near =
-            |skew: i64| skew == logged || (skew != 0 && skew.abs_diff(logged) < OFFSET_STEP_MS);
-        if self.new_millis(noted, context).is_none()
-            && self.skew_to_log(context).is_none_or(is_near)
+        let takes_offsets = || self.base.id != PartitionId::RING && context.ring.level() >= OFFSETS;
+        if lags
+            && takes_offsets()
+            && self.noting.is_due(&self.base, &self.participant, true, context)
         {
-            return;
+            self.log_offset(context);
         }
-        cold_path();
-        let matters = matters || self.base.store.next_deadline().is_some();
-        if !matters || !self.may_log_offset() || self.noting.proposed > self.base.applied {
-            return;
-        }
-        if context.ring.level() < OFFSETS {
-            self.noting.lacks_level = true;
-            return;
-        }
-        self.log_offset(context);
-    }
-
-    /// The offset to the wall clock here, unless the `noted` one is good enough.
-    #[inline]
-    fn new_millis(&self, noted: Option<Offset>, context: &Context<'_>) -> Option<i64> {
-        let millis = self.base.clock(context).ahead_of(context.now.wall);
-        let is_foreign = noted.is_some_and(|it| it.millis != 0 && it.node != context.config.node);
-        let is_wrong = millis.abs_diff(noted.map_or(0, |it| it.millis)) >= OFFSET_STEP_MS;
-        let is_wrong = is_wrong && !Flaw::OffsetNeverNoted.active(context.flaw);
-        let millis = if millis.unsigned_abs() < OFFSET_STEP_MS { 0 } else { millis };
-        (is_foreign || is_wrong).then_some(millis)
-    }
-
-    /// The skew, if this log takes it.
-    fn skew_to_log(&self, context: &Context<'_>) -> Option<i64> {
-        let takes = context.ring.level() >= Level::RELEASE_0_5 && self.base.id != PartitionId::RING;
-        takes.then(|| self.skew(context))
-    }
-
-    /// Locks freeze the offset, because a piece must translate Unix times as its draft did.
-    fn may_log_offset(&self) -> bool {
-        self.base.serves() && self.participant.locks().is_none() && !self.base.is_proposing()
     }
 
     #[cold]
     fn log_offset(&mut self, context: &mut Context<'_>) {
-        assert!(self.may_log_offset(), "no offset changes under locks or a seal");
+        assert!(
+            may_log_offset(&self.base, &self.participant,),
+            "no offset changes under locks or a seal"
+        );
         let last = self.noting.last;
         let now = self.base.clock(context);
         let offset = Offset {
             node: context.config.node,
-            millis: self.new_millis(last, context).or(last.map(|it| it.millis)).unwrap_or(0),
-            median: self.skew_to_log(context).map(|skew| median_after(last, skew, now)),
+            millis: new_millis(&self.base, last, context).or(last.map(|it| it.millis)).unwrap_or(0),
+            median: self
+                .noting
+                .skew_to_log(&self.base, context)
+                .map(|skew| median_after(last, skew, now)),
         };
         self.propose_whole(context);
         self.base.push_operation(|entry| command::encode_offset(offset, entry));
         self.propose_whole(context);
         self.noting.proposed = self.base.raft.log.last();
         self.noting.last = Some(offset);
-    }
-
-    /// The level that the cluster needs before this leader can note its offset.
-    #[inline]
-    pub(crate) fn wanted_level(&self) -> Option<Level> {
-        (self.noting.lacks_level && self.base.raft.leads()).then_some(OFFSETS)
     }
 }
 
@@ -258,4 +267,20 @@ fn median_after(last: Option<Offset>, skew: i64, now: WallTime) -> Median {
     let until = last.map_or(earliest, |last| last.slews_until().max(earliest)).shifted(2 * rise);
     let slews = (1..2 * OFFSET_STEP_MS.cast_signed()).contains(&until.ahead_of(now));
     Median { skew, slews_until: if slews { until } else { WallTime(0) } }
+}
+
+/// The offset to the wall clock here, unless the `noted` one is good enough.
+#[inline]
+fn new_millis(base: &Base, noted: Option<Offset>, context: &Context<'_>) -> Option<i64> {
+    let millis = base.clock(context).ahead_of(context.now.wall);
+    let is_foreign = noted.is_some_and(|it| it.millis != 0 && it.node != context.config.node);
+    let is_wrong = millis.abs_diff(noted.map_or(0, |it| it.millis)) >= OFFSET_STEP_MS;
+    let is_wrong = is_wrong && !Flaw::OffsetNeverNoted.active(context.flaw);
+    let millis = if millis.unsigned_abs() < OFFSET_STEP_MS { 0 } else { millis };
+    (is_foreign || is_wrong).then_some(millis)
+}
+
+/// Locks freeze the offset, because a piece must translate Unix times as its draft did.
+fn may_log_offset(base: &Base, participant: &Participant) -> bool {
+    base.serves() && participant.locks().is_none() && !base.is_proposing()
 }

@@ -20,7 +20,6 @@ pub(crate) mod transactions;
 mod write;
 
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
 use crate::config::{Flaw, planted};
@@ -41,6 +40,7 @@ use crate::replica::read::reads;
 use crate::replica::read::tracking;
 use crate::replica::repair::scrub;
 use crate::replica::ring::demand;
+use crate::replica::snapshot::backup::Holds;
 use crate::replica::snapshot::format;
 use crate::replica::transactions::participant;
 use crate::replica::transactions::submissions;
@@ -63,6 +63,7 @@ use apply::Applying;
 use apply::long_commands::LongCommands;
 use feed::brake;
 use forwarding::Answers;
+use read::changes::History;
 use read::freshness::Freshness;
 use read::queries::Queries;
 use read::reads::Reads;
@@ -74,12 +75,9 @@ use read::unapplied::Unapplied;
 #[derive(Debug)]
 pub(crate) struct Replica {
     pub(crate) base: Base,
-    /// The size of its history of changes, in bytes.
-    changes_bytes: usize,
-    /// Bytes that this history may take at most, and so may the log of a follower.
-    spare_bytes: usize,
+    pub(crate) history: History,
     memory: memory::Memory,
-    eviction: eviction::Eviction,
+    pub(crate) eviction: eviction::Eviction,
     pub(crate) answers: Answers,
     /// By node that forwards commands here.
     pub(crate) receivers: BTreeMap<NodeId, Receiver>,
@@ -88,7 +86,7 @@ pub(crate) struct Replica {
     scripts: scripts::Scripts,
     catch_up: usage::CatchUp,
     pub(crate) lag: lag::Lag,
-    noting: clock::Noting,
+    pub(crate) noting: clock::Noting,
     /// The term whose leadership ends as soon as its events are published.
     retires_in: Option<Term>,
     backlog: backlog::Backlog,
@@ -109,8 +107,7 @@ pub(crate) struct Replica {
     participant: participant::Participant,
     /// Only in partition 0.
     pub(crate) submissions: submissions::Submissions,
-    /// The shadows for which backups hold writes back.
-    holds: Vec<u64>,
+    pub(crate) holds: Holds,
     touched: Touched,
     expiry: expiry::Expiry,
     /// The term and epoch of the last seal, or end of a seal, that was proposed here.
@@ -123,7 +120,7 @@ pub(crate) struct Replica {
     pub(crate) snapshot: snapshot::Snapshots,
     pub(crate) feeds: feed::Feeds,
     pub(crate) sparing: sparing::Sparing,
-    scrub: scrub::Scrub,
+    pub(crate) scrub: scrub::Scrub,
     /// The data lost to damage, until a snapshot of the rest is on disk.
     loss: Option<recover::Loss>,
 }
@@ -140,11 +137,16 @@ struct Waiter {
 }
 
 impl Replica {
-    fn with(id: PartitionId, raft: Raft, snapshot: format::Snapshot, now: Instant) -> Self {
+    fn with(
+        id: PartitionId,
+        raft: Raft,
+        snapshot: format::Snapshot,
+        history: History,
+        now: Instant,
+    ) -> Self {
         Self {
             base: Base::new(id, raft, snapshot.store, snapshot.stamp, now),
-            changes_bytes: 0,
-            spare_bytes: usize::MAX,
+            history,
             memory: memory::Memory::default(),
             eviction: eviction::Eviction::default(),
             answers: snapshot.answers,
@@ -171,7 +173,7 @@ impl Replica {
             held: held::Held::default(),
             participant: participant::Participant::default(),
             submissions: submissions::Submissions::default(),
-            holds: Vec::new(),
+            holds: Holds::default(),
             touched: Touched::default(),
             expiry: expiry::Expiry::default(),
             seal_proposed: (Term(0), Epoch(0)),
@@ -250,7 +252,9 @@ impl Replica {
             }
             Message::Resigned { term, .. } => raft.on_resigned(from, *term, &mut context.raft()),
             Message::Digest { index, digest, corrupt, .. } => {
-                self.on_digest(from, *index, *digest, *corrupt, context);
+                let report =
+                    scrub::DigestReport { index: *index, digest: *digest, corrupt: *corrupt };
+                self.scrub.on_digest(&mut self.base, &self.feeds, from, report, context);
             }
             Message::DiskShare(share) => self.sparing.on_share(from, *share, context.now.mono),
             Message::Blank { ask, .. } => raft.on_blank(from, *ask, &mut context.raft()),
@@ -309,8 +313,8 @@ impl Replica {
             self.base.campaign_unclean(context);
         }
         self.expire_if_due(context);
-        self.scrub_if_due(context);
-        self.repair_if_due(context);
+        self.scrub.compare_if_due(&mut self.base, context);
+        self.scrub.repair_if_due(&mut self.base, &mut self.feeds, &self.snapshot, context);
     }
 
     /// Ends a turn of this partition: proposes, commits, applies, answers and sends, each once.
@@ -375,7 +379,7 @@ impl Replica {
             || self.base.owes_parts(context);
         self.base.raft.send_appends(&mut context.raft());
         self.continue_snapshot(context);
-        self.follow_catch_up();
+        self.catch_up.follow(&self.base, &self.snapshot);
         self.lag.reach(self.base.applied.min(self.base.raft.durable()), now, timing);
         self.release_log(context);
         self.base.store.free(context.config.limits.freed_pages);
@@ -401,8 +405,8 @@ impl Replica {
         let mut at = self.base.raft.deadline(now.mono, config, context.peers);
         let mut sooner = |other: Instant| at = Some(at.map_or(other, |at| at.min(other)));
         if self.base.accepts() {
-            if let Some(deadline) =
-                self.next_expiry(context).filter(|_| self.expiry.index <= self.base.applied)
+            if let Some(deadline) = expiry::next_expiry(&self.base, &self.participant, context)
+                .filter(|_| self.expiry.index <= self.base.applied)
             {
                 // The wall clock may jump, so the wait has a limit.
                 let wait =
@@ -412,7 +416,7 @@ impl Replica {
                     if context.sessions.pause.lasts(now.mono) { wait.max(100) } else { wait };
                 sooner(now.mono.plus(Span::millis(wait)));
             }
-            if self.wanted_level().is_some() {
+            if self.noting.wanted_level(&self.base).is_some() {
                 sooner(now.mono.plus(config.timing.resend_every));
             }
             // Nothing comes between the parts of a large batch.
@@ -471,7 +475,7 @@ impl Replica {
         let most = config.limits.log_bytes.min(self.memory.portion.kept_log) as u64;
         if !self.base.raft.leads() {
             // If this replica leads next, other replicas may need these entries.
-            let most = most.min(self.spare_bytes as u64);
+            let most = most.min(self.history.spare_bytes() as u64);
             if self.base.raft.log.bytes() > most / 2 {
                 self.base.raft.log.shrink(most / 4, done);
             }

@@ -255,7 +255,7 @@ impl Partitions {
         hashes: &[u8],
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        self.replica_mut(id).map_or(Ok(()), |replica| replica.on_accesses(hashes, context))
+        self.replica_mut(id).map_or(Ok(()), |replica| replica.eviction.on_accesses(hashes, context))
     }
 
     pub(super) fn on_subscribers(

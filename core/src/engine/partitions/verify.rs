@@ -5,7 +5,7 @@
 
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
-use crate::replica::VERIFIED_A_TURN;
+use crate::replica::{Replica, VERIFIED_A_TURN};
 use crate::time::Instant;
 
 /// The cost of a partition besides its keys, in bytes of the budget.
@@ -40,8 +40,9 @@ impl Verifying {
             // Verified values leave references, which the partition drops when it finishes.
             let (complete, has_work) = match partitions.get_mut(id) {
                 Some(Partition { replica: Some(replica), .. }) => {
-                    let complete = replica.verify_keys(&mut budget, context);
-                    (complete, replica.base.is_corrupt() || replica.base.store.has_waste())
+                    let Replica { base, scrub, feeds, .. } = replica;
+                    let complete = scrub.verify_keys(base, feeds, &mut budget, context);
+                    (complete, base.is_corrupt() || base.store.has_waste())
                 }
                 Some(Partition { eventual: Some(eventual), .. }) => {
                     eventual.verify(&mut budget, context)

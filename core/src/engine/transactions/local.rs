@@ -60,8 +60,8 @@ impl LocalDrafts {
                 own.as_mut().and_then(|it| run(it, site, (source, steps), &mut self.bytes));
             if results.is_some() {
                 context.sessions.tally.across.excerpt_rounds += u64::from(excerpt.is_some());
-                if let Some(replica) = replica.filter(|it| it.tracks_accesses()) {
-                    replica.note_calls(&site.calls.to_vec(), context);
+                if let Some(replica) = replica.filter(|it| it.eviction.tracks_accesses()) {
+                    replica.eviction.note_calls(&replica.base, &site.calls.to_vec(), context);
                 }
             }
             if results.is_none_or(|results| batch.take((partition, None), &results).is_err()) {

@@ -139,11 +139,12 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> Found {
         let Request { spec, proto, .. } = *request;
-        self.note_accesses(request, context);
+        self.eviction.note_accesses(&self.base, request, context);
         if spec.runs_script() {
             return Found::Script;
         }
-        let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
+        let skew =
+            if command::shows_moment(spec) { self.noting.skew(&self.base, context) } else { 0 };
         let reply = (proto, context.config.limits.result_bytes);
         let store = &self.base.store;
         let command = LongCommand::read_within(&request.command(), reply, (reading, skew), store);

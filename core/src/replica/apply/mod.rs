@@ -177,7 +177,7 @@ impl Replica {
             self.base.applied = index;
             self.look_up(Position::after(index), context);
             if kind == Kind::Check {
-                self.note_digest(index, context);
+                self.scrub.note_digest(&self.base, &self.snapshot, index, context);
             }
             if place.is_some() {
                 // The next entry may take long as well, and snapshots begin only between entries.

@@ -121,7 +121,7 @@ impl Replica {
             self.scripts.write.keep(originals_for(origin, op, &self.base.store, context));
         }
         context.interpreter.calls.is_muted = !proposed;
-        self.ask_for_accesses(context);
+        self.eviction.ask_for_accesses(context);
         let state = (&mut self.base.store, &mut *context.interpreter);
         let buffer = &mut self.applying.arguments;
         let stays = Flaw::LongCallStays.active(context.flaw);
@@ -129,7 +129,7 @@ impl Replica {
         let when = (applying, self.base.applied_stamp);
         let effects = self.scripts.write.resume(op, when, steps, state, buffer, reply);
         context.interpreter.calls.is_muted = false;
-        self.note_scripts(context);
+        self.eviction.note_scripts(context);
         self.note_heap(self.scripts.write.heap(), context);
         if self.scripts.write.is_unfinished() {
             self.snapshot.replay_items += applying.steps as u64;
@@ -179,10 +179,10 @@ impl Replica {
         }
         let mut run = ScriptRead::new(reading, self.scripts.earliest);
         let command = &Queued { spec, keyspace, args };
-        self.ask_for_accesses(context);
+        self.eviction.ask_for_accesses(context);
         let limits = &context.config.limits;
         let outcome = run.resume(command, limits, &self.base.store, context.interpreter, reply);
-        self.note_scripts(context);
+        self.eviction.note_scripts(context);
         self.scripts.pass_time(&run, &mut self.base.log_clock, context.now.mono);
         reading.found.set(run.found.get());
         outcome
@@ -218,7 +218,7 @@ impl Replica {
                 self.scripts.earliest,
             )
         });
-        self.ask_for_accesses(context);
+        self.eviction.ask_for_accesses(context);
         // The replica may have lost its leadership since, and returned its reads.
         if let Some(read) = self.reads.numbered(number) {
             let mut buffer = ArgsBuffer::default();
@@ -230,7 +230,7 @@ impl Replica {
             let outcome =
                 run.resume(&command, limits, &self.base.store, context.interpreter, reply);
             self.scripts.pass_time(&run, &mut self.base.log_clock, context.now.mono);
-            self.note_scripts(context);
+            self.eviction.note_scripts(context);
             match outcome {
                 Outcome::Long => {
                     self.note_heap(run.heap(), context);

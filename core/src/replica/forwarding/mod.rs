@@ -76,7 +76,7 @@ pub(crate) fn dispatch(
     // Commands in the outbox came before this one.
     let is_next = accepts
         && outbox.may_be_passed()
-        && !(write && (replica.base.is_proposing() || replica.is_held()))
+        && !(write && (replica.base.is_proposing() || replica.holds.is_active()))
         && !context.is_early_watch(request.spec)
         && replica.backlog.has_room(context.config.node, request.spec, context);
     if write
@@ -233,7 +233,7 @@ fn is_busy(
         && !replica.awaits(from, spec)
         || !replica.backlog.has_room(from, spec, context)
         || is_swamped(from, context)
-        || replica.is_held() && writes(spec)
+        || replica.holds.is_active() && writes(spec)
         || !replica.base.serves()
         || is_early()
 }

@@ -17,7 +17,11 @@ use crate::ids::{Index, Key, NodeId};
 use crate::message::{self, Message};
 use crate::replica::Replica;
 use crate::replica::base::Base;
+use crate::replica::memory::expiry;
 use crate::replica::read::changes::version_of;
+use crate::replica::read::touched::Touched;
+use crate::replica::snapshot::backup::Holds;
+use crate::replica::transactions::participant::Participant;
 use crate::resp::Reply;
 use crate::ring::Level;
 use crate::room::Occupancy;
@@ -32,7 +36,7 @@ const MOST_UNTOLD: usize = 4 << 10;
 
 /// What a replica keeps for eviction.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct Eviction {
+pub(crate) struct Eviction {
     victims: Victims,
     round: Round,
     /// At a follower under LRU or LFU: the hashes of the accesses that its leader lacks.
@@ -65,8 +69,9 @@ impl Eviction {
         self.victims.memory()
     }
 
+    /// Whether the eviction policy needs to know which keys are used.
     #[inline]
-    pub(in crate::replica) fn tracks_accesses(&self) -> bool {
+    pub(crate) fn tracks_accesses(&self) -> bool {
         self.victims.accesses.is_some() || self.untold.is_some()
     }
 
@@ -83,28 +88,26 @@ impl Eviction {
     fn goes_on_for(&self, node: NodeId) -> bool {
         self.round.goes_on() && self.served.is_some_and(|(served, ..)| served == node)
     }
-}
 
-impl Replica {
     /// Follows the policies of the nodes with a replica. Returns the largest of their demands.
-    pub(crate) fn eviction_demand(&mut self, context: &mut Context<'_>) -> Option<Demand> {
-        self.tell_accesses(context);
-        let leads = self.base.raft.leads();
+    pub(crate) fn demand(&mut self, base: &Base, context: &mut Context<'_>) -> Option<Demand> {
+        self.tell_accesses(base, context);
+        let leads = base.raft.leads();
         let context = &*context;
-        self.eviction.untold = (!leads && self.leader_wants_accesses(context)).then(Vec::new);
+        self.untold = (!leads && leader_wants_accesses(base, context)).then(Vec::new);
         if !(leads || planted!(ReplicaEvictsAlone, context.config.bug))
-            || !context.partitioning.has(self.base.id)
+            || !context.partitioning.has(base.id)
         {
-            self.eviction.victims.follow(core::iter::empty(), &self.base.store, context);
-            self.eviction.round = Round::default();
+            self.victims.follow(core::iter::empty(), &base.store, context);
+            self.round = Round::default();
             return None;
         }
-        let nodes = context.ring.row(self.base.id).nodes();
+        let nodes = context.ring.row(base.id).nodes();
         let rooms = nodes.filter_map(|node| Some((node, context.peers.rooms.of(node)?)));
         let policies = rooms.clone().map(|(_, room)| room.policy);
-        self.eviction.victims.follow(policies, &self.base.store, context);
+        self.victims.follow(policies, &base.store, context);
         let demands = rooms.filter(|(_, room)| room.excess() > 0).map(|(node, room)| Demand {
-            bytes: victims::demanded(&self.base.store, room),
+            bytes: victims::demanded(&base.store, room),
             node,
             room: *room,
         });
@@ -116,90 +119,96 @@ impl Replica {
         let counts = |&Demand { bytes, node, .. }: &Demand| {
             bytes > 0
                 && is_fresh(node)
-                && self.base.raft.follower(node).is_none_or(|follower| !follower.is_spared())
-                && (self.eviction.goes_on_for(node) || self.has_evicted(node, context))
+                && base.raft.follower(node).is_none_or(|follower| !follower.is_spared())
+                && (self.goes_on_for(node) || self.has_evicted(base, node, context))
         };
         let demand = demands.filter(counts).max_by_key(|demand| demand.bytes);
         if demand.is_none() {
-            self.eviction.round = Round::default();
+            self.round = Round::default();
         }
         demand
     }
 
     /// Whether a node has the last eviction. One that lags behind would ask for ever more.
-    fn has_evicted(&self, node: NodeId, context: &Context<'_>) -> bool {
-        let mut followers =
-            self.base.raft.leading().into_iter().flat_map(|leading| &leading.matched);
+    fn has_evicted(&self, base: &Base, node: NodeId, context: &Context<'_>) -> bool {
+        let mut followers = base.raft.leading().into_iter().flat_map(|leading| &leading.matched);
         node == context.config.node
-            || followers.any(|(follower, last)| *follower == node && *last >= self.eviction.last)
+            || followers.any(|(follower, last)| *follower == node && *last >= self.last)
     }
 
     /// Proposes to evict keys, unless an earlier round has not shown its effect yet. Returns
     /// whether it did.
-    pub(crate) fn evict(&mut self, demand: Demand, context: &mut Context<'_>) -> bool {
+    fn evict(
+        &mut self,
+        base: &mut Base,
+        holds: &Holds,
+        participant: &Participant,
+        touched: &mut Touched,
+        demand: Demand,
+        context: &mut Context<'_>,
+    ) -> bool {
         let now = context.now.mono;
         let config = context.config;
-        let is_same_report = self.eviction.served.is_some_and(|(node, used, at)| {
+        let is_same_report = self.served.is_some_and(|(node, used, at)| {
             (node, used) == (demand.node, demand.room.used.memory)
                 && now.since(at) < config.timing.resend_every
         });
-        if planted!(ReplicaEvictsAlone, config.bug) && !self.base.raft.leads() {
-            return self.evict_alone(demand, context);
+        if planted!(ReplicaEvictsAlone, config.bug) && !base.raft.leads() {
+            return self.evict_alone(base, demand, context);
         }
         // An entry that another leader has replaced will never be applied.
-        let last = self.eviction.last.min(self.base.raft.log.last());
-        let may_propose = self.base.serves() && self.base.batch.has_place() && !self.is_held();
-        let goes_on = self.eviction.goes_on_for(demand.node);
-        if !may_propose || !goes_on && (is_same_report || last > self.base.applied) {
+        let last = self.last.min(base.raft.log.last());
+        let may_propose = base.serves() && base.batch.has_place() && !holds.is_active();
+        let goes_on = self.goes_on_for(demand.node);
+        if !may_propose || !goes_on && (is_same_report || last > base.applied) {
             return false;
         }
         if !goes_on {
-            let expires = self.next_expiry(context).is_some() && !context.sessions.pause.lasts(now);
-            let expiring =
-                if expires { self.base.store.overdue_memory(self.base.clock(context)) } else { 0 };
-            self.eviction.round = Round::beside(expiring);
+            let expires = expiry::next_expiry(base, participant, context).is_some()
+                && !context.sessions.pause.lasts(now);
+            let expiring = if expires { base.store.overdue_memory(base.clock(context)) } else { 0 };
+            self.round = Round::beside(expiring);
         }
-        let index = self.base.batch_index();
+        let index = base.batch_index();
         let mut operation = Vec::new();
-        let Eviction { victims, round, .. } = &mut self.eviction;
-        let mut victims = victims.choose(&self.base.store, &demand.room, round, context);
-        if let Some(locked) = self.participant.locks() {
+        let Self { victims, round, .. } = self;
+        let mut victims = victims.choose(&base.store, &demand.room, round, context);
+        if let Some(locked) = participant.locks() {
             victims.retain(|victim| !locked.covers(victim.key.name));
         }
-        self.eviction.served = Some((demand.node, demand.room.used.memory, now));
+        self.served = Some((demand.node, demand.room.used.memory, now));
         if victims.is_empty() {
             return false;
         }
         command::encode_evict(victims.iter().map(|it| (it.key, it.version)), &mut operation);
         for victim in &victims {
-            self.touched.note(victim.key.name, index);
+            touched.note(victim.key.name, index);
         }
-        self.base.push_operation(|entry| entry.extend_from_slice(&operation));
-        self.eviction.last = index;
-        self.eviction.cause = Some(demand.room);
+        base.push_operation(|entry| entry.extend_from_slice(&operation));
+        self.last = index;
+        self.cause = Some(demand.room);
         true
     }
 
     /// The entry of the last eviction that it has proposed, and the report that has caused it.
-    pub(crate) fn last_eviction(&self) -> Option<(Index, Occupancy)> {
-        Some((self.eviction.last, self.eviction.cause?))
+    pub(crate) fn last(&self) -> Option<(Index, Occupancy)> {
+        Some((self.last, self.cause?))
     }
 
     /// Since when it remembers every access, if it tracks them.
     pub(crate) fn knows_accesses_since(&self) -> Option<Instant> {
-        Some(self.eviction.victims.accesses.as_ref()?.complete_since)
+        Some(self.victims.accesses.as_ref()?.complete_since)
     }
 
     /// For a planted bug: removes a key without an entry.
-    fn evict_alone(&mut self, demand: Demand, context: &mut Context<'_>) -> bool {
+    fn evict_alone(&mut self, base: &mut Base, demand: Demand, context: &mut Context<'_>) -> bool {
         let round = &mut Round::default();
-        let victims = self.eviction.victims.choose(&self.base.store, &demand.room, round, context);
+        let victims = self.victims.choose(&base.store, &demand.room, round, context);
         let Some(Candidate { key, .. }) = victims.first() else { return false };
         let keyspace = key.keyspace;
         let name = key.name.to_vec();
-        let version =
-            version_of(self.base.applied, u16::MAX.into()).max(self.base.store.changes().last());
-        self.base.store.evict(Key { keyspace, name: &name }, version);
+        let version = version_of(base.applied, u16::MAX.into()).max(base.store.changes().last());
+        base.store.evict(Key { keyspace, name: &name }, version);
         true
     }
 
@@ -207,71 +216,59 @@ impl Replica {
     #[cold]
     pub(in crate::replica) fn note_accesses(
         &mut self,
+        base: &Base,
         request: &Request<'_>,
         context: &mut Context<'_>,
     ) {
-        self.note_keys(context, |store, note| {
+        self.note_keys(base, context, |store, note| {
             command::accessed_by(&request.command(), store, note);
         });
     }
 
     /// The same for calls of a transaction across partitions.
-    pub(crate) fn note_calls(&mut self, calls: &[u8], context: &mut Context<'_>) {
-        self.note_keys(context, |store, note| command::accessed_by_calls(calls, store, note));
-    }
-
-    /// Whether the eviction policy needs to know which keys are used.
-    pub(crate) fn tracks_accesses(&self) -> bool {
-        self.eviction.tracks_accesses()
+    pub(crate) fn note_calls(&mut self, base: &Base, calls: &[u8], context: &mut Context<'_>) {
+        self.note_keys(base, context, |store, note| command::accessed_by_calls(calls, store, note));
     }
 
     /// Tells the scripts that begin next whether to list the keys that they use.
     pub(in crate::replica) fn ask_for_accesses(&self, context: &mut Context<'_>) {
         let calls = &mut context.interpreter.calls;
-        let is_wanted = self.eviction.tracks_accesses() && !calls.is_muted;
+        let is_wanted = self.tracks_accesses() && !calls.is_muted;
         calls.access_secret = is_wanted.then_some(context.config.secret);
     }
 
     /// Notes these keys, for the scripts that have just ended.
     pub(in crate::replica) fn note_scripts(&mut self, context: &mut Context<'_>) {
         for hash in core::mem::take(&mut context.interpreter.calls.accesses) {
-            self.eviction.note(hash, context);
+            self.note(hash, context);
         }
     }
 
     fn note_keys(
         &mut self,
+        base: &Base,
         context: &mut Context<'_>,
         list: impl FnOnce(&Store, &mut dyn FnMut(Key<'_>)),
     ) {
-        let Self { eviction, base: Base { store, .. }, .. } = &mut *self;
         let secret = context.config.secret;
-        if eviction.tracks_accesses() {
-            list(store, &mut |key| eviction.note(command::access_hash(key, secret), context));
+        if self.tracks_accesses() {
+            list(&base.store, &mut |key| self.note(command::access_hash(key, secret), context));
         }
-        if eviction.untold.as_ref().is_some_and(|untold| untold.len() >= MOST_UNTOLD) {
-            self.tell_accesses(context);
+        if self.untold.as_ref().is_some_and(|untold| untold.len() >= MOST_UNTOLD) {
+            self.tell_accesses(base, context);
         }
-    }
-
-    fn leader_wants_accesses(&self, context: &Context<'_>) -> bool {
-        let wants =
-            |node| context.peers.rooms.of(node).is_some_and(|it| it.policy.needs_accesses());
-        context.ring.level() >= Level::RELEASE_0_5
-            && context.partitioning.has(self.base.id)
-            && context.ring.row(self.base.id).nodes().any(wants)
     }
 
     /// Sends the leader the accesses that it lacks. They are only hints, so they may get lost.
-    fn tell_accesses(&mut self, context: &mut Context<'_>) {
-        let Some(untold) = self.eviction.untold.as_mut().map(core::mem::take) else { return };
+    fn tell_accesses(&mut self, base: &Base, context: &mut Context<'_>) {
+        let Some(untold) = self.untold.as_mut().map(core::mem::take) else { return };
         let is_open = |to: &NodeId| *to != context.config.node && !context.clogged(*to);
-        if let Some(leader) = self.base.raft.leader().filter(is_open) {
+        if let Some(leader) = base.raft.leader().filter(is_open) {
             for hashes in untold.chunks(MOST_UNTOLD) {
                 message::send(
                     &mut context.out.sends,
                     leader.0,
-                    &Message::Accesses(self.base.id, hashes),
+                    &Message::Accesses(base.id, hashes),
                 );
             }
         }
@@ -283,7 +280,7 @@ impl Replica {
         hashes: &[u8],
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        self.eviction.victims.hear(hashes, context)
+        self.victims.hear(hashes, context)
     }
 
     /// A read has run, with this many `hits`. The functions of OBJECT IDLETIME and FREQ know only
@@ -291,6 +288,7 @@ impl Replica {
     #[cold]
     pub(in crate::replica) fn note_read(
         &mut self,
+        base: &Base,
         request: &Request<'_>,
         hits: u64,
         answer: &mut Vec<u8>,
@@ -300,12 +298,12 @@ impl Replica {
         let warms =
             command::counts_as_access(spec) && !Flaw::ReadsLeaveKeysCold.active(context.flaw);
         if warms && !spec.is_plain {
-            self.note_accesses(request, context);
+            self.note_accesses(base, request, context);
         } else if warms && hits > 0 {
             // This spares GET and its like a second lookup.
-            self.note_keys(context, |_, note| note(Key { keyspace, name: args.at(1) }));
+            self.note_keys(base, context, |_, note| note(Key { keyspace, name: args.at(1) }));
         }
-        let Some(accesses) = &self.eviction.victims.accesses else { return };
+        let Some(accesses) = &self.victims.accesses else { return };
         if hits == 0 || spec.id != IDLETIME && !(spec.id == FREQ && accesses.by_frequency) {
             return;
         }
@@ -321,6 +319,21 @@ impl Replica {
     }
 }
 
+impl Replica {
+    /// Lends its parts to [`Eviction::evict`].
+    pub(crate) fn evict(&mut self, demand: Demand, context: &mut Context<'_>) -> bool {
+        let Self { eviction, base, holds, participant, touched, .. } = self;
+        eviction.evict(base, holds, participant, touched, demand, context)
+    }
+}
+
 const NO_IDLE_TIME: &str = "ERR An LFU maxmemory policy is selected, idle time not tracked. Please \
     note that when switching between policies at runtime LRU and LFU data will take some time to \
     adjust.";
+
+fn leader_wants_accesses(base: &Base, context: &Context<'_>) -> bool {
+    let wants = |node| context.peers.rooms.of(node).is_some_and(|it| it.policy.needs_accesses());
+    context.ring.level() >= Level::RELEASE_0_5
+        && context.partitioning.has(base.id)
+        && context.ring.row(base.id).nodes().any(wants)
+}

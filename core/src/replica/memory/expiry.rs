@@ -7,8 +7,11 @@
 //! **Invariant: however long a commit takes, expiry may remove a key for each command of the same
 //! time, and a batch in each millisecond beyond that.**
 
+use crate::config::planted;
 use crate::context::Context;
 use crate::ids::Index;
+use crate::replica::base::Base;
+use crate::replica::transactions::participant::Participant;
 use crate::room::Occupancy;
 use crate::store::Store;
 use crate::time::WallTime;
@@ -56,4 +59,18 @@ impl Expiry {
         let most = if is_urgent { u64::MAX } else { earned }.min(MOST_OPERATIONS as u64);
         store.overdue(now.clock, (most * batch) as usize).div_ceil(batch as usize).max(1)
     }
+}
+
+/// When the next key is to be removed. Until the switch, only the old partitions remove expired
+/// keys. So subscribers hear of each key once. Nothing is removed while keys are locked.
+pub(in crate::replica) fn next_expiry(
+    base: &Base,
+    participant: &Participant,
+    context: &Context<'_>,
+) -> Option<WallTime> {
+    let serves = context.partitioning.has(base.id);
+    base.store
+        .next_deadline()
+        .filter(|_| participant.locks().is_none())
+        .filter(|_| serves || planted!(NewPartitionExpires, context.config.bug))
 }

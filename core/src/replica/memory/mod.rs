@@ -20,8 +20,10 @@ use crate::context::Context;
 use crate::context::portion::{Footprint, Portion};
 use crate::ids::Index;
 use crate::replica::apply::script_caches::Retention;
+use crate::replica::base::Base;
 use crate::replica::forwarding::WriteOrder;
 use crate::replica::read::changes::{index_of, version_of};
+use crate::replica::transactions::participant::Participant;
 use crate::replica::{Outbox, Replica};
 use crate::resp::Args;
 use crate::ring::Level;
@@ -40,6 +42,58 @@ pub(super) struct Memory {
     retention: Retention,
     /// The last entry with the quota of the favoured partition, until it is applied.
     favoured_until: Option<Index>,
+}
+
+impl Memory {
+    /// Lets the log have the present size of the script caches, before a write that depends on it.
+    #[inline(never)]
+    pub(super) fn update_retention(
+        &mut self,
+        base: &mut Base,
+        participant: &Participant,
+        context: &Context<'_>,
+    ) {
+        // A piece must trim streams as its draft did.
+        if participant.locks().is_some() {
+            return;
+        }
+        let leader = (base.id, base.raft.term());
+        let replicas = self.portion.replicas;
+        if let Some(bytes) = self.retention.news(leader, replicas, &base.store, context) {
+            base.push_operation(|entry| command::encode_retention(bytes, entry));
+        }
+    }
+
+    /// The quota of a write that joins the batch now, if it gets one.
+    #[inline(never)]
+    pub(super) fn grant_quota(
+        &mut self,
+        base: &Base,
+        participant: &Participant,
+        spec: &Spec,
+        context: &mut Context<'_>,
+    ) -> Option<Quota> {
+        let now = context.now.mono;
+        let config = context.config;
+        let level = context.ring.level();
+        let is_covered = level >= Level::RELEASE_0_4 || spec.ceiling() != Some(Ceiling::HardLimit);
+        let free = free_memory(base, context).filter(|_| is_covered)?;
+        let mut bytes = self.part_of(base, participant, free);
+        let favoured = &mut context.peers.rooms.favoured;
+        if favoured.is_none_or(|(id, until)| id == base.id || until <= now) {
+            // The time matters only if this replica is deleted first.
+            *favoured = Some((base.id, now.plus(config.timing.patience)));
+            self.favoured_until = Some(base.batch_index());
+            bytes = bytes.max(free.min(config.limits.result_bytes as u64));
+        }
+        Some(Quota::new(&base.store, bytes, level))
+    }
+
+    /// The part of the free memory for the writes of this log. Under locks, a draft gets half.
+    fn part_of(&self, base: &Base, participant: &Participant, free: u64) -> u64 {
+        let is_locked = participant.is_active || base.store.has_locks();
+        free.div_ceil(self.portion.replicas << u8::from(is_locked))
+    }
 }
 
 impl Replica {
@@ -81,8 +135,8 @@ impl Replica {
         if drops {
             self.base.store.clear(None, version_of(self.base.applied, u16::MAX.into()));
             self.base.store.take_events();
-            self.remember_changes(self.base.applied);
-            self.note_keys_dropped(context.now.mono);
+            self.history.begin(self.base.applied, &mut self.base.store);
+            self.scrub.note_keys_dropped(&mut self.base, context.now.mono);
             self.memory.portion.lacks_snapshot_room = false;
         }
         drops
@@ -97,54 +151,16 @@ impl Replica {
             && !self.scrub.has_dropped_keys()
     }
 
-    /// Lets the log have the present size of the script caches, before a write that depends on it.
-    #[inline(never)]
-    pub(super) fn update_retention(&mut self, context: &Context<'_>) {
-        // A piece must trim streams as its draft did.
-        if self.participant.locks().is_some() {
-            return;
-        }
-        let leader = (self.base.id, self.base.raft.term());
-        let replicas = self.memory.portion.replicas;
-        if let Some(bytes) = self.memory.retention.news(leader, replicas, &self.base.store, context)
-        {
-            self.base.push_operation(|entry| command::encode_retention(bytes, entry));
-        }
-    }
-
-    /// The quota of a write that joins the batch now, if it gets one.
-    #[inline(never)]
-    pub(super) fn grant_quota(&mut self, spec: &Spec, context: &mut Context<'_>) -> Option<Quota> {
-        let now = context.now.mono;
-        let config = context.config;
-        let level = context.ring.level();
-        let is_covered = level >= Level::RELEASE_0_4 || spec.ceiling() != Some(Ceiling::HardLimit);
-        let free = self.free_memory(context).filter(|_| is_covered)?;
-        let mut bytes = self.part_of(free);
-        let favoured = &mut context.peers.rooms.favoured;
-        if favoured.is_none_or(|(id, until)| id == self.base.id || until <= now) {
-            // The time matters only if this replica is deleted first.
-            *favoured = Some((self.base.id, now.plus(config.timing.patience)));
-            self.memory.favoured_until = Some(self.base.batch_index());
-            bytes = bytes.max(free.min(config.limits.result_bytes as u64));
-        }
-        Some(Quota::new(&self.base.store, bytes, level))
-    }
-
     /// The limits for the draft of a transaction across partitions.
     pub(crate) fn draft_limits(&self, context: &Context<'_>) -> DraftLimits {
-        let free =
-            self.free_memory(context).filter(|_| !Flaw::DraftWithoutQuota.active(context.flaw));
-        let [own, shared] = free.map_or([u64::MAX; 2], |free| [self.part_of(free), free]);
+        let free = free_memory(&self.base, context)
+            .filter(|_| !Flaw::DraftWithoutQuota.active(context.flaw));
+        let [own, shared] = free.map_or([u64::MAX; 2], |free| {
+            [self.memory.part_of(&self.base, &self.participant, free), free]
+        });
         let [own, shared] = [own, shared].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
         let most = command::most_across(context.config.limits.result_bytes, context.ring.level());
         DraftLimits { most, own, shared }
-    }
-
-    /// The part of the free memory for the writes of this log. Under locks, a draft gets half.
-    fn part_of(&self, free: u64) -> u64 {
-        let is_locked = self.participant.is_active || self.base.store.has_locks();
-        free.div_ceil(self.memory.portion.replicas << u8::from(is_locked))
     }
 
     /// Lets another partition have the large quota, once the writes here need it no longer.
@@ -166,7 +182,7 @@ impl Replica {
             && self.base.applied.0 <= index_of(built.version).0 + PREDICTS_ENTRIES
             && self.base.clock(context).0 <= built.at.0 + PREDICTS_MS;
         predicts
-            && self.free_memory(context).is_some_and(|free| {
+            && free_memory(&self.base, context).is_some_and(|free| {
                 let senders = context.ring.row(self.base.id).nodes().count() as u64;
                 let open =
                     outbox.commands().open_writes() + self.waiters.len() + self.base.batch.len();
@@ -175,18 +191,18 @@ impl Replica {
                         > free / self.memory.portion.replicas
             })
     }
+}
 
-    /// The least memory that a node of the partition has below its hard limit. `None` if writes get
-    /// no quotas.
-    fn free_memory(&self, context: &Context<'_>) -> Option<u64> {
-        let ring = context.ring;
-        let rooms = &context.peers.rooms;
-        let has_quotas = ring.level() >= Level::RELEASE_0_3 && ring.has(self.base.id);
-        let own = rooms.storable.filter(|_| has_quotas)?;
-        // A follower that lags will have at least the keys that are here.
-        let keys = self.base.store.live_memory() as u64;
-        let reports = context.holders_of(self.base.id, false).filter_map(|node| rooms.of(node));
-        let free = reports.map(|room| room.hard_limit().saturating_sub(room.used.memory.max(keys)));
-        Some(free.fold(own, u64::min))
-    }
+/// The least memory that a node of the partition has below its hard limit. `None` if writes get
+/// no quotas.
+fn free_memory(base: &Base, context: &Context<'_>) -> Option<u64> {
+    let ring = context.ring;
+    let rooms = &context.peers.rooms;
+    let has_quotas = ring.level() >= Level::RELEASE_0_3 && ring.has(base.id);
+    let own = rooms.storable.filter(|_| has_quotas)?;
+    // A follower that lags will have at least the keys that are here.
+    let keys = base.store.live_memory() as u64;
+    let reports = context.holders_of(base.id, false).filter_map(|node| rooms.of(node));
+    let free = reports.map(|room| room.hard_limit().saturating_sub(room.used.memory.max(keys)));
+    Some(free.fold(own, u64::min))
 }

@@ -9,6 +9,7 @@ use crate::context::{Context, victims};
 use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::base::Base;
+use crate::replica::snapshot::Snapshots;
 use crate::room::{EVICTION_PAUSED, Policy, Usage};
 use crate::time::Instant;
 
@@ -30,20 +31,20 @@ impl CatchUp {
         let before = self.heard.replace((commit, now));
         self.is_done &= commit <= last || before.is_some_and(|(_, at)| now.since(at) < timeout);
     }
+
+    /// Notes whether the replica has caught up in this turn.
+    #[inline]
+    pub(in crate::replica) fn follow(&mut self, base: &Base, snapshot: &Snapshots) {
+        let Base { raft, applied, .. } = base;
+        if snapshot.received().is_some() {
+            *self = Self::default();
+        } else if !self.is_done && raft.log.term(*applied) == Some(raft.term()) {
+            self.is_done = raft.leads() || self.heard.is_some_and(|it| it.0 <= *applied);
+        }
+    }
 }
 
 impl Replica {
-    /// Notes whether it has caught up in this turn.
-    #[inline]
-    pub(in crate::replica) fn follow_catch_up(&mut self) {
-        let Self { catch_up, base: Base { raft, applied, .. }, .. } = self;
-        if self.snapshot.received().is_some() {
-            *catch_up = CatchUp::default();
-        } else if !catch_up.is_done && raft.log.term(*applied) == Some(raft.term()) {
-            catch_up.is_done = raft.leads() || catch_up.heard.is_some_and(|it| it.0 <= *applied);
-        }
-    }
-
     /// What this replica uses at a node with this policy, and the bytes of its overhead.
     pub(crate) fn usage(&self, policy: Policy, context: &Context<'_>) -> (Usage, u64) {
         let data = self.base.store.live_memory() as u64;

@@ -12,6 +12,39 @@ use crate::store::{Store, Version};
 /// The shortest history that is of use.
 pub(in crate::replica) const LEAST_BYTES: usize = 4 << 10;
 
+/// How long the history of changes in the store may grow.
+#[derive(Debug)]
+pub(crate) struct History {
+    /// Its usual size, or 0 if no changes are kept.
+    bytes: usize,
+    /// Bytes that it may take at most, and so may the log of a follower.
+    spare_bytes: usize,
+}
+
+impl History {
+    pub(in crate::replica) fn new(bytes: usize, spare_bytes: usize) -> Self {
+        Self { bytes, spare_bytes }
+    }
+
+    /// Bytes that the log of a follower may take at most.
+    pub(in crate::replica) fn spare_bytes(&self) -> usize {
+        self.spare_bytes
+    }
+
+    /// Begins the history at `index`, the last entry applied to the store.
+    pub(in crate::replica) fn begin(&self, index: Index, store: &mut Store) {
+        remember_after(index, self.bytes, store);
+        store.limit_changes(self.spare_bytes.max(LEAST_BYTES));
+    }
+
+    /// Limits the history, and the log that this replica keeps as a follower.
+    pub(crate) fn limit_spare_memory(&mut self, bytes: usize, store: &mut Store) {
+        if core::mem::replace(&mut self.spare_bytes, bytes) != bytes {
+            store.limit_changes(bytes.max(LEAST_BYTES));
+        }
+    }
+}
+
 /// The partition that CHANGES names.
 pub(crate) fn partition_of_changes(args: &Args<'_>) -> Option<PartitionId> {
     core::str::from_utf8(args.at(1)).ok()?.parse().ok().filter(|id| *id > 0).map(PartitionId)
@@ -52,21 +85,6 @@ impl Replica {
         context.answer_read(self.base.id, request.origin, &found, lookups);
         *context.scratch = found;
         true
-    }
-
-    /// Begins the history of changes at `index`, the last entry applied to the store.
-    pub(in crate::replica) fn remember_changes(&mut self, index: Index) {
-        let none = self.changes_bytes == 0;
-        let most = if none { 0 } else { self.changes_bytes.max(LEAST_BYTES) };
-        self.base.store.remember_changes(most, version_of(index, 0xFFFF));
-        self.base.store.limit_changes(self.spare_bytes.max(LEAST_BYTES));
-    }
-
-    /// Limits the history of changes, and the log that this replica keeps as a follower.
-    pub(crate) fn limit_spare_memory(&mut self, bytes: usize) {
-        if core::mem::replace(&mut self.spare_bytes, bytes) != bytes {
-            self.base.store.limit_changes(bytes.max(LEAST_BYTES));
-        }
     }
 }
 

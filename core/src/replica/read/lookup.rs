@@ -76,7 +76,7 @@ impl Replica {
             return if waits { Found::Overdue } else { self.read_later(request, reading, context) };
         }
         if self.eviction.tracks_accesses() {
-            self.note_read(request, found.get().hits, &mut bytes, context);
+            self.eviction.note_read(&self.base, request, found.get().hits, &mut bytes, context);
         }
         // With a share, replies are bounded by their real sizes.
         self.reads.finds.note(if context.sessions.room.is_limited() { 0 } else { bytes.len() });
@@ -113,7 +113,8 @@ impl Replica {
         let outcome = if command.undeclared_items(store) > reading.steps {
             Outcome::Long
         } else {
-            let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
+            let skew =
+                if command::shows_moment(spec) { self.noting.skew(&self.base, context) } else { 0 };
             command::read_within(command, store, (reading, skew), reply)
         };
         match outcome {

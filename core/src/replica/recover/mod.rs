@@ -117,7 +117,7 @@ pub(crate) struct Restore {
     /// Bytes of entries that stay in memory, and of the history of changes.
     log_bytes: u64,
     changes_bytes: usize,
-    /// See [`Replica::limit_spare_memory`].
+    /// See [`changes::History::limit_spare_memory`].
     spare_bytes: usize,
     /// Whether the ring gives the partition no other replica.
     is_alone: bool,
@@ -267,20 +267,19 @@ impl Restore {
         let start = Start { partition: id, me, hard_state, vote_floor, log, configs, damaged, now };
         let mut raft = Raft::new(start);
         raft.may_be_new = planted!(ring.row(id).is_new(), config.bug, PartitionBeginsTwice => true);
-        let mut replica = Replica::with(id, raft, state, now);
+        let history = changes::History::new(self.changes_bytes, self.spare_bytes);
+        let mut replica = Replica::with(id, raft, state, history, now);
         replica.base.log_clock.replace(replica.base.last_stamp(), now);
-        replica.changes_bytes = self.changes_bytes;
-        replica.spare_bytes = self.spare_bytes;
         if applied == snapshot {
-            replica.remember_changes(snapshot);
+            replica.history.begin(snapshot, &mut replica.base.store);
         } else {
             replica.scrub.note_change(applied);
         }
         replica.touched.note_all(replica.base.raft.log.last());
-        replica.set_corrupt(self.corrupt);
+        replica.scrub.set_corrupt(&mut replica.base, self.corrupt);
         if given_up {
             // The remaining keys count as correct.
-            replica.accept_keys();
+            replica.scrub.accept_keys(&mut replica.base);
             replica.loss = Some(loss);
             replica.snapshot.replace(snapshot);
             if is_salvaged {

@@ -17,8 +17,9 @@ use crate::entry::Kind;
 use crate::event::Event;
 use crate::ids::{Index, NodeId};
 use crate::message::{self, Message};
-use crate::replica::Replica;
 use crate::replica::base::Base;
+use crate::replica::feed::Feeds;
+use crate::replica::snapshot::Snapshots;
 use crate::time::Instant;
 use crate::wal::Follower;
 
@@ -49,6 +50,15 @@ pub(crate) struct Scrub {
     dropped_at: Option<Instant>,
     /// When this replica last sought repair.
     sought_at: Option<Instant>,
+}
+
+/// The digest of another replica at an entry.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::replica) struct DigestReport {
+    pub(in crate::replica) index: Index,
+    pub(in crate::replica) digest: u128,
+    /// From a follower: its keys are wrong. From a leader: the keys here are.
+    pub(in crate::replica) corrupt: bool,
 }
 
 impl Scrub {
@@ -86,216 +96,236 @@ impl Scrub {
         let sought_at = self.sought_at.map(|at| at.plus(config.timing.resend_every));
         base.is_corrupt().then_some(sought_at.unwrap_or(soonest).max(soonest))
     }
-}
 
-impl Replica {
     /// Asks all replicas to compare, if keys have changed since the last time.
-    pub(in crate::replica) fn scrub_if_due(&mut self, context: &mut Context<'_>) {
-        let due = self.scrub.asked_at.plus(context.config.timing.scrub_every) <= context.now.mono;
-        if due && self.scrub.is_due() && self.base.accepts() && self.base.batch.is_empty() {
-            self.scrub.again = false;
-            self.scrub.asked_at = context.now.mono;
-            self.scrub.asked = self.base.propose_plain(Kind::Check, context);
+    pub(in crate::replica) fn compare_if_due(
+        &mut self,
+        base: &mut Base,
+        context: &mut Context<'_>,
+    ) {
+        let due = self.asked_at.plus(context.config.timing.scrub_every) <= context.now.mono;
+        if due && self.is_due() && base.accepts() && base.batch.is_empty() {
+            self.again = false;
+            self.asked_at = context.now.mono;
+            self.asked = base.propose_plain(Kind::Check, context);
         }
     }
 
     /// Takes the digest at the entry where all replicas compare.
-    pub(in crate::replica) fn note_digest(&mut self, index: Index, context: &mut Context<'_>) {
-        self.scrub.index = index;
-        self.scrub.digest = self.base.store.digest();
-        self.scrub.others.clear();
-        self.tell_digest(context);
+    pub(in crate::replica) fn note_digest(
+        &mut self,
+        base: &Base,
+        snapshot: &Snapshots,
+        index: Index,
+        context: &mut Context<'_>,
+    ) {
+        self.index = index;
+        self.digest = base.store.digest();
+        self.others.clear();
+        self.tell_digest(base, snapshot, context);
     }
 
     /// Takes the digest of another replica, and whether its keys are wrong. A leader also reports
     /// that the keys here are.
-    pub(crate) fn on_digest(
+    pub(in crate::replica) fn on_digest(
         &mut self,
+        base: &mut Base,
+        feeds: &Feeds,
         from: NodeId,
-        index: Index,
-        digest: u128,
-        corrupt: bool,
-        context: &mut Context<'_>,
+        report: DigestReport,
+        context: &Context<'_>,
     ) {
-        let same_entry = index == self.scrub.index;
-        if !self.base.raft.leads() {
-            let differs = same_entry && digest != self.scrub.digest;
-            if corrupt && differs && self.base.raft.leader() == Some(from) {
-                self.found_corrupt();
+        let DigestReport { index, digest, corrupt } = report;
+        let same_entry = index == self.index;
+        if !base.raft.leads() {
+            let differs = same_entry && digest != self.digest;
+            if corrupt && differs && base.raft.leader() == Some(from) {
+                self.found_corrupt(base);
             }
             return;
         }
-        self.base.raft.bar(from, corrupt);
-        if corrupt && !self.feeds.repairs(from) {
-            self.found_wrong(from);
+        base.raft.bar(from, corrupt);
+        if corrupt && !feeds.repairs(from) {
+            self.found_wrong(base, from);
         }
         if same_entry {
-            self.scrub.others.retain(|(node, _)| *node != from);
+            self.others.retain(|(node, _)| *node != from);
             // The digest of a corrupt replica is no reason to doubt others.
             if !corrupt {
-                self.scrub.others.push((from, digest));
+                self.others.push((from, digest));
             }
-            self.compare(context);
+            self.compare(base, context);
         }
     }
 
     /// Continues the walk over the keys. Returns whether it has reached the end.
-    pub(crate) fn verify_keys(&mut self, budget: &mut usize, context: &mut Context<'_>) -> bool {
-        let Some(right) = self.base.store.verify(budget) else { return false };
-        self.scrub.urgent = false;
+    pub(crate) fn verify_keys(
+        &mut self,
+        base: &mut Base,
+        feeds: &mut Feeds,
+        budget: &mut usize,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let Some(right) = base.store.verify(budget) else { return false };
+        self.urgent = false;
         if !right {
-            self.found_corrupt();
+            self.found_corrupt(base);
         }
-        let wrong = core::mem::take(&mut self.scrub.wrong);
-        if self.base.is_corrupt() || !self.base.raft.leads() {
+        let wrong = core::mem::take(&mut self.wrong);
+        if base.is_corrupt() || !base.raft.leads() {
             return true;
         }
         if planted!(RepairNeedsMajority, context.config.bug) {
             let heard = |node| node == context.config.node || context.peers.alive(node);
             let right = |node| heard(node) && !wrong.contains(&node);
-            if !self.base.raft.config().quorum(Bug::None, right) {
+            if !base.raft.config().quorum(Bug::None, right) {
                 return true;
             }
         }
         for node in wrong {
-            let to = Follower { partition: self.base.id, node };
-            self.feeds.repair(to, &self.base.raft, &mut self.base.store, context);
-            let differs = |(other, digest): &(_, _)| *other == node && *digest != self.scrub.digest;
-            if self.scrub.others.iter().any(differs) {
-                let index = self.scrub.index;
-                context.out.events.push(Event::Diverged { partition: self.base.id, node, index });
+            let to = Follower { partition: base.id, node };
+            feeds.repair(to, &base.raft, &mut base.store, context);
+            let differs = |(other, digest): &(_, _)| *other == node && *digest != self.digest;
+            if self.others.iter().any(differs) {
+                let index = self.index;
+                context.out.events.push(Event::Diverged { partition: base.id, node, index });
                 context.counts.diverged += 1;
-                self.send_digest(node, true, context);
+                self.send_digest(base, node, true, context);
             }
         }
         true
     }
 
     /// Takes the next step against wrong keys.
-    pub(in crate::replica) fn repair_if_due(&mut self, context: &mut Context<'_>) {
-        if self.scrub.urgent {
+    pub(in crate::replica) fn repair_if_due(
+        &mut self,
+        base: &mut Base,
+        feeds: &mut Feeds,
+        snapshot: &Snapshots,
+        context: &mut Context<'_>,
+    ) {
+        if self.urgent {
             let mut budget = VERIFIED_A_TURN.within(&context.config.limits);
-            self.verify_keys(&mut budget, context);
+            self.verify_keys(base, feeds, &mut budget, context);
         }
-        let sought_at = self.scrub.sought_at;
+        let sought_at = self.sought_at;
         let pause = context.config.timing.resend_every;
-        if !self.base.is_corrupt() || sought_at.is_some_and(|at| at.plus(pause) > context.now.mono)
-        {
+        if !base.is_corrupt() || sought_at.is_some_and(|at| at.plus(pause) > context.now.mono) {
             return;
         }
         if sought_at.is_none() {
-            context.out.events.push(Event::Corrupt { partition: self.base.id });
+            context.out.events.push(Event::Corrupt { partition: base.id });
             context.counts.diverged += 1;
         }
-        self.scrub.sought_at = Some(context.now.mono);
-        let has_keys = !self.scrub.has_dropped_keys();
-        if !has_keys && self.snapshot.received().is_some() {
+        self.sought_at = Some(context.now.mono);
+        let has_keys = !self.has_dropped_keys();
+        if !has_keys && snapshot.received().is_some() {
             return;
         }
-        if has_keys && self.base.raft.has_no_successor(context.peers) {
+        if has_keys && base.raft.has_no_successor(context.peers) {
             // No replica within reach has better keys.
-            context.out.events.push(Event::CorruptionKept { partition: self.base.id });
-            self.accept_keys();
-        } else if planted!(CorruptionForgotten, context.config.bug) && !self.base.raft.leads() {
-            self.accept_keys();
-        } else if self.base.raft.leads() {
-            self.base.raft.transfer(&mut context.raft());
+            context.out.events.push(Event::CorruptionKept { partition: base.id });
+            self.accept_keys(base);
+        } else if planted!(CorruptionForgotten, context.config.bug) && !base.raft.leads() {
+            self.accept_keys(base);
+        } else if base.raft.leads() {
+            base.raft.transfer(&mut context.raft());
         } else {
             // Repeated even during a repair, since the leader may have given up.
-            self.tell_digest(context);
+            self.tell_digest(base, snapshot, context);
         }
     }
 
     /// A leader's snapshot has replaced the keys. `right`: they match their digest.
     pub(in crate::replica) fn keys_replaced(
         &mut self,
+        base: &mut Base,
+        snapshot: &Snapshots,
         index: Index,
         right: bool,
         context: &mut Context<'_>,
     ) {
-        self.scrub = Scrub { changed: index, asked_at: self.scrub.asked_at, ..Scrub::default() };
-        self.set_corrupt(!right);
-        self.tell_digest(context);
+        *self = Self { changed: index, asked_at: self.asked_at, ..Self::default() };
+        self.set_corrupt(base, !right);
+        self.tell_digest(base, snapshot, context);
     }
 
     /// Notes whether this replica's keys are wrong.
-    pub(in crate::replica) fn set_corrupt(&mut self, corrupt: bool) {
-        self.base.set_corrupt(corrupt);
-        self.scrub.sought_at = None;
+    pub(in crate::replica) fn set_corrupt(&mut self, base: &mut Base, corrupt: bool) {
+        base.set_corrupt(corrupt);
+        self.sought_at = None;
     }
 
     /// The keys have made room for a snapshot. If that fails, the replica asks for a repair.
-    pub(in crate::replica) fn note_keys_dropped(&mut self, now: Instant) {
-        self.set_corrupt(true);
-        self.scrub.dropped_at = Some(now);
-        self.scrub.sought_at = Some(now);
+    pub(in crate::replica) fn note_keys_dropped(&mut self, base: &mut Base, now: Instant) {
+        self.set_corrupt(base, true);
+        self.dropped_at = Some(now);
+        self.sought_at = Some(now);
     }
 
-    pub(in crate::replica) fn accept_keys(&mut self) {
-        assert!(!self.scrub.has_dropped_keys(), "missing keys never count as the right ones");
-        self.base.store.accept_keys();
-        self.set_corrupt(false);
-        self.scrub.again = true;
+    pub(in crate::replica) fn accept_keys(&mut self, base: &mut Base) {
+        assert!(!self.has_dropped_keys(), "missing keys never count as the right ones");
+        base.store.accept_keys();
+        self.set_corrupt(base, false);
+        self.again = true;
     }
 
-    fn found_corrupt(&mut self) {
-        if !self.base.is_corrupt() {
-            self.set_corrupt(true);
+    fn found_corrupt(&mut self, base: &mut Base) {
+        if !base.is_corrupt() {
+            self.set_corrupt(base, true);
         }
     }
 
     /// The keys of another replica are wrong, or those of this leader: verifies the keys here.
-    fn found_wrong(&mut self, node: NodeId) {
-        if !self.scrub.wrong.contains(&node) {
-            self.scrub.wrong.push(node);
-            self.scrub.again = true;
-            self.scrub.urgent = true;
-            self.base.store.restart_verifying();
+    fn found_wrong(&mut self, base: &mut Base, node: NodeId) {
+        if !self.wrong.contains(&node) {
+            self.wrong.push(node);
+            self.again = true;
+            self.urgent = true;
+            base.store.restart_verifying();
         }
     }
 
     /// Finds the replicas with wrong keys, from the digests that have arrived.
-    fn compare(&mut self, context: &Context<'_>) {
-        let own = self.scrub.digest;
+    fn compare(&mut self, base: &mut Base, context: &Context<'_>) {
+        let own = self.digest;
         let me = context.config.node;
-        let config = self.base.raft.config();
-        let others = &self.scrub.others;
+        let config = base.raft.config();
+        let others = &self.others;
         let majority = |digest: u128| {
             let says = |node| (node == me && own == digest) || others.contains(&(node, digest));
             config.quorum(context.config.bug, says)
         };
         if others.iter().any(|(_, digest)| *digest != own && majority(*digest)) {
-            return self.found_corrupt();
+            return self.found_corrupt(base);
         }
         let silent = |node: &NodeId| {
             let told = others.iter().any(|(other, _)| other == node);
-            *node != me && !told && context.peers.alive(*node) && !self.base.raft.is_barred(*node)
+            *node != me && !told && context.peers.alive(*node) && !base.raft.is_barred(*node)
         };
         if !majority(own) && config.members().iter().any(silent) {
             return;
         }
         let odd: Vec<_> = others.iter().filter(|(_, digest)| *digest != own).copied().collect();
         for (node, _) in odd {
-            self.found_wrong(node);
+            self.found_wrong(base, node);
         }
     }
 
-    fn tell_digest(&self, context: &mut Context<'_>) {
+    fn tell_digest(&self, base: &Base, snapshot: &Snapshots, context: &mut Context<'_>) {
         // The leader would send another repair.
-        let repaired = self.snapshot.has_repair();
+        let repaired = snapshot.has_repair();
         if planted!(repaired, context.config.bug, RepairedTwice => false) {
             return;
         }
-        if let Some(leader) =
-            self.base.raft.leader().filter(|leader| *leader != context.config.node)
-        {
-            self.send_digest(leader, self.base.is_corrupt(), context);
+        if let Some(leader) = base.raft.leader().filter(|leader| *leader != context.config.node) {
+            self.send_digest(base, leader, base.is_corrupt(), context);
         }
     }
 
-    fn send_digest(&self, to: NodeId, corrupt: bool, context: &mut Context<'_>) {
-        let Scrub { index, digest, .. } = self.scrub;
-        let message = Message::Digest { partition: self.base.id, index, digest, corrupt };
+    fn send_digest(&self, base: &Base, to: NodeId, corrupt: bool, context: &mut Context<'_>) {
+        let Self { index, digest, .. } = *self;
+        let message = Message::Digest { partition: base.id, index, digest, corrupt };
         message::send(&mut context.out.sends, to.0, &message);
     }
 }

@@ -4,8 +4,8 @@ use crate::config::planted;
 use crate::context::Context;
 use crate::event::Event;
 use crate::outputs::FileId;
-use crate::replica::Replica;
 use crate::replica::base::Base;
+use crate::replica::recover::Loss;
 use crate::ring::{NodeRole, State};
 
 impl Base {
@@ -26,20 +26,15 @@ impl Base {
             _ => false,
         });
     }
-}
 
-impl Replica {
     /// This replica has won an unclean election, and has added no entry yet.
-    pub(in crate::replica) fn report_loss(&self, context: &mut Context<'_>) {
-        assert!(
-            self.base.raft.leads() && self.base.raft.term().is_unclean(),
-            "all replicas have agreed"
-        );
-        let partition = self.base.id;
-        let last = self.base.raft.log.last();
-        let written = self.base.last_stamp().wall();
+    pub(in crate::replica) fn report_loss(&self, loss: Option<Loss>, context: &mut Context<'_>) {
+        assert!(self.raft.leads() && self.raft.term().is_unclean(), "all replicas have agreed");
+        let partition = self.id;
+        let last = self.raft.log.last();
+        let written = self.last_stamp().wall();
         context.out.events.push(Event::LeadsUnclean { partition, last, written });
-        context.out.events.extend(self.loss.map(|loss| loss.event(partition)));
+        context.out.events.extend(loss.map(|loss| loss.event(partition)));
     }
 }
 

@@ -14,7 +14,7 @@ use crate::replica::write::step_down;
 use crate::replica::{Outbox, Replica};
 use crate::resp::Args;
 use crate::ring::{Phase, Ring};
-use crate::time::{Stamp, WallTime};
+use crate::time::Stamp;
 
 impl Base {
     /// Looks for a seal among the entries that this leader has yet to apply.
@@ -63,17 +63,6 @@ impl Replica {
             self.base.raft.leading().map_or(self.base.applied, |leading| leading.inherited);
         self.touched.last_write_of_all().max(inherited) <= self.base.applied
             || planted!(LocalBehindSeal, bug)
-    }
-
-    /// When the next key is to be removed. Until the switch, only the old partitions remove expired
-    /// keys. So subscribers hear of each key once. Nothing is removed while keys are locked.
-    pub(in crate::replica) fn next_expiry(&self, context: &Context<'_>) -> Option<WallTime> {
-        let serves = context.partitioning.has(self.base.id);
-        self.base
-            .store
-            .next_deadline()
-            .filter(|_| self.participant.locks().is_none())
-            .filter(|_| serves || planted!(NewPartitionExpires, context.config.bug))
     }
 
     /// Proposes a seal or its end, if the ring asks for that. Held commands go first: this

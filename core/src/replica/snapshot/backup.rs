@@ -1,5 +1,7 @@
 //! A replica's part in a backup: the hold, during which a leader takes no writes, and the shadow.
 
+use alloc::vec::Vec;
+
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::ids::{KEYSPACES, Keyspace};
@@ -9,6 +11,13 @@ use crate::replica::read::changes::version_of;
 use crate::store::Store;
 use crate::time::WallTime;
 
+/// The backups that hold the writes of a leader back.
+#[derive(Debug, Default)]
+pub(crate) struct Holds {
+    /// The shadow of each.
+    shadows: Vec<u64>,
+}
+
 impl Base {
     /// Takes out the store, if backups read it and its keys are right.
     pub(crate) fn take_shadowed(&mut self) -> Option<Store> {
@@ -17,24 +26,26 @@ impl Base {
     }
 }
 
-impl Replica {
+impl Holds {
     /// Whether a backup holds writes back. They wait in the outboxes of their nodes.
     #[inline]
-    pub(crate) fn is_held(&self) -> bool {
-        !self.holds.is_empty()
+    pub(crate) fn is_active(&self) -> bool {
+        !self.shadows.is_empty()
     }
 
-    /// Takes no writes until [`Replica::end_hold`].
-    pub(crate) fn begin_hold(&mut self, shadow: u64) {
-        assert!(self.base.serves(), "only a leader holds writes back");
-        self.holds.push(shadow);
+    /// Takes no writes until [`Holds::end`].
+    pub(crate) fn begin(&mut self, base: &Base, shadow: u64) {
+        assert!(base.serves(), "only a leader holds writes back");
+        self.shadows.push(shadow);
     }
 
     /// Returns whether the hold has lasted until now.
-    pub(crate) fn end_hold(&mut self, shadow: u64) -> bool {
-        self.holds.extract_if(.., |other| *other == shadow).count() > 0
+    pub(crate) fn end(&mut self, shadow: u64) -> bool {
+        self.shadows.extract_if(.., |other| *other == shadow).count() > 0
     }
+}
 
+impl Replica {
     /// Makes a shadow of the keys. Returns the time of the log, and how far that is ahead of Unix
     /// time. Only the first partition adds the users, scripts and settings.
     pub(crate) fn begin_shadow(&mut self, shadow: u64, context: &Context<'_>) -> (WallTime, i64) {
@@ -45,7 +56,7 @@ impl Replica {
             end = (0..KEYSPACES).find(|it| self.base.store.len(Keyspace(*it)) == 0).unwrap_or(end);
         }
         self.base.store.begin_shadow(shadow, version_of(self.base.applied, u16::MAX.into()), end);
-        (self.base.clock(context), self.skew(context))
+        (self.base.clock(context), self.noting.skew(&self.base, context))
     }
 
     /// Asks a majority whether this replica still leads now. Returns the number of the round.

@@ -6,7 +6,7 @@
 //! * `transfers`: lends the parts of a replica to snapshots and feeds.
 //! * `backup`: holds writes back for a backup, and keeps its view of the keys.
 
-mod backup;
+pub(super) mod backup;
 mod chunks;
 pub(super) mod format;
 mod save;

@@ -126,12 +126,15 @@ impl Replica {
             self.snapshot.replaced = self.base.take_shadowed().map(Box::new);
         }
         self.base.store.replace(store);
-        self.remember_changes(planted!(index, context.config.bug, ChangesJumped => Index(0)));
+        self.history.begin(
+            planted!(index, context.config.bug, ChangesJumped => Index(0)),
+            &mut self.base.store,
+        );
         self.answers = answers;
         self.base.applied = index;
         self.freshness = Freshness::default();
         self.applying.drop_parts();
-        self.keys_replaced(index, right, context);
+        self.scrub.keys_replaced(&mut self.base, &self.snapshot, index, right, context);
         self.base.applied_stamp = stamp;
         self.base.log_clock.replace(self.base.last_stamp(), context.now.mono);
         context.out.events.push(Event::SnapshotInstalled { partition: self.base.id, index });

@@ -188,7 +188,7 @@ pub(in crate::replica) fn take(
     context: &mut Context<'_>,
 ) {
     let asker = Asker(from, Query { question: Asker::QUESTION, ..*query });
-    let may_lock = replica.base.serves() && !replica.is_held();
+    let may_lock = replica.base.serves() && !replica.holds.is_active();
     let own = &mut replica.participant;
     match order {
         Order::Round { batch, number, locks, calls } if replica.base.id != PartitionId::RING => {
@@ -265,7 +265,7 @@ pub(in crate::replica) fn lock(
     let batch = round.batch;
     let is_first = round.number == 0 && LockSet(&round.locks).is_valid();
     let is_new = batch > replica.base.store.last_batch().max(*proposed);
-    if !is_first || !is_new || replica.base.store.is_sealed() || replica.is_held() {
+    if !is_first || !is_new || replica.base.store.is_sealed() || replica.holds.is_active() {
         return refuse(replica, context);
     }
     if !may_propose(replica) {
@@ -282,7 +282,7 @@ pub(in crate::replica) fn lock(
     replica.follow_closing(context);
     replica.note_skew(context);
     replica.expire_if_due(context);
-    replica.update_retention(context);
+    replica.memory.update_retention(&mut replica.base, &replica.participant, context);
 
     propose(replica, &Step::Lock(batch, LockSet(&keys)).followed_by(&Rope::default()), context);
     replica.participant.proposed = batch;
@@ -371,7 +371,7 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
         asker.tell(drafting.report(number, store, context), context);
         replica.participant.round = None;
     }
-    replica.note_calls(&calls, context);
+    replica.eviction.note_calls(&replica.base, &calls, context);
 }
 
 impl Replica {

@@ -370,7 +370,7 @@ impl Replica {
     }
 
     fn may_release(&self) -> bool {
-        self.base.accepts() && !self.base.is_proposing() && !self.is_held()
+        self.base.accepts() && !self.base.is_proposing() && !self.holds.is_active()
     }
 
     /// When held commands need a turn, here or in the outbox.

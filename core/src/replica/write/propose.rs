@@ -18,7 +18,7 @@ use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::apply::script_caches::Retention;
 use crate::replica::base::Base;
-use crate::replica::memory::expiry::{MOST_OPERATIONS, Progress};
+use crate::replica::memory::expiry::{self, MOST_OPERATIONS, Progress};
 use crate::replica::read::reads::Position;
 use crate::replica::transactions::participant;
 use crate::replica::write::backlog::Backlog;
@@ -229,7 +229,7 @@ impl Replica {
         assert!(self.base.raft.leads(), "only a leader takes writes");
         self.commands += 1;
         assert!(!self.base.batch.is_cut(), "no write joins a batch that is being proposed");
-        debug_assert!(!self.is_held(), "no write passes the hold of a backup");
+        debug_assert!(!self.holds.is_active(), "no write passes the hold of a backup");
         if self.base.id == PartitionId::RING && self.submissions.takes(request, context) {
             return;
         }
@@ -250,12 +250,17 @@ impl Replica {
         if Retention::concerns(spec) {
             // Ids of entries and the Unix times of scripts go by the offset in the log.
             self.note_skew(context);
-            self.update_retention(context);
+            self.memory.update_retention(&mut self.base, &self.participant, context);
             self.update_audience(request, context);
         }
         let is_dated = command::may_name_moment(spec, args);
-        let translated = if is_dated { self.translate(request, context) } else { None };
-        let quota = if spec.builds() { self.grant_quota(spec, context) } else { None };
+        let translated =
+            if is_dated { self.noting.translate(&self.base, request, context) } else { None };
+        let quota = if spec.builds() {
+            self.memory.grant_quota(&self.base, &self.participant, spec, context)
+        } else {
+            None
+        };
         let entry = &mut self.base.batch.entry;
         if self.base.batch.waiters.is_empty() {
             entry::begin(entry, Kind::Batch, Stamp(0));
@@ -280,7 +285,7 @@ impl Replica {
             self.backlog.add(request, position, &self.base.store, context);
         }
         if self.eviction.tracks_accesses() {
-            self.note_accesses(request, context);
+            self.eviction.note_accesses(&self.base, request, context);
         }
         self.blocked.wake_clients(&self.base, request, context);
         if spec.id == command::RING_IMPORT {
@@ -388,7 +393,7 @@ impl Replica {
 
     /// Removes keys that have expired by the clock.
     pub(in crate::replica) fn expire_if_due(&mut self, context: &mut Context<'_>) {
-        let deadline = self.next_expiry(context);
+        let deadline = expiry::next_expiry(&self.base, &self.participant, context);
         let due = deadline.is_some_and(|deadline| deadline <= self.base.clock(context));
         let paused = context.sessions.pause.lasts(context.now.mono);
         if due && !paused && self.base.accepts() && self.expiry.index <= self.base.applied {
@@ -412,7 +417,7 @@ impl Replica {
         crate::replica::sparing::begin_term(self, context);
         self.base.find_last_seal(context.config.bug);
         if self.base.raft.term().is_unclean() {
-            self.report_loss(context);
+            self.base.report_loss(self.loss, context);
         }
         // A log begins with its voters. From then on the log decides what a majority is, not
         // the settings. It also holds the length of leases.

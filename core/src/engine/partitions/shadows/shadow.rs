@@ -53,7 +53,7 @@ impl Shadow {
         let id = context.chance.bits();
         let until = context.now.mono.plus(context.config.longest_hold());
         let (phase, term, keys) = if let Some(replica) = &mut partition.replica {
-            replica.begin_hold(id);
+            replica.holds.begin(&replica.base, id);
             (Phase::Applying(None), replica.base.raft().term(), 0)
         } else {
             partition.eventual.iter_mut().for_each(|eventual| eventual.begin_scan());
@@ -94,7 +94,8 @@ impl Shadow {
         if matches!(self.phase, Phase::Held) {
             let replica = partition.as_deref_mut().and_then(|it| it.replica.as_mut());
             let leader = replica.filter(|it| self.is_led_by(it) && it.base.serves());
-            let round = leader.and_then(|it| it.end_hold(self.id).then(|| it.confirm_leadership()));
+            let round =
+                leader.and_then(|it| it.holds.end(self.id).then(|| it.confirm_leadership()));
             match round {
                 Some(round) => self.phase = Phase::Confirming(round),
                 None => self.fail(BackupFailure::Deposed, partition),
@@ -106,7 +107,7 @@ impl Shadow {
     /// The hold has lasted for too long.
     pub(super) fn lapse(&mut self, partition: Option<&mut Partition>, context: &Context<'_>) {
         if planted!(LapsedHoldCounts, context.config.bug) && matches!(self.phase, Phase::Held) {
-            partition.and_then(|it| it.replica.as_mut()).map(|replica| replica.end_hold(self.id));
+            partition.and_then(|it| it.replica.as_mut()).map(|replica| replica.holds.end(self.id));
             self.phase = Phase::Readable;
         } else {
             self.fail(BackupFailure::Lapsed, partition);
@@ -139,7 +140,7 @@ impl Shadow {
                 if leader.base.applied() < (*last)? || leader.is_within_entry() || is_locked {
                     return None;
                 }
-                assert!(leader.is_held(), "no write has come after the last entry");
+                assert!(leader.holds.is_active(), "no write has come after the last entry");
                 (self.head.now, self.head.skew) = leader.begin_shadow(self.id, context);
                 self.phase = Phase::Held;
                 self.keys = keys_in(&leader.base.store);
@@ -205,7 +206,7 @@ impl Shadow {
                 eventual.end_scan();
             }
             (Some(Partition { replica: Some(replica), .. }), _) => {
-                replica.end_hold(self.id);
+                replica.holds.end(self.id);
                 replica.base.store.end_shadow(self.id);
             }
             _ => {}

@@ -31,7 +31,7 @@ impl Outbox {
         if self.queue.is_empty()
             || !replica.base.serves()
             || replica.base.is_proposing()
-            || replica.is_held()
+            || replica.holds.is_active()
         {
             return;
         }
