@@ -373,7 +373,8 @@ impl Engine {
 
     /// The partitions that it leads, and whose locks wait for a silent coordinator.
     pub fn stuck_locks(&self) -> impl Iterator<Item = PartitionId> {
-        let is_stuck = |replica: &Replica| replica.has_stuck_locks(self.shared.now.mono);
+        let is_stuck =
+            |replica: &Replica| replica.participant.has_stuck_locks(self.shared.now.mono);
         self.partitions().filter(move |id| self.partitions.replica(*id).is_some_and(is_stuck))
     }
 

@@ -104,7 +104,7 @@ pub(crate) struct Replica {
     pub(crate) channels: channels::Channels,
     pub(crate) blocked: blocking::Blocked,
     held: held::Held,
-    participant: participant::Participant,
+    pub(crate) participant: participant::Participant,
     /// Only in partition 0.
     pub(crate) submissions: submissions::Submissions,
     pub(crate) holds: Holds,
@@ -214,7 +214,7 @@ impl Replica {
         // A read adds nothing to the log, but it may be held.
         if writes {
             let open = self.base.raft.log.bytes_after(self.base.raft.commit());
-            queued += open as usize + self.base.batch.bytes() + self.submissions.bytes;
+            queued += open as usize + self.base.batch.bytes() + self.submissions.bytes();
         }
         (writes && !self.memory.write_order.admits(from, self.has_log_room(), context))
             || queued > config.limits.uncommitted_bytes
@@ -348,7 +348,7 @@ impl Replica {
         if self.participant.is_active {
             participant::serve(self, context);
         } else if self.base.id == PartitionId::RING {
-            submissions::return_if_deposed(self, context);
+            self.submissions.return_if_deposed(&self.base, context);
         }
         self.return_quota(context);
         self.resume_script_read(context);
@@ -373,7 +373,7 @@ impl Replica {
             self.follow_closing(context);
             self.note_offset(context);
         }
-        brake::acknowledge(self, context);
+        brake::acknowledge(&mut self.base, &self.memory, &self.scrub, context);
         self.base.raft.has_duties = self.reads.needs_leader()
             || self.channels.owes_events(&self.base, context.flaw)
             || self.base.owes_parts(context);
@@ -446,7 +446,7 @@ impl Replica {
             sooner(channels);
         }
         if self.participant.is_active
-            && let Some(due) = participant::deadline(self, now.mono)
+            && let Some(due) = self.participant.deadline(&self.base, now.mono)
         {
             sooner(due);
         }
@@ -459,9 +459,9 @@ impl Replica {
         if let Some(snapshot) = self.snapshot.deadline(context) {
             sooner(snapshot);
         }
-        if let Some(feed) =
-            Instant::earlier(self.feeds.deadline(context), brake::deadline(self, context))
-        {
+        let feed = self.feeds.deadline(context);
+        let brake = brake::deadline(&self.base, &self.memory, &self.scrub, context);
+        if let Some(feed) = Instant::earlier(feed, brake) {
             sooner(feed);
         }
         at

@@ -104,7 +104,7 @@ impl Transactions {
         let own = &replica.submissions;
         let waits = self.coordinator.as_ref().is_some_and(|it| it.pace.is_waiting());
         let has_work = !own.locked.is_empty() || !own.is_empty() && !is_running && !waits;
-        if has_work && submissions::is_settled(replica) {
+        if has_work && submissions::is_settled(&replica.base) {
             self.due = Some(context.now.mono);
         }
     }
@@ -114,7 +114,8 @@ impl Transactions {
     pub(super) fn tick(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let Some(coordinator) = self.follow_leader(partitions) else { return };
         if context.ring.level() >= Level::RELEASE_0_4 {
-            submissions::reassure(leader(partitions), context);
+            let Replica { base, submissions, .. } = leader(partitions);
+            submissions.reassure(base, context);
         }
         let remembered = Span(SLOW_FOR * context.config.timing.patience.0);
         coordinator.answered_late.retain(|_, at| context.now.mono.since(*at) < remembered);
@@ -191,13 +192,13 @@ impl Coordinator {
         let named = replica.submissions.locked.iter().map(|(_, batch)| *batch);
         self.heard = named.fold(self.heard, BatchId::max);
         if self.heard > self.last {
-            submissions::yield_to(self.heard.term, replica, context);
+            submissions::yield_to(self.heard.term, &mut replica.base, context);
             return None;
         }
         if !replica.base.accepts() {
             return Some(context.now.mono.plus(context.config.timing.resend_every));
         }
-        if submissions::is_settled(replica) {
+        if submissions::is_settled(&replica.base) {
             self.announce(partitions, context);
             if self.running.is_none() {
                 self.begin(partitions, context);
@@ -236,7 +237,7 @@ impl Coordinator {
         submissions::release_others(replica, context);
         if self.pace.waits(replica, context)
             || replica.submissions.is_empty()
-            || !submissions::is_settled(replica)
+            || !submissions::is_settled(&replica.base)
         {
             return;
         }
@@ -244,24 +245,29 @@ impl Coordinator {
         let mut missed = BTreeSet::new();
         let mut bytes = 0;
         let mut dependent = 0;
-        submissions::offer(replica, context.flaw, |request, is_fresh| {
-            let seed = context.chance.bits();
-            let next = Execution::new(&request.args, request.proto, context.ring, seed);
-            let suspects: Vec<_> =
-                next.partitions().filter(|id| self.suspects.contains(id)).collect();
-            bytes += request.args.encoded_len();
-            dependent += usize::from(next.is_dependent);
-            all.push(if is_fresh && suspects.is_empty() {
-                next
-            } else {
-                Execution::refused(UNAVAILABLE)
-            });
-            missed.extend(suspects);
-            let limits = &context.config.limits;
-            all.len() < BATCH_LEN.within(limits).min(self.pace.len())
-                && bytes < BATCH_BYTES.within(limits)
-                && dependent < BATCH_DEPENDENT.within(limits)
-        });
+        replica.submissions.offer(
+            &replica.base,
+            &replica.answers,
+            context.flaw,
+            |request, is_fresh| {
+                let seed = context.chance.bits();
+                let next = Execution::new(&request.args, request.proto, context.ring, seed);
+                let suspects: Vec<_> =
+                    next.partitions().filter(|id| self.suspects.contains(id)).collect();
+                bytes += request.args.encoded_len();
+                dependent += usize::from(next.is_dependent);
+                all.push(if is_fresh && suspects.is_empty() {
+                    next
+                } else {
+                    Execution::refused(UNAVAILABLE)
+                });
+                missed.extend(suspects);
+                let limits = &context.config.limits;
+                all.len() < BATCH_LEN.within(limits).min(self.pace.len())
+                    && bytes < BATCH_BYTES.within(limits)
+                    && dependent < BATCH_DEPENDENT.within(limits)
+            },
+        );
         for id in missed {
             send(id, Order::Probe, partitions, context);
         }

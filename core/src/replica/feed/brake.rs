@@ -9,7 +9,9 @@ use crate::config::Bug;
 use crate::context::Context;
 use crate::ids::NodeId;
 use crate::raft::Raft;
-use crate::replica::Replica;
+use crate::replica::base::Base;
+use crate::replica::memory::Memory;
+use crate::replica::repair::scrub::Scrub;
 use crate::time::{Instant, Span};
 
 /// A follower that holds back looks again after this part of
@@ -18,27 +20,37 @@ const LOOK_PART: u64 = 4;
 
 /// Ends a follower's turn: acknowledges its entries, unless that has to wait.
 #[inline]
-pub(in crate::replica) fn acknowledge(replica: &mut Replica, context: &mut Context<'_>) {
-    if !holds_back(replica, context) {
-        replica.base.raft.acknowledge(&mut context.raft());
-    } else if replica.base.raft.leads() {
+pub(in crate::replica) fn acknowledge(
+    base: &mut Base,
+    memory: &Memory,
+    scrub: &Scrub,
+    context: &mut Context<'_>,
+) {
+    if !holds_back(base, memory, scrub, context) {
+        base.raft.acknowledge(&mut context.raft());
+    } else if base.raft.leads() {
         // As a follower, it can keep further entries off this disk.
-        replica.base.raft.transfer(&mut context.raft());
+        base.raft.transfer(&mut context.raft());
     }
 }
 
 /// When to look again at an acknowledgement that waits.
 #[inline]
-pub(in crate::replica) fn deadline(replica: &Replica, context: &Context<'_>) -> Option<Instant> {
+pub(in crate::replica) fn deadline(
+    base: &Base,
+    memory: &Memory,
+    scrub: &Scrub,
+    context: &Context<'_>,
+) -> Option<Instant> {
     let pause = Span(context.config.timing.resend_every.0 / LOOK_PART);
-    (!replica.base.raft.leads() && holds_back(replica, context))
+    (!base.raft.leads() && holds_back(base, memory, scrub, context))
         .then(|| context.now.mono.plus(pause))
 }
 
 #[inline]
-fn holds_back(replica: &Replica, context: &Context<'_>) -> bool {
-    (context.wal.has_snapshot_under_way() && spares_disk(&replica.base.raft, context))
-        || (replica.base.raft.trails() && has_much_to_apply(replica, context))
+fn holds_back(base: &Base, memory: &Memory, scrub: &Scrub, context: &Context<'_>) -> bool {
+    (context.wal.has_snapshot_under_way() && spares_disk(&base.raft, context))
+        || (base.raft.trails() && has_much_to_apply(base, memory, scrub, context))
 }
 
 /// Whether further entries would fill the disk before a snapshot has made room. A partition that
@@ -62,10 +74,10 @@ fn has_long_log(node: NodeId, context: &Context<'_>) -> bool {
     context.peers.rooms.of(node).is_some_and(|room| room.used.log > room.log_limit())
 }
 
-fn has_much_to_apply(replica: &Replica, context: &Context<'_>) -> bool {
-    let log = &replica.base.raft.log;
-    let most = replica.memory.portion.open_log;
-    let waiting = log.position(replica.base.raft.commit()) - log.position(replica.base.applied);
+fn has_much_to_apply(base: &Base, memory: &Memory, scrub: &Scrub, context: &Context<'_>) -> bool {
+    let log = &base.raft.log;
+    let most = memory.portion.open_log;
+    let waiting = log.position(base.raft.commit()) - log.position(base.applied);
     // Without its keys, it applies nothing until a copy has come.
-    waiting > most.min(context.config.limits.log_bytes) as u64 && !replica.scrub.has_dropped_keys()
+    waiting > most.min(context.config.limits.log_bytes) as u64 && !scrub.has_dropped_keys()
 }

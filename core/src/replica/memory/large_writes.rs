@@ -46,7 +46,8 @@ impl Replica {
     /// A transaction across partitions goes on after its client has left, and after its reply.
     fn transaction_bytes(&self, context: &Context<'_>) -> usize {
         let may_be_large = self.base.store.live_memory() > context.large_item();
-        self.submissions.bytes + if may_be_large { Piece::kept_bytes(&self.base.store) } else { 0 }
+        self.submissions.bytes()
+            + if may_be_large { Piece::kept_bytes(&self.base.store) } else { 0 }
     }
 
     /// Whether the entries of an append may join the log, as far as memory goes.

@@ -14,8 +14,7 @@ use crate::message::{Finding, Query, Question, UserList};
 use crate::replica::base::Base;
 use crate::replica::read::changes::index_of;
 use crate::replica::read::tracking::list_changes;
-use crate::replica::transactions::participant;
-use crate::replica::transactions::participant::Participant;
+use crate::replica::transactions::participant::{Asker, Participant};
 use crate::replica::{CHANGES_HOLD, Replica};
 use crate::ring::Level;
 use crate::time::{Instant, Span};
@@ -142,7 +141,9 @@ impl Replica {
         if let Question::Transaction(order) = question
             && self.base.accepts()
         {
-            return participant::take(self, (from, query), order, context);
+            let Self { participant, base, holds, submissions, .. } = self;
+            let asker = Asker::new(from, query);
+            return participant.take(base, holds, submissions, asker, order, context);
         }
         let within =
             planted!(self.is_within_entry(), context.config.bug, UsersReadWithinEntry => false);

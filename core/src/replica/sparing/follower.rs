@@ -3,8 +3,10 @@
 use crate::context::Context;
 use crate::message::{self, AppendEntries, DiskShare, Message};
 use crate::raft::Raft;
-use crate::replica::Replica;
 use crate::replica::base::Base;
+use crate::replica::feed::lag::Lag;
+use crate::replica::snapshot::Snapshots;
+use crate::replica::sparing::Sparing;
 use crate::room::Occupancy;
 
 /// This part of the disk is in no share. It takes votes, rings and the headers of records.
@@ -23,23 +25,32 @@ pub(in crate::replica) fn takes(
         || context.peers.rooms.disk_allowance.take(append.entries.len())
 }
 
-/// Notes whether it is behind, and tells its leader what it can take.
-pub(super) fn review(replica: &mut Replica, replicas: u64, context: &mut Context<'_>) {
-    let Replica { base: Base { id, raft, store, .. }, snapshot, lag, sparing, .. } = replica;
-    let me = context.config.node;
-    let is_out = context.is_out_of_disk(me);
-    sparing.is_behind = (is_out || sparing.is_behind) && !lag.is_close(context.now.mono);
-    sparing.is_active = sparing.is_behind;
-    // A copy on its way in makes the figures void.
-    let leader = raft.leader().filter(|_| is_out && snapshot.received().is_none());
-    if let Some(leader) = leader
-        && sparing.may_tell(context)
-    {
-        let room = context.peers.rooms.of(me).expect("it is out of disk by its report");
-        let data = store.live_memory() as u64;
-        let free = share_of(room, data, replicas);
-        let share = DiskShare { partition: *id, commit: raft.commit(), data, free };
-        message::send(&mut context.out.sends, leader.0, &Message::DiskShare(share));
+impl Sparing {
+    /// Notes whether it is behind, and tells its leader what it can take.
+    pub(super) fn review_as_follower(
+        &mut self,
+        base: &Base,
+        snapshot: &Snapshots,
+        lag: &Lag,
+        replicas: u64,
+        context: &mut Context<'_>,
+    ) {
+        let Base { id, raft, store, .. } = base;
+        let me = context.config.node;
+        let is_out = context.is_out_of_disk(me);
+        self.is_behind = (is_out || self.is_behind) && !lag.is_close(context.now.mono);
+        self.is_active = self.is_behind;
+        // A copy on its way in makes the figures void.
+        let leader = raft.leader().filter(|_| is_out && snapshot.received().is_none());
+        if let Some(leader) = leader
+            && self.may_tell(context)
+        {
+            let room = context.peers.rooms.of(me).expect("it is out of disk by its report");
+            let data = store.live_memory() as u64;
+            let free = share_of(room, data, replicas);
+            let share = DiskShare { partition: *id, commit: raft.commit(), data, free };
+            message::send(&mut context.out.sends, leader.0, &Message::DiskShare(share));
+        }
     }
 }
 

@@ -7,9 +7,10 @@ use crate::context::Context;
 use crate::ids::{Index, NodeId};
 use crate::message::{self, DiskShare, Message};
 use crate::raft::{Disk, Progress, State};
-use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::feed;
+use crate::replica::feed::Feeds;
+use crate::replica::read::queries::Queries;
 use crate::replica::sparing::Sparing;
 use crate::room::{Occupancy, Resource};
 use crate::time::{Instant, Span};
@@ -41,6 +42,100 @@ impl Sparing {
         self.shares.0.retain(|(sender, ..)| *sender != from);
         self.shares.0.push((from, share, now));
     }
+
+    /// Decides for each follower, and hands over if the disk here is full. Returns whether anything has
+    /// changed.
+    pub(super) fn review_as_leader(
+        &mut self,
+        base: &mut Base,
+        feeds: &Feeds,
+        queries: &Queries,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let was_transferring = base.raft.leading().expect("it leads").transferring();
+        let is_full_here = context.is_out_of_disk(context.config.node);
+        let Decision { needs_all, mut has_changed } =
+            self.spare_followers(base, feeds, queries, context);
+        if needs_all && (is_full_here || self.is_active) {
+            self.announce_need(base, context);
+        } else if is_full_here && !was_transferring && !Flaw::FullLeaderStays.active(context.flaw) {
+            has_changed |= base.raft.transfer(&mut context.raft());
+        }
+        has_changed
+    }
+
+    /// Decides what each follower gets.
+    pub(super) fn spare_followers(
+        &mut self,
+        base: &mut Base,
+        feeds: &Feeds,
+        queries: &Queries,
+        context: &Context<'_>,
+    ) -> Decision {
+        let followers = base.raft.leading().expect("it leads").progress.clone();
+        let needs_all = self.needs_full_disks(base, context);
+        let mut has_changed = false;
+        self.is_active = false;
+        for follower in &followers {
+            let mut disk = Disk::Free;
+            if context.is_out_of_disk(follower.node) {
+                self.is_active = true;
+                let full = FullFollower::new(base, &self.shares, feeds, follower, context);
+                let supply = full.supply(needs_all || queries.awaits_all_voters());
+                if supply == Supply::Copy && follower.state == State::Files {
+                    base.raft.demand_snapshot(follower.node);
+                    has_changed = true;
+                }
+                disk = if supply == Supply::Nothing { Disk::Spared } else { Disk::Full };
+            }
+            base.raft.note_disk(follower.node, disk);
+            has_changed |= disk != follower.disk;
+        }
+        Decision { needs_all, has_changed }
+    }
+
+    /// Whether commits need the full disks: the other voters are no majority, or their majority has
+    /// waited too long for the feed of a follower.
+    fn needs_full_disks(&mut self, base: &Base, context: &Context<'_>) -> bool {
+        let raft = &base.raft;
+        let is_fed = |follower: &Progress| matches!(follower.state, State::Files | State::Snapshot);
+        let is_sound = |follower: &Progress| {
+            context.peers.connected(follower.node)
+                && context.peers.fit(follower.node)
+                && !follower.damaged
+        };
+        let has_majority = |counts: &dyn Fn(&Progress) -> bool| {
+            let helps =
+                |node| !context.is_out_of_disk(node) && raft.follower(node).is_none_or(counts);
+            raft.config().quorum(Bug::None, helps)
+        };
+        if has_majority(&|it| is_sound(it) && !is_fed(it))
+            || Flaw::NeededFollowerSpared.active(context.flaw)
+        {
+            self.lacks_majority_since = None;
+            return false;
+        }
+        let since = *self.lacks_majority_since.get_or_insert(context.now.mono);
+        let timing = &context.config.timing;
+        let most = Span((FEED_PERIODS * timing.resend_every.0).min(timing.patience.0 / 2));
+        !has_majority(&is_sound) || context.now.mono.since(since) >= most
+    }
+
+    /// Reports do not show that a node with disk is behind. So other nodes would accept growing writes,
+    /// and these would go to a full disk.
+    fn announce_need(&mut self, base: &Base, context: &mut Context<'_>) {
+        let id = base.id;
+        if !context.has_majority_with_disk(id)
+            || Flaw::NeedOfDisksUntold.active(context.flaw)
+            || !self.may_tell(context)
+        {
+            return;
+        }
+        context.hear_need_of_disks(id);
+        for peer in context.peers.peers().iter().filter(|peer| peer.alive) {
+            message::send(&mut context.out.sends, peer.node.0, &Message::NeedsDisks(id));
+        }
+    }
 }
 
 /// What a follower that is out of disk gets.
@@ -53,20 +148,6 @@ enum Supply {
     Copy,
 }
 
-/// Decides for each follower, and hands over if the disk here is full. Returns whether anything has
-/// changed.
-pub(super) fn review(replica: &mut Replica, context: &mut Context<'_>) -> bool {
-    let was_transferring = replica.base.raft.leading().expect("it leads").transferring();
-    let is_full_here = context.is_out_of_disk(context.config.node);
-    let Decision { needs_all, mut has_changed } = spare_followers(replica, context);
-    if needs_all && (is_full_here || replica.sparing.is_active) {
-        announce_need(replica, context);
-    } else if is_full_here && !was_transferring && !Flaw::FullLeaderStays.active(context.flaw) {
-        has_changed |= replica.base.raft.transfer(&mut context.raft());
-    }
-    has_changed
-}
-
 /// The outcome of [`spare_followers`].
 pub(super) struct Decision {
     /// Whether commits need the full disks.
@@ -74,74 +155,10 @@ pub(super) struct Decision {
     has_changed: bool,
 }
 
-/// Decides what each follower gets.
-pub(super) fn spare_followers(replica: &mut Replica, context: &Context<'_>) -> Decision {
-    let followers = replica.base.raft.leading().expect("it leads").progress.clone();
-    let needs_all = needs_full_disks(replica, context);
-    let mut has_changed = false;
-    replica.sparing.is_active = false;
-    for follower in &followers {
-        let mut disk = Disk::Free;
-        if context.is_out_of_disk(follower.node) {
-            replica.sparing.is_active = true;
-            let supply = FullFollower::new(replica, follower, context).supply(needs_all);
-            if supply == Supply::Copy && follower.state == State::Files {
-                replica.base.raft.demand_snapshot(follower.node);
-                has_changed = true;
-            }
-            disk = if supply == Supply::Nothing { Disk::Spared } else { Disk::Full };
-        }
-        replica.base.raft.note_disk(follower.node, disk);
-        has_changed |= disk != follower.disk;
-    }
-    Decision { needs_all, has_changed }
-}
-
-/// Whether commits need the full disks: the other voters are no majority, or their majority has
-/// waited too long for the feed of a follower.
-fn needs_full_disks(replica: &mut Replica, context: &Context<'_>) -> bool {
-    let Replica { base: Base { raft, .. }, sparing, .. } = replica;
-    let is_fed = |follower: &Progress| matches!(follower.state, State::Files | State::Snapshot);
-    let is_sound = |follower: &Progress| {
-        context.peers.connected(follower.node)
-            && context.peers.fit(follower.node)
-            && !follower.damaged
-    };
-    let has_majority = |counts: &dyn Fn(&Progress) -> bool| {
-        let helps = |node| !context.is_out_of_disk(node) && raft.follower(node).is_none_or(counts);
-        raft.config().quorum(Bug::None, helps)
-    };
-    if has_majority(&|it| is_sound(it) && !is_fed(it))
-        || Flaw::NeededFollowerSpared.active(context.flaw)
-    {
-        sparing.lacks_majority_since = None;
-        return false;
-    }
-    let since = *sparing.lacks_majority_since.get_or_insert(context.now.mono);
-    let timing = &context.config.timing;
-    let most = Span((FEED_PERIODS * timing.resend_every.0).min(timing.patience.0 / 2));
-    !has_majority(&is_sound) || context.now.mono.since(since) >= most
-}
-
-/// Reports do not show that a node with disk is behind. So other nodes would accept growing writes,
-/// and these would go to a full disk.
-fn announce_need(replica: &mut Replica, context: &mut Context<'_>) {
-    let id = replica.base.id;
-    if !context.has_majority_with_disk(id)
-        || Flaw::NeedOfDisksUntold.active(context.flaw)
-        || !replica.sparing.may_tell(context)
-    {
-        return;
-    }
-    context.hear_need_of_disks(id);
-    for peer in context.peers.peers().iter().filter(|peer| peer.alive) {
-        message::send(&mut context.out.sends, peer.node.0, &Message::NeedsDisks(id));
-    }
-}
-
 /// A follower that is out of disk, as its leader sees it.
 struct FullFollower<'a, 'c> {
-    leader: &'a Replica,
+    leader: &'a Base,
+    feeds: &'a Feeds,
     progress: &'a Progress,
     room: &'a Occupancy,
     share: Option<DiskShare>,
@@ -151,19 +168,26 @@ struct FullFollower<'a, 'c> {
 }
 
 impl<'a, 'c> FullFollower<'a, 'c> {
-    fn new(leader: &'a Replica, progress: &'a Progress, context: &'a Context<'c>) -> Self {
+    fn new(
+        leader: &'a Base,
+        shares: &Shares,
+        feeds: &'a Feeds,
+        progress: &'a Progress,
+        context: &'a Context<'c>,
+    ) -> Self {
         Self {
             leader,
+            feeds,
             progress,
             room: context.peers.rooms.of(progress.node).expect("it is out of disk by its report"),
-            share: leader.sparing.shares.of(progress.node, context),
-            data: leader.base.store.live_memory() as u64,
+            share: shares.of(progress.node, context),
+            data: leader.store.live_memory() as u64,
             context,
         }
     }
 
-    fn supply(&self, is_needed: bool) -> Supply {
-        let is_awaited = is_needed || self.leader.queries.awaits_all_voters();
+    /// `is_awaited`: whether commits or a write of the ack level `all` wait for it.
+    fn supply(&self, is_awaited: bool) -> Supply {
         if self.finishes_copy()
             || (is_awaited && self.lacks_little())
             || Flaw::FullFollowerIsFed.active(self.context.flaw)
@@ -200,12 +224,12 @@ impl<'a, 'c> FullFollower<'a, 'c> {
 
     /// Whether a copy is on its way, and the rest fits. The copy itself may have filled the node.
     fn finishes_copy(&self) -> bool {
-        let copy = self.leader.feeds.standing(self.progress.node).and_then(|it| it.copy);
+        let copy = self.feeds.standing(self.progress.node).and_then(|it| it.copy);
         copy.is_some_and(|(left, _)| left <= self.room.free_disk())
     }
 
     fn lacks_little(&self) -> bool {
-        let raft = &self.leader.base.raft;
+        let raft = &self.leader.raft;
         let open = raft.log.bytes_after(raft.commit());
         let lacks = match self.progress.state {
             State::Probe => self.log_after(self.progress.next.previous()),
@@ -218,7 +242,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
     /// Whether it is a learner, and its node stays within the tolerance that moves have.
     fn completes_move(&self, share: DiskShare) -> bool {
         let gain = self.data.saturating_sub(share.data);
-        !self.leader.base.raft.config().is_voter(self.progress.node)
+        !self.leader.raft.config().is_voter(self.progress.node)
             && self.room.lacks_for(gain) != Some(Resource::Disk)
     }
 
@@ -233,7 +257,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
 
     /// Bytes of the entries after `index`, if the leader has them all.
     fn log_after(&self, index: Index) -> Option<u64> {
-        let Base { id, raft, .. } = &self.leader.base;
+        let Base { id, raft, .. } = self.leader;
         let wal = &*self.context.wal;
         feed::term_at(*id, raft, index, wal).map(|_| feed::lacks(*id, raft, index, wal))
     }

@@ -5,6 +5,9 @@ mod leader;
 
 use crate::context::Context;
 use crate::replica::Replica;
+use crate::replica::base::Base;
+use crate::replica::feed::Feeds;
+use crate::replica::read::queries::Queries;
 use crate::ring::Level;
 use crate::time::Instant;
 
@@ -41,27 +44,34 @@ impl Sparing {
         }
         is_due
     }
-}
 
-/// A new leader decides before its first append, which could carry entries to a full disk.
-pub(super) fn begin_term(replica: &mut Replica, context: &mut Context<'_>) {
-    if context.peers.rooms.is_tight() && context.ring.level() >= Level::RELEASE_0_6 {
-        replica.sparing.lacks_majority_since = None;
-        leader::spare_followers(replica, context);
+    /// A new leader decides before its first append, which could carry entries to a full disk.
+    pub(super) fn begin_term(
+        &mut self,
+        base: &mut Base,
+        feeds: &Feeds,
+        queries: &Queries,
+        context: &Context<'_>,
+    ) {
+        if context.peers.rooms.is_tight() && context.ring.level() >= Level::RELEASE_0_6 {
+            self.lacks_majority_since = None;
+            self.spare_followers(base, feeds, queries, context);
+        }
     }
 }
 
 /// Follows the latest reports of room. The node has about this many `replicas`. Returns whether the
 /// replica has to finish in this turn.
 pub(crate) fn review(replica: &mut Replica, replicas: u64, context: &mut Context<'_>) -> bool {
-    let is_needed = context.peers.rooms.is_tight() || replica.sparing.is_active;
-    if is_needed && replica.base.raft.leads() {
-        replica.sparing.is_behind = false;
-        return leader::review(replica, context);
+    let Replica { sparing, base, feeds, queries, snapshot, lag, .. } = replica;
+    let is_needed = context.peers.rooms.is_tight() || sparing.is_active;
+    if is_needed && base.raft.leads() {
+        sparing.is_behind = false;
+        return sparing.review_as_leader(base, feeds, queries, context);
     }
-    replica.sparing.lacks_majority_since = None;
+    sparing.lacks_majority_since = None;
     if is_needed {
-        follower::review(replica, replicas, context);
+        sparing.review_as_follower(base, snapshot, lag, replicas, context);
     }
     false
 }

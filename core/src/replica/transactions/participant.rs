@@ -17,7 +17,10 @@ use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Kind};
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
 use crate::message::{Fate, Finding, Order, Query, Question, Report};
+use crate::replica::base::Base;
+use crate::replica::snapshot::backup::Holds;
 use crate::replica::transactions::drafting::Drafting;
+use crate::replica::transactions::submissions::Submissions;
 use crate::replica::{Outbox, Replica};
 use crate::resp::Proto;
 use crate::rope::{Bytes, Rope};
@@ -31,7 +34,7 @@ const STUCK_AFTER: Span = Span::millis(1_000);
 
 /// The state of one leader.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct Participant {
+pub(crate) struct Participant {
     locked: Option<Locked>,
     /// The next round, until its locks are applied.
     round: Option<Round>,
@@ -69,10 +72,14 @@ struct Round {
 
 /// The engine that gets the reports.
 #[derive(Clone, Copy, Debug)]
-struct Asker(NodeId, Query<'static>);
+pub(in crate::replica) struct Asker(NodeId, Query<'static>);
 
 impl Asker {
     const QUESTION: Question<'static> = Question::Transaction(Order::Probe);
+
+    pub(in crate::replica) fn new(node: NodeId, query: &Query<'_>) -> Self {
+        Self(node, Query { question: Self::QUESTION, ..*query })
+    }
 
     fn own(partition: PartitionId, context: &Context<'_>) -> Self {
         let engine = context.config.engine;
@@ -132,41 +139,91 @@ impl Participant {
     fn batch(&self) -> Option<BatchId> {
         self.locked.as_ref()?.batch
     }
-}
 
-impl Replica {
     /// Whether it leads, and has locks of which the coordinator says nothing.
     pub(crate) fn has_stuck_locks(&self, now: Instant) -> bool {
-        let locked = self.participant.locked.as_ref().filter(|locked| locked.batch.is_some());
+        let locked = self.locked.as_ref().filter(|locked| locked.batch.is_some());
         locked.is_some_and(|locked| now.since(locked.since) >= STUCK_AFTER)
+    }
+
+    /// When an active participant needs a turn even if nothing arrives.
+    pub(in crate::replica) fn deadline(&self, base: &Base, now: Instant) -> Option<Instant> {
+        let Self { locked, round, has_fewer_locks, .. } = self;
+        let has_work = locked.as_ref().map_or(round.is_some(), |locked| locked.piece.is_some());
+        let at = if *has_fewer_locks || has_work && may_propose(base) {
+            now
+        } else {
+            locked.as_ref()?.remind_at
+        };
+        Some(at.max(Instant(now.0 + 1)))
+    }
+
+    /// A term begins, perhaps with the locks of an earlier leader.
+    pub(in crate::replica) fn inherit(&mut self, base: &Base, now: Instant) {
+        let log = &base.raft.log;
+        let mut unapplied =
+            (base.applied.0 + 1..=log.last().0).filter_map(|it| log.entry(Index(it)));
+        let is_active = base.id != PartitionId::RING
+            && (base.store.has_locks() || unapplied.any(|(_, bytes)| may_lock(bytes)));
+        let locked = is_active.then(|| Locked::new(None, Vec::new(), now));
+        *self = Self { locked, is_active, ..Self::default() };
+    }
+
+    /// Takes an order. The leader carries it out at the end of the turn.
+    pub(in crate::replica) fn take(
+        &mut self,
+        base: &Base,
+        holds: &Holds,
+        submissions: &mut Submissions,
+        asker: Asker,
+        order: Order<'_>,
+        context: &mut Context<'_>,
+    ) {
+        let may_lock = base.serves() && !holds.is_active();
+        match order {
+            Order::Round { batch, number, locks, calls } if base.id != PartitionId::RING => {
+                if self.round.as_ref().is_some_and(|it| (it.batch, it.number) >= (batch, number)) {
+                    let runs = self.drafting().is_some_and(Drafting::is_running);
+                    return asker.tell(Report::Working { batch, runs }, context);
+                }
+                let locks = locks.to_vec();
+                let calls = calls.to_bytes();
+                self.round = Some(Round { asker, batch, number, locks, calls });
+                self.is_active = true;
+            }
+            Order::Finish { batch, piece } => {
+                self.round.take_if(|round| round.batch == batch);
+                if let Some(locked) = self.locked.as_mut().filter(|it| it.batch == Some(batch)) {
+                    locked.piece.get_or_insert_with(|| piece.to_bytes());
+                }
+            }
+            Order::Continue { batch } => {
+                if let Some(locked) = self.locked.as_mut().filter(|it| it.batch == Some(batch)) {
+                    locked.since = context.now.mono;
+                }
+            }
+            Order::Probe if may_lock => {
+                let store = &base.store;
+                let finished =
+                    if store.has_locks() { BatchId::default() } else { store.last_batch() };
+                asker.tell(Report::Ready { finished }, context);
+            }
+            Order::Remind { batch, participant } if base.id == PartitionId::RING => {
+                submissions.locked.insert((participant, batch));
+            }
+            Order::Round { .. } | Order::Probe | Order::Remind { .. } => {}
+        }
+    }
+
+    fn refuse(&mut self, base: &Base, context: &mut Context<'_>) {
+        if let Some(Round { asker, batch, .. }) = self.round.take() {
+            asker.tell(Report::Refused { batch, last: base.store.last_batch() }, context);
+        }
     }
 }
 
-/// When an active participant needs a turn even if nothing arrives.
-pub(in crate::replica) fn deadline(replica: &Replica, now: Instant) -> Option<Instant> {
-    let Participant { locked, round, has_fewer_locks, .. } = &replica.participant;
-    let has_work = locked.as_ref().map_or(round.is_some(), |locked| locked.piece.is_some());
-    let at = if *has_fewer_locks || has_work && may_propose(replica) {
-        now
-    } else {
-        locked.as_ref()?.remind_at
-    };
-    Some(at.max(Instant(now.0 + 1)))
-}
-
-fn may_propose(replica: &Replica) -> bool {
-    replica.base.accepts() && !replica.base.is_proposing()
-}
-
-/// A term begins, perhaps with the locks of an earlier leader.
-pub(in crate::replica) fn inherit(replica: &mut Replica, now: Instant) {
-    let log = &replica.base.raft.log;
-    let mut unapplied =
-        (replica.base.applied.0 + 1..=log.last().0).filter_map(|it| log.entry(Index(it)));
-    let is_active = replica.base.id != PartitionId::RING
-        && (replica.base.store.has_locks() || unapplied.any(|(_, bytes)| may_lock(bytes)));
-    let locked = is_active.then(|| Locked::new(None, Vec::new(), now));
-    replica.participant = Participant { locked, is_active, ..Participant::default() };
+fn may_propose(base: &Base) -> bool {
+    base.accepts() && !base.is_proposing()
 }
 
 /// Whether an entry may take locks.
@@ -180,53 +237,9 @@ fn may_lock(bytes: &[u8]) -> bool {
         || entry.kind == Kind::Batch && operations.any(|it| Step::take(it.bytes).is_ok())
 }
 
-/// Takes an order. The leader carries it out at the end of the turn.
-pub(in crate::replica) fn take(
-    replica: &mut Replica,
-    (from, query): (NodeId, &Query<'_>),
-    order: Order<'_>,
-    context: &mut Context<'_>,
-) {
-    let asker = Asker(from, Query { question: Asker::QUESTION, ..*query });
-    let may_lock = replica.base.serves() && !replica.holds.is_active();
-    let own = &mut replica.participant;
-    match order {
-        Order::Round { batch, number, locks, calls } if replica.base.id != PartitionId::RING => {
-            if own.round.as_ref().is_some_and(|it| (it.batch, it.number) >= (batch, number)) {
-                let runs = own.drafting().is_some_and(Drafting::is_running);
-                return asker.tell(Report::Working { batch, runs }, context);
-            }
-            let locks = locks.to_vec();
-            let calls = calls.to_bytes();
-            own.round = Some(Round { asker, batch, number, locks, calls });
-            own.is_active = true;
-        }
-        Order::Finish { batch, piece } => {
-            own.round.take_if(|round| round.batch == batch);
-            if let Some(locked) = own.locked.as_mut().filter(|it| it.batch == Some(batch)) {
-                locked.piece.get_or_insert_with(|| piece.to_bytes());
-            }
-        }
-        Order::Continue { batch } => {
-            if let Some(locked) = own.locked.as_mut().filter(|it| it.batch == Some(batch)) {
-                locked.since = context.now.mono;
-            }
-        }
-        Order::Probe if may_lock => {
-            let store = &replica.base.store;
-            let finished = if store.has_locks() { BatchId::default() } else { store.last_batch() };
-            asker.tell(Report::Ready { finished }, context);
-        }
-        Order::Remind { batch, participant } if replica.base.id == PartitionId::RING => {
-            replica.submissions.locked.insert((participant, batch));
-        }
-        Order::Round { .. } | Order::Probe | Order::Remind { .. } => {}
-    }
-}
-
 /// Before the held commands: proposes the piece, if it has come.
 pub(in crate::replica) fn unlock(replica: &mut Replica, context: &mut Context<'_>) {
-    let may_propose = may_propose(replica);
+    let may_propose = may_propose(&replica.base);
     let Some(Locked { batch: Some(batch), keys, piece: Some(piece), .. }) =
         replica.participant.locked.take_if(|locked| locked.piece.is_some() && may_propose)
     else {
@@ -266,9 +279,9 @@ pub(in crate::replica) fn lock(
     let is_first = round.number == 0 && LockSet(&round.locks).is_valid();
     let is_new = batch > replica.base.store.last_batch().max(*proposed);
     if !is_first || !is_new || replica.base.store.is_sealed() || replica.holds.is_active() {
-        return refuse(replica, context);
+        return replica.participant.refuse(&replica.base, context);
     }
-    if !may_propose(replica) {
+    if !may_propose(&replica.base) {
         return;
     }
     // None of these may happen under locks, and there may be no other gap for a long time.
@@ -277,7 +290,7 @@ pub(in crate::replica) fn lock(
     replica.follow_reshard(context);
     if replica.has_held_commands() && replica.base.due_seal(context.ring).is_some() {
         // The seal waits for those commands, and further locks would hold more of them.
-        return refuse(replica, context);
+        return replica.participant.refuse(&replica.base, context);
     }
     replica.follow_closing(context);
     replica.note_skew(context);
@@ -300,16 +313,10 @@ fn propose(replica: &mut Replica, step: &Rope, context: &mut Context<'_>) -> Ind
     replica.base.batch_index()
 }
 
-fn refuse(replica: &mut Replica, context: &mut Context<'_>) {
-    if let Some(Round { asker, batch, .. }) = replica.participant.round.take() {
-        asker.tell(Report::Refused { batch, last: replica.base.store.last_batch() }, context);
-    }
-}
-
 /// After entries were applied: follows the store, runs the round, and reminds the coordinator.
 pub(in crate::replica) fn serve(replica: &mut Replica, context: &mut Context<'_>) {
     let Some(leading) = replica.base.raft.leading() else {
-        refuse(replica, context);
+        replica.participant.refuse(&replica.base, context);
         return replica.participant = Participant::default();
     };
     let now = context.now.mono;
@@ -342,7 +349,9 @@ pub(in crate::replica) fn serve(replica: &mut Replica, context: &mut Context<'_>
     }
     match own.round.as_ref().map(|round| round.batch) {
         None => {}
-        batch if batch < own.batch() || !is_sound => refuse(replica, context),
+        batch if batch < own.batch() || !is_sound => {
+            replica.participant.refuse(&replica.base, context)
+        }
         batch if batch == own.batch() && is_applied(batch) => run_round(replica, context),
         Some(_) => {}
     }
@@ -362,7 +371,7 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
     let new = || Drafting::new(Draft::new(store, limits, context.config.bug));
     let drafting = locked.drafting.get_or_insert_with(new);
     if !drafting.may_run(number) {
-        return refuse(replica, context);
+        return replica.participant.refuse(&replica.base, context);
     }
     let calls = core::mem::take(&mut round.calls);
     drafting.begin(number, &calls);
@@ -375,6 +384,13 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
 }
 
 impl Replica {
+    /// Whether a draft here can stand in for that of the leader.
+    pub(crate) fn may_draft(&self, batch: BatchId) -> bool {
+        self.base.store.locks().is_some_and(|locks| locks.batch == batch)
+            && !self.base.is_corrupt()
+            && !self.scrub.has_dropped_keys()
+    }
+
     /// Another thread has run calls of a draft.
     pub(crate) fn on_draft_done(
         &mut self,
@@ -386,12 +402,5 @@ impl Replica {
         if let Some(Locked { drafting: Some(drafting), .. }) = &mut self.participant.locked {
             drafting.take_back(number, draft, &mut context.peers.rooms.drafted);
         }
-    }
-
-    /// Whether a draft here can stand in for that of the leader.
-    pub(crate) fn may_draft(&self, batch: BatchId) -> bool {
-        self.base.store.locks().is_some_and(|locks| locks.batch == batch)
-            && !self.base.is_corrupt()
-            && !self.scrub.has_dropped_keys()
     }
 }

@@ -13,7 +13,8 @@ use crate::context::{Context, Origin, Request, StoredRequest};
 use crate::ids::{BatchId, PartitionId, Term};
 use crate::message::Fate;
 use crate::replica::Replica;
-use crate::replica::forwarding::Verdict;
+use crate::replica::base::Base;
+use crate::replica::forwarding::{Answers, Verdict};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::rope::{Bytes, Rope};
 use crate::time::Span;
@@ -28,7 +29,7 @@ const MOST_PATIENCES: u64 = 6;
 pub(crate) struct Submissions {
     waiting: VecDeque<StoredRequest>,
     /// Their bytes.
-    pub(in crate::replica) bytes: usize,
+    bytes: usize,
     /// Whether the first of them are in the coordinator's batch.
     pub(crate) has_batch: bool,
     /// The participants that wait for the outcome of a batch.
@@ -38,6 +39,10 @@ pub(crate) struct Submissions {
 impl Submissions {
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
+    }
+
+    pub(in crate::replica) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// The receivers of their replies, in order.
@@ -67,12 +72,63 @@ impl Submissions {
         self.bytes -= command.args.len();
         command
     }
+
+    /// Offers the first transactions for a batch, as long as `take` returns true. It also learns
+    /// whether each is fresh. Other ones must not run, and their replies will be ignored.
+    pub(crate) fn offer(
+        &mut self,
+        base: &Base,
+        answers: &Answers,
+        flaw: Flaw,
+        mut take: impl FnMut(&Request<'_>, bool) -> bool,
+    ) {
+        assert!(is_settled(base), "no numbered write is on its way into the log");
+        let mut answers = answers.without_replies();
+        let mut buffer = ArgsBuffer::default();
+        self.has_batch = true;
+        for command in self.waiting.iter().take_while(|it| it.spec.scope == Scope::Exec) {
+            let is_fresh = command.forwarded.is_none_or(|write| {
+                let is_fresh = answers.judge(write.node, write.sequence) == Verdict::Fresh;
+                if is_fresh {
+                    answers.record(write.node, write.sequence, &[]);
+                }
+                is_fresh
+            });
+            let is_fresh = is_fresh || Flaw::ResentTransactionRuns.active(flaw);
+            if !take(&command.request(&mut buffer), is_fresh) {
+                break;
+            }
+        }
+    }
+
+    /// Tells other nodes that their transactions are not lost, as long as this leader commits.
+    pub(crate) fn reassure(&self, base: &Base, context: &mut Context<'_>) {
+        let patience = patience_with(base.id, context);
+        let works = base.accepts() && base.raft.commits(context.now.mono, patience);
+        let mut nodes = BTreeSet::new();
+        for origin in self.origins().filter(|_| works) {
+            if matches!(origin, Origin::Peer { node, .. } if nodes.insert(node)) {
+                context.not_taken(base.id, origin, Fate::Running, Term(0), None);
+            }
+        }
+    }
+
+    /// Returns the transactions to their senders, if this replica can decide them no longer.
+    pub(in crate::replica) fn return_if_deposed(&mut self, base: &Base, context: &mut Context<'_>) {
+        if !base.raft.leads() || base.is_corrupt() {
+            let term = base.raft.term();
+            let leader = base.raft.leader();
+            for command in core::mem::take(self).waiting {
+                context.not_taken(base.id, command.origin, Fate::Overwritten, term, leader);
+            }
+        }
+    }
 }
 
 /// Whether a leader has applied its whole log, and so knows each decision that can ever commit in
 /// its term or an earlier one.
-pub(crate) fn is_settled(replica: &Replica) -> bool {
-    replica.base.accepts() && replica.base.last_taken() == Some(replica.base.applied)
+pub(crate) fn is_settled(base: &Base) -> bool {
+    base.accepts() && base.last_taken() == Some(base.applied)
 }
 
 /// Proposes the changes of the ring that no transaction is ahead of.
@@ -83,33 +139,6 @@ pub(crate) fn release_others(replica: &mut Replica, context: &mut Context<'_>) {
         replica.accept_write(&own.pop().request(&mut buffer), context);
     }
     replica.submissions = own;
-}
-
-/// Offers the first transactions for a batch, as long as `take` returns true. It also learns
-/// whether each is fresh. Other ones must not run, and their replies will be ignored.
-pub(crate) fn offer(
-    replica: &mut Replica,
-    flaw: Flaw,
-    mut take: impl FnMut(&Request<'_>, bool) -> bool,
-) {
-    assert!(is_settled(replica), "no numbered write is on its way into the log");
-    let mut answers = replica.answers.without_replies();
-    let mut buffer = ArgsBuffer::default();
-    replica.submissions.has_batch = true;
-    for command in replica.submissions.waiting.iter().take_while(|it| it.spec.scope == Scope::Exec)
-    {
-        let is_fresh = command.forwarded.is_none_or(|write| {
-            let is_fresh = answers.judge(write.node, write.sequence) == Verdict::Fresh;
-            if is_fresh {
-                answers.record(write.node, write.sequence, &[]);
-            }
-            is_fresh
-        });
-        let is_fresh = is_fresh || Flaw::ResentTransactionRuns.active(flaw);
-        if !take(&command.request(&mut buffer), is_fresh) {
-            break;
-        }
-    }
 }
 
 /// Proposes some steps and the replies to the first transactions. They are applied all or none.
@@ -144,31 +173,8 @@ pub(crate) fn patience_with(id: PartitionId, context: &Context<'_>) -> Span {
     Span((SYNCS_OF_STEP * median).clamp(usual, MOST_PATIENCES * usual))
 }
 
-/// Tells other nodes that their transactions are not lost, as long as this leader commits.
-pub(crate) fn reassure(replica: &Replica, context: &mut Context<'_>) {
-    let patience = patience_with(replica.base.id, context);
-    let works = replica.base.accepts() && replica.base.raft.commits(context.now.mono, patience);
-    let mut nodes = BTreeSet::new();
-    for origin in replica.submissions.origins().filter(|_| works) {
-        if matches!(origin, Origin::Peer { node, .. } if nodes.insert(node)) {
-            context.not_taken(replica.base.id, origin, Fate::Running, Term(0), None);
-        }
-    }
-}
-
-/// Returns the transactions to their senders, if this replica can decide them no longer.
-pub(in crate::replica) fn return_if_deposed(replica: &mut Replica, context: &mut Context<'_>) {
-    if !replica.base.raft.leads() || replica.base.is_corrupt() {
-        let term = replica.base.raft.term();
-        let leader = replica.base.raft.leader();
-        for command in core::mem::take(&mut replica.submissions).waiting {
-            context.not_taken(replica.base.id, command.origin, Fate::Overwritten, term, leader);
-        }
-    }
-}
-
 /// A participant knows a batch of this term that the leader here has not begun. Either it is
 /// deposed, or partition 0 has lost terms with its disks. The next leader must be above that term.
-pub(crate) fn yield_to(term: Term, replica: &mut Replica, context: &mut Context<'_>) {
-    replica.base.raft.skip_term(term, &mut context.raft());
+pub(crate) fn yield_to(term: Term, base: &mut Base, context: &mut Context<'_>) {
+    base.raft.skip_term(term, &mut context.raft());
 }

@@ -197,7 +197,7 @@ impl Replica {
     /// The commands and replies that wait here, outside of the log.
     pub(crate) fn holding(&self) -> Holding {
         let mut held = self.reads.holding();
-        held.commands += self.submissions.bytes + self.held.bytes + self.channels.memory();
+        held.commands += self.submissions.bytes() + self.held.bytes + self.channels.memory();
         held.commands += self.recalled.bytes();
         held.replies += self.participant.result_bytes();
         held

@@ -20,7 +20,6 @@ use crate::replica::apply::script_caches::Retention;
 use crate::replica::base::Base;
 use crate::replica::memory::expiry::{self, MOST_OPERATIONS, Progress};
 use crate::replica::read::reads::Position;
-use crate::replica::transactions::participant;
 use crate::replica::write::backlog::Backlog;
 use crate::replica::write::step_down;
 use crate::replica::{Replica, Waiter};
@@ -413,8 +412,8 @@ impl Replica {
     fn propose_first(&mut self, context: &mut Context<'_>) {
         assert!(self.base.batch.is_empty(), "nothing is taken before the term is opened");
         self.backlog = Backlog::default();
-        participant::inherit(self, context.now.mono);
-        crate::replica::sparing::begin_term(self, context);
+        self.participant.inherit(&self.base, context.now.mono);
+        self.sparing.begin_term(&mut self.base, &self.feeds, &self.queries, context);
         self.base.find_last_seal(context.config.bug);
         if self.base.raft.term().is_unclean() {
             self.base.report_loss(self.loss, context);
