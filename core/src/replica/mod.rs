@@ -1,5 +1,24 @@
 //! One replica of one partition. It combines consensus and the store, and keeps the commands that
 //! wait for them.
+//!
+//! * `base`: consensus, the store and the batch of a turn, which all parts borrow.
+//! * `clock`: the time of the log, and its offset to wall clocks.
+//! * `reactions`: what a replica does when its engine reports an event.
+//! * `write`: proposes writes, holds them back, and returns them after a leadership.
+//! * `apply`: applies committed entries, also long commands and scripts.
+//! * `read`: linearizable reads, leases, queries and the history of changes.
+//! * `forwarding`: the way of a command to the leader, and of its answer back.
+//! * `blocking`: clients that wait for elements. `pubsub`: channels and keyspace notifications.
+//! * `transactions`: a leader's part in transactions across partitions.
+//! * `memory`: quotas, eviction and expiry. `sparing`: followers whose disks are full.
+//! * `snapshot`: snapshots on the disk here, and backups. `feed`: followers that are far behind.
+//! * `ring`: moves, reshardings and changes of a keyspace's kind.
+//! * `repair`: finds wrong keys, and holds unclean elections.
+//! * `recover`: makes a replica from the data on disk.
+//!
+//! A part is a struct whose methods borrow the [`Base`] and name each further part that they need.
+//! Writes, applying, reads and held commands are one mechanism, so they take the whole [`Replica`].
+//! [`Replica::finish`] shows the phases of a turn.
 
 mod apply;
 mod base;
@@ -319,6 +338,19 @@ impl Replica {
 
     /// Ends a turn of this partition: proposes, commits, applies, answers and sends, each once.
     pub(crate) fn finish(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
+        self.propose_phase(outbox, context);
+        self.commit_phase(context);
+        self.apply_phase(outbox, context);
+        self.answer_phase(outbox, context);
+        self.send_phase(outbox, context);
+        if self.retires_in.is_some() {
+            self.resume_retiring(outbox, context);
+        }
+    }
+
+    /// Puts the writes of this turn into the log, behind the commands that have waited.
+    #[inline]
+    fn propose_phase(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         self.open_term(context);
         self.pass_on_recalled(outbox, context);
         if self.participant.is_active {
@@ -332,7 +364,17 @@ impl Replica {
         self.lease.renew(&mut self.base, context);
         self.propose_batch(context);
         self.base.mark_damage(context);
+    }
+
+    /// Commits the entries that a majority has on disk.
+    #[inline]
+    fn commit_phase(&mut self, context: &mut Context<'_>) {
         self.base.raft.advance_commit(&mut context.raft());
+    }
+
+    /// Applies committed entries, and proposes the commands that have waited for that.
+    #[inline]
+    fn apply_phase(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         self.apply(outbox, context);
         self.report_flush(context);
         self.backlog.reach(reads::Position::after(self.base.applied), context);
@@ -345,6 +387,11 @@ impl Replica {
             outbox.flush_into(self, context);
             self.propose_batch(context);
         }
+    }
+
+    /// Serves the transactions, reads, subscribers and queries that are ready.
+    #[inline]
+    fn answer_phase(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         if self.participant.is_active {
             participant::serve(self, context);
         } else if self.base.id == PartitionId::RING {
@@ -354,15 +401,20 @@ impl Replica {
         self.resume_script_read(context);
         self.answer_local_writes(context);
         self.serve_reads(outbox, context);
-        if let Some(returned) =
-            self.channels.serve(&mut self.base, &mut self.reads, &mut self.long_commands, context)
-        {
+        let Self { channels, base, reads, long_commands, .. } = self;
+        if let Some(returned) = channels.serve(base, reads, long_commands, context) {
             self.give_back(returned, outbox, context);
         }
         self.blocked.serve(&self.base, context);
         self.report_running(context);
         let is_within_entry = self.is_within_entry();
         self.queries.serve(&mut self.base, &self.participant, is_within_entry, context);
+    }
+
+    /// Adds the entries that a leader owes on its own account, and sends acknowledgements, entries
+    /// and snapshots. Then frees what is no longer needed.
+    #[inline]
+    fn send_phase(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         let now = context.now.mono;
         let timing = &context.config.timing;
         if self.base.raft.leads() {
@@ -385,9 +437,6 @@ impl Replica {
         self.base.store.free(context.config.limits.freed_pages);
         self.reads.end_turn(context.flaw);
         step_down::all(self, outbox, context);
-        if self.retires_in.is_some() {
-            self.resume_retiring(outbox, context);
-        }
     }
 
     /// Gives the outbox those commands of a former leadership that can go to the next leader.
