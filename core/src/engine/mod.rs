@@ -292,7 +292,7 @@ impl Engine {
         self.partitions.check();
         // An engine whose disk has failed leaves its partitions as they are.
         if !self.failed {
-            self.partitions.replicas().for_each(crate::replica::Replica::check);
+            self.partitions.replicas().for_each(|replica| replica.base.check());
         }
     }
 }

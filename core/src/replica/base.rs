@@ -131,4 +131,17 @@ impl Base {
         let has_opened = self.raft.leading().is_some_and(|leading| !leading.opening);
         (has_opened && self.batch.is_empty()).then(|| self.raft.log.last())
     }
+
+    /// Panics if an invariant is broken.
+    pub(crate) fn check(&self) {
+        self.raft.check();
+        assert!(self.applied <= self.raft.commit(), "only what is committed is applied");
+        assert!(self.applied >= self.raft.log.before(), "what is not applied is held");
+        assert!(
+            self.applied_stamp <= self.log_clock.last(),
+            "the newest stamp is at least the newest applied"
+        );
+        let taken = self.batch.is_empty() || self.batch.is_cut();
+        assert!(taken, "between turns every write taken is in the log, or a part of it");
+    }
 }

@@ -157,11 +157,12 @@ impl Noting {
         (self.lacks_level && base.raft.leads()).then_some(OFFSETS)
     }
 
-    /// Whether the log needs a new offset, and can take it now.
+    /// Whether the log needs a new offset, and can take it now. Notes if only the level of the
+    /// cluster keeps it from that.
     ///
     /// `matters`: whether the log needs it even without deadlines.
     #[inline]
-    fn is_due(
+    fn needs_offset(
         &mut self,
         base: &Base,
         participant: &Participant,
@@ -216,7 +217,7 @@ impl Replica {
         self.noting.lacks_level = false;
         let matters = self.base.store.offset().is_some() || self.base.keeps_pace(context);
         let may_matter = matters || self.base.store.may_expire();
-        if may_matter && self.noting.is_due(&self.base, &self.participant, matters, context) {
+        if may_matter && self.noting.needs_offset(&self.base, &self.participant, matters, context) {
             self.log_offset(context);
         }
     }
@@ -229,7 +230,7 @@ impl Replica {
         let takes_offsets = || self.base.id != PartitionId::RING && context.ring.level() >= OFFSETS;
         if lags
             && takes_offsets()
-            && self.noting.is_due(&self.base, &self.participant, true, context)
+            && self.noting.needs_offset(&self.base, &self.participant, true, context)
         {
             self.log_offset(context);
         }
@@ -238,7 +239,7 @@ impl Replica {
     #[cold]
     fn log_offset(&mut self, context: &mut Context<'_>) {
         assert!(
-            may_log_offset(&self.base, &self.participant,),
+            may_log_offset(&self.base, &self.participant),
             "no offset changes under locks or a seal"
         );
         let last = self.noting.last;

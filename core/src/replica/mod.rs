@@ -89,6 +89,7 @@ use read::reads::Reads;
 pub use read::reads::Rounds;
 use read::touched::Touched;
 use read::unapplied::Unapplied;
+use ring::closing::Closing;
 
 /// One replica.
 #[derive(Debug)]
@@ -131,8 +132,7 @@ pub(crate) struct Replica {
     expiry: expiry::Expiry,
     /// The term and epoch of the last seal, or end of a seal, that was proposed here.
     seal_proposed: (Term, Epoch),
-    /// The same for the last operation that closes keyspaces.
-    close_proposed: (Term, Epoch),
+    closing: Closing,
     /// The reads and writes that it has taken as a leader.
     pub(crate) commands: u64,
     pub(crate) demand: demand::Demand,
@@ -196,7 +196,7 @@ impl Replica {
             touched: Touched::default(),
             expiry: expiry::Expiry::default(),
             seal_proposed: (Term(0), Epoch(0)),
-            close_proposed: (Term(0), Epoch(0)),
+            closing: Closing::default(),
             commands: 0,
             demand: demand::Demand::default(),
             snapshot: snapshot::Snapshots::default(),
@@ -541,19 +541,6 @@ impl Replica {
         let keeps_more = self.memory.portion.keeps_spare_log && !self.base.raft.spares_any();
         let spare = if keeps_more { 64 } else { 0 };
         self.base.raft.log.release(Index(needed.0.saturating_sub(spare)));
-    }
-
-    /// Panics if an invariant is broken.
-    pub(crate) fn check(&self) {
-        self.base.raft.check();
-        assert!(self.base.applied <= self.base.raft.commit(), "only what is committed is applied");
-        assert!(self.base.applied >= self.base.raft.log.before(), "what is not applied is held");
-        assert!(
-            self.base.applied_stamp <= self.base.log_clock.last(),
-            "the newest stamp is at least the newest applied"
-        );
-        let taken = self.base.batch.is_empty() || self.base.batch.is_cut();
-        assert!(taken, "between turns every write taken is in the log, or a part of it");
     }
 }
 

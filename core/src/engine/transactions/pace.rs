@@ -9,7 +9,7 @@ use crate::command::{Batch, BatchLimits, most_across, stored_ring};
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::context::read_queue::lacks_room;
-use crate::replica::Replica;
+use crate::replica::{Base, Replica};
 use crate::ring::Level;
 use crate::time::{Instant, Span};
 
@@ -60,7 +60,8 @@ impl Pace {
         let now = context.now.mono;
         let submissions = &replica.submissions;
         let since = self.waits_since.take().unwrap_or(now);
-        let lacks_ring = !submissions.is_empty() && is_outdated(context.ring.level(), replica);
+        let lacks_ring =
+            !submissions.is_empty() && is_outdated(context.ring.level(), &replica.base);
         let is_crowded = self.has_large_replies
             && submissions.origins().take(self.len).any(|origin| lacks_room(origin, 0, context));
         let waits = (lacks_ring || is_crowded) && now.since(since) < LONGEST_WAIT;
@@ -78,14 +79,6 @@ impl Pace {
     }
 }
 
-/// Whether other engines may follow a newer ring, and submit what this level refuses. None submits
-/// anything below the level of release 0.3.
-fn is_outdated(level: Level, replica: &Replica) -> bool {
-    level < Level::RELEASE_0_3
-        || level < Level::RELEASE_0_4
-            && stored_ring(&replica.base.store).is_some_and(|ring| ring.level() > level)
-}
-
 /// The bounds of a batch that begins now.
 pub(super) fn limits(context: &Context<'_>) -> BatchLimits {
     let is_ignored = Flaw::BatchIgnoresRoom.active(context.flaw);
@@ -96,4 +89,12 @@ pub(super) fn limits(context: &Context<'_>) -> BatchLimits {
         at_once: alone / usize::from(engines),
         shared: if is_ignored { usize::MAX } else { context.sessions.room.portion() },
     }
+}
+
+/// Whether other engines may follow a newer ring, and submit what this level refuses. None submits
+/// anything below the level of release 0.3.
+fn is_outdated(level: Level, base: &Base) -> bool {
+    level < Level::RELEASE_0_3
+        || level < Level::RELEASE_0_4
+            && stored_ring(&base.store).is_some_and(|ring| ring.level() > level)
 }

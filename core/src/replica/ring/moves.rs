@@ -91,7 +91,8 @@ impl Replica {
         let answered =
             self.reads.is_empty() && self.channels.len() == 0 && self.base.batch.is_empty();
         let applied = self.base.applied == self.base.raft.commit();
-        let is_read = planted!(self.base.store.has_shadows(), context.config.bug, DeletedUnderBackup => false);
+        let bug = context.config.bug;
+        let is_read = planted!(self.base.store.has_shadows(), bug, DeletedUnderBackup => false);
         !self.base.raft.leads()
             && answered
             && applied

@@ -121,7 +121,8 @@ impl Replica {
             self.base.raft.installed(index, term, config, &context.raft());
         }
         self.snapshot.newest = index;
-        let is_read = planted!(self.base.store.has_shadows(), context.config.bug, SnapshotEndsBackup => false);
+        let has_shadows = self.base.store.has_shadows();
+        let is_read = planted!(has_shadows, context.config.bug, SnapshotEndsBackup => false);
         if is_read && !force {
             self.snapshot.replaced = self.base.take_shadowed().map(Box::new);
         }

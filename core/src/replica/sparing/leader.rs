@@ -43,8 +43,8 @@ impl Sparing {
         self.shares.0.push((from, share, now));
     }
 
-    /// Decides for each follower, and hands over if the disk here is full. Returns whether anything has
-    /// changed.
+    /// Decides for each follower, and hands over if the disk here is full. Returns whether anything
+    /// has changed.
     pub(super) fn review_as_leader(
         &mut self,
         base: &mut Base,
@@ -121,8 +121,8 @@ impl Sparing {
         !has_majority(&is_sound) || context.now.mono.since(since) >= most
     }
 
-    /// Reports do not show that a node with disk is behind. So other nodes would accept growing writes,
-    /// and these would go to a full disk.
+    /// Reports do not show that a node with disk is behind. So other nodes would accept growing
+    /// writes, and these would go to a full disk.
     fn announce_need(&mut self, base: &Base, context: &mut Context<'_>) {
         let id = base.id;
         if !context.has_majority_with_disk(id)

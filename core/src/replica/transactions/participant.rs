@@ -254,7 +254,7 @@ pub(in crate::replica) fn unlock(replica: &mut Replica, context: &mut Context<'_
     command::each_command(Piece(&piece).calls(), |Queued { spec, keyspace, args }| {
         if claims {
             command::uses(spec, *keyspace, args, |one| {
-                replica.blocked.claim_added(&replica.base, one, context)
+                replica.blocked.claim_added(&replica.base, one, context);
             });
         }
         command::written(spec, args, |name| match name {
@@ -349,9 +349,7 @@ pub(in crate::replica) fn serve(replica: &mut Replica, context: &mut Context<'_>
     }
     match own.round.as_ref().map(|round| round.batch) {
         None => {}
-        batch if batch < own.batch() || !is_sound => {
-            replica.participant.refuse(&replica.base, context)
-        }
+        batch if batch < own.batch() || !is_sound => own.refuse(&replica.base, context),
         batch if batch == own.batch() && is_applied(batch) => run_round(replica, context),
         Some(_) => {}
     }

@@ -19,7 +19,7 @@ use crate::engine::partitions::Partitions;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
 use crate::message::Ticket;
 use crate::placement::{Partitioning, SLOTS};
-use crate::replica::Replica;
+use crate::replica::{Base, Replica};
 use crate::resp::ArgsBuffer;
 use crate::ring::{Level, Phase, Reshard};
 use crate::session::Sender;
@@ -75,8 +75,8 @@ struct Pass {
 
 impl Copier {
     /// Begins an attempt, once each of its new partitions has had a leader.
-    pub(super) fn begin(number: u64, replica: &mut Replica, context: &Context<'_>) -> Option<Self> {
-        let source = replica.base.id;
+    pub(super) fn begin(number: u64, base: &mut Base, context: &Context<'_>) -> Option<Self> {
+        let source = base.id;
         let from = context.partitioning;
         let to = context.ring.reshard()?.to;
         // Under another list of prefixes, a key may go to any partition.
@@ -90,10 +90,10 @@ impl Copier {
         if ids.clone().any(|id| context.ring.row(id).is_new()) {
             return None;
         }
-        replica.base.store.track_keys(true);
+        base.store.track_keys(true);
         Some(Self {
             source,
-            attempt: (replica.base.raft().term(), number),
+            attempt: (base.raft().term(), number),
             to,
             streams: ids.map(|id| (id, Stream::new())).collect(),
             queued: 0,
@@ -110,11 +110,11 @@ impl Copier {
     }
 
     /// Whether this attempt can still succeed.
-    pub(super) fn goes_on(&self, replica: &Replica, context: &Context<'_>) -> bool {
+    pub(super) fn goes_on(&self, base: &Base, context: &Context<'_>) -> bool {
         context.ring.reshard().is_some_and(|reshard| reshard.to == self.to)
-            && replica.base.raft().leading_term() == Some(self.attempt.0)
-            && replica.base.store.tracks_keys()
-            && !replica.base.is_corrupt()
+            && base.raft().leading_term() == Some(self.attempt.0)
+            && base.store.tracks_keys()
+            && !base.is_corrupt()
             && !self.refused
     }
 

@@ -79,7 +79,7 @@ impl Resharding {
     /// Gives each old partition that is led here a copier, and drops the other copiers.
     fn update_copiers(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let ended = self.copiers.extract_if(.., |id, copier| {
-            partitions.replica(*id).is_none_or(|replica| !copier.goes_on(replica, context))
+            partitions.replica(*id).is_none_or(|replica| !copier.goes_on(&replica.base, context))
         });
         for (id, copier) in ended.collect::<Vec<_>>() {
             if let Some(replica) = partitions.replica_mut(id) {
@@ -93,7 +93,7 @@ impl Resharding {
                 && !self.copiers.contains_key(&partition.id)
             {
                 self.attempts += 1;
-                let copier = Copier::begin(self.attempts, replica, context);
+                let copier = Copier::begin(self.attempts, &mut replica.base, context);
                 self.copiers.extend(copier.map(|copier| (partition.id, copier)));
             }
             false

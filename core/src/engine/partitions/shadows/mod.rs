@@ -263,7 +263,8 @@ impl Partitions {
         for ((id, _), served) in &mut shadows.all {
             let Served { shadow, asker, .. } = served;
             if shadow.is_waiting() {
-                if let Some(leader) = self.replica_mut(*id).filter(|it| shadow.is_led_by(it)) {
+                if let Some(leader) = self.replica_mut(*id).filter(|it| shadow.is_led_by(&it.base))
+                {
                     shadow
                         .advance(leader, context)
                         .inspect(|it| asker.answer(shadow.id, *it, context));

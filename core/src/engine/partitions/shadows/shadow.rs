@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::engine::partitions::partition::Partition;
 use crate::ids::{Index, KEYSPACES, Keyspace, Term};
 use crate::message::{BackupFailure, BackupOutcome, PageHead};
-use crate::replica::Replica;
+use crate::replica::{Base, Replica};
 use crate::store::{ChunkEnd, Store};
 use crate::time::Instant;
 
@@ -93,7 +93,7 @@ impl Shadow {
     ) -> Option<BackupOutcome<'static>> {
         if matches!(self.phase, Phase::Held) {
             let replica = partition.as_deref_mut().and_then(|it| it.replica.as_mut());
-            let leader = replica.filter(|it| self.is_led_by(it) && it.base.serves());
+            let leader = replica.filter(|it| self.is_led_by(&it.base) && it.base.serves());
             let round =
                 leader.and_then(|it| it.holds.end(self.id).then(|| it.confirm_leadership()));
             match round {
@@ -120,8 +120,8 @@ impl Shadow {
     }
 
     /// Whether a replica still leads the term of the hold.
-    pub(super) fn is_led_by(&self, replica: &Replica) -> bool {
-        replica.base.raft().leading_term() == Some(self.term)
+    pub(super) fn is_led_by(&self, base: &Base) -> bool {
+        base.raft().leading_term() == Some(self.term)
     }
 
     /// Goes on after a turn of its leader. Returns the answer, if that is ready now.
@@ -130,7 +130,7 @@ impl Shadow {
         leader: &mut Replica,
         context: &Context<'_>,
     ) -> Option<BackupOutcome<'static>> {
-        assert!(self.is_led_by(leader), "another term may have other writes");
+        assert!(self.is_led_by(&leader.base), "another term may have other writes");
         match &mut self.phase {
             Phase::Applying(last) => {
                 *last = last.or_else(|| leader.base.last_taken());
