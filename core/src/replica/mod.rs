@@ -376,7 +376,7 @@ impl Replica {
     #[inline]
     fn apply_phase(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         self.apply(outbox, context);
-        self.report_flush(context);
+        apply::report_flush(&mut self.base, context);
         self.backlog.reach(reads::Position::after(self.base.applied), context);
         if self.long_commands.has_write() || self.scripts.has_write() {
             self.backlog.note_long(context.now.mono);

@@ -222,7 +222,7 @@ impl RingFollower {
                 }
             }
             Some(replica) if replica.base.raft().is_salvaged() => {
-                drop_if_superseded(partition, context)
+                drop_if_superseded(partition, context);
             }
             Some(replica) if !row.reached => {
                 let Some(config) = replica.base.raft().stable_config(row.epoch) else { return };

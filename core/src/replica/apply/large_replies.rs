@@ -14,6 +14,7 @@ use crate::config::Flaw;
 use crate::context::read_queue::{push_twin, room_for};
 use crate::context::{Context, Origin};
 use crate::entry::Forwarded;
+use crate::replica::apply::tell_answer;
 use crate::replica::forwarding::LARGE_ANSWER;
 use crate::replica::{Outbox, Replica, Waiter};
 use crate::resp::{Proto, Reply};
@@ -137,7 +138,7 @@ impl Replica {
         }
         let Some(twin) = twin else {
             let Receivers { waiter, forwarded } = receivers;
-            return self.tell_answer(*waiter, *forwarded, answer, outbox, context);
+            return tell_answer(&self.base, *waiter, *forwarded, answer, outbox, context);
         };
         match (origin, *receivers.forwarded) {
             // That node applies the write too, and then has a twin of its own.

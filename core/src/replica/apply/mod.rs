@@ -25,6 +25,7 @@ use crate::ids::{Index, Term};
 use crate::message::Fate;
 use crate::raft::Log;
 use crate::replica::apply::large_replies::{Receivers, Twin};
+use crate::replica::base::Base;
 use crate::replica::forwarding::{LARGE_ANSWER, Outbox, Verdict};
 use crate::replica::read::changes::version_of;
 use crate::replica::read::reads::Position;
@@ -184,15 +185,6 @@ impl Replica {
                 self.continue_snapshot(context);
             }
         }
-    }
-
-    /// Tells the driver of a flush that this turn or the recovery has applied.
-    #[inline]
-    pub(super) fn report_flush(&mut self, context: &mut Context<'_>) {
-        let Some(logged) = self.base.store.take_flush() else { return };
-        let at = context.now.wall.shifted(logged.ahead_of(self.base.clock(context)).min(0));
-        let flush = AppliedFlush { at, segment: context.wal.newest_segment() };
-        context.extra.flush = Some(flush.covering(context.extra.flush));
     }
 
     /// The last entry with a complete effect, and its stamp. Parts of a large batch have no effect
@@ -441,28 +433,7 @@ impl Replica {
         } else if matches!(waiter.origin, Origin::None) {
             return;
         }
-        self.tell_answer(waiter, forwarded, answer, outbox, context);
-    }
-
-    /// Sends the answer to the node that forwarded the write, which may be this one.
-    #[inline(always)]
-    pub(super) fn tell_answer(
-        &mut self,
-        waiter: Waiter,
-        forwarded: Option<Forwarded>,
-        answer: &[u8],
-        outbox: &mut Outbox,
-        context: &mut Context<'_>,
-    ) {
-        if waiter.origin != Origin::None && !context.withholds(waiter.origin, answer.len()) {
-            context.answer_bytes(self.base.id, waiter.origin, answer);
-        }
-        if let Some(own) = forwarded.filter(|it| it.is_of(context.config.node, context.life))
-            && !self.base.is_corrupt()
-            && let Some(origin) = outbox.finish_write(own.sequence.number, answer.len(), context)
-        {
-            context.answer_bytes(self.base.id, origin, answer);
-        }
+        tell_answer(&self.base, waiter, forwarded, answer, outbox, context);
     }
 
     /// Answers a forwarded write that is not applied, or was applied before.
@@ -479,7 +450,7 @@ impl Replica {
             Verdict::Fresh => unreachable!("it is applied"),
             Verdict::Repeated => {
                 if let Some(answer) = self.answers.answer(node, sequence) {
-                    self.tell_answer(waiter, Some(forwarded), &answer, outbox, context);
+                    tell_answer(&self.base, waiter, Some(forwarded), &answer, outbox, context);
                 }
             }
             Verdict::Refused => {
@@ -605,3 +576,33 @@ const ITEM_BYTES: usize = 8;
 const PARTS_KEPT: usize = 64 << 10;
 
 const READABLE: &str = "entries are read before they enter the log";
+
+/// Tells the driver of a flush that this turn or the recovery has applied.
+#[inline]
+pub(super) fn report_flush(base: &mut Base, context: &mut Context<'_>) {
+    let Some(logged) = base.store.take_flush() else { return };
+    let at = context.now.wall.shifted(logged.ahead_of(base.clock(context)).min(0));
+    let flush = AppliedFlush { at, segment: context.wal.newest_segment() };
+    context.extra.flush = Some(flush.covering(context.extra.flush));
+}
+
+/// Sends the answer to the node that forwarded the write, which may be this one.
+#[inline(always)]
+fn tell_answer(
+    base: &Base,
+    waiter: Waiter,
+    forwarded: Option<Forwarded>,
+    answer: &[u8],
+    outbox: &mut Outbox,
+    context: &mut Context<'_>,
+) {
+    if waiter.origin != Origin::None && !context.withholds(waiter.origin, answer.len()) {
+        context.answer_bytes(base.id, waiter.origin, answer);
+    }
+    if let Some(own) = forwarded.filter(|it| it.is_of(context.config.node, context.life))
+        && !base.is_corrupt()
+        && let Some(origin) = outbox.finish_write(own.sequence.number, answer.len(), context)
+    {
+        context.answer_bytes(base.id, origin, answer);
+    }
+}

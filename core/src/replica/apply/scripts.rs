@@ -23,6 +23,7 @@ use crate::context::{Context, Origin, Request};
 use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::apply::large_replies::originals_for;
+use crate::replica::base::Base;
 use crate::replica::pubsub::audience::LoggedAudience;
 use crate::replica::read::changes::index_of;
 use crate::resp::{ArgsBuffer, Bounded, Reply};
@@ -114,7 +115,7 @@ impl Replica {
     ) -> Applied {
         let was_paused = self.scripts.has_write();
         let before = applying.visited.get();
-        if !self.admits_script(was_paused, context) {
+        if !admits_script(&self.base, was_paused, context) {
             return Applied::Later;
         }
         if !self.scripts.write.is_unfinished() {
@@ -174,7 +175,7 @@ impl Replica {
         reply: &mut Bounded<'_>,
         context: &mut Context<'_>,
     ) -> Outcome {
-        if !self.admits_script(false, context) {
+        if !admits_script(&self.base, false, context) {
             return Outcome::Long;
         }
         let mut run = ScriptRead::new(reading, self.scripts.earliest);
@@ -203,7 +204,7 @@ impl Replica {
         if self.base.store.has_open_journal()
             || self.long_commands.holds_scripts()
             || (self.is_behind() && self.base.applied < self.scripts.held_up)
-            || !self.admits_script(self.scripts.holds_store(), context)
+            || !admits_script(&self.base, self.scripts.holds_store(), context)
         {
             return;
         }
@@ -249,10 +250,6 @@ impl Replica {
         }
     }
 
-    fn admits_script(&self, is_paused: bool, context: &mut Context<'_>) -> bool {
-        context.interpreter.heaps.admits(self.base.id, is_paused, context.now.mono)
-    }
-
     /// Notes the heap that a script keeps until the next turn.
     fn note_heap(&self, bytes: u64, context: &mut Context<'_>) {
         let part =
@@ -296,4 +293,8 @@ impl Replica {
         });
         true
     }
+}
+
+fn admits_script(base: &Base, is_paused: bool, context: &mut Context<'_>) -> bool {
+    context.interpreter.heaps.admits(base.id, is_paused, context.now.mono)
 }

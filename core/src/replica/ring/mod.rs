@@ -8,4 +8,4 @@
 pub(super) mod closing;
 pub(super) mod demand;
 mod moves;
-mod reshard;
+pub(super) mod reshard;

@@ -10,6 +10,7 @@ use crate::entry;
 use crate::event::StepDown;
 use crate::ids::{Epoch, Index};
 use crate::replica::base::Base;
+use crate::replica::read::touched::Touched;
 use crate::replica::write::step_down;
 use crate::replica::{Outbox, Replica};
 use crate::resp::Args;
@@ -56,15 +57,6 @@ impl Base {
 }
 
 impl Replica {
-    /// Whether this leader has applied every entry that may hold a seal. Such a seal would refuse a
-    /// write of level `local` after its OK.
-    pub(in crate::replica) fn is_surely_unsealed(&self, bug: Bug) -> bool {
-        let inherited =
-            self.base.raft.leading().map_or(self.base.applied, |leading| leading.inherited);
-        self.touched.last_write_of_all().max(inherited) <= self.base.applied
-            || planted!(LocalBehindSeal, bug)
-    }
-
     /// Proposes a seal or its end, if the ring asks for that. Held commands go first: this
     /// leader has taken them already, and behind the seal they would fail.
     pub(in crate::replica) fn follow_reshard(&mut self, context: &mut Context<'_>) {
@@ -107,4 +99,11 @@ impl Replica {
         self.give_back(reads, outbox, context);
         step_down::all(self, outbox, context);
     }
+}
+
+/// Whether this leader has applied every entry that may hold a seal. Such a seal would refuse a
+/// write of level `local` after its OK.
+pub(in crate::replica) fn is_surely_unsealed(base: &Base, touched: &Touched, bug: Bug) -> bool {
+    let inherited = base.raft.leading().map_or(base.applied, |leading| leading.inherited);
+    touched.last_write_of_all().max(inherited) <= base.applied || planted!(LocalBehindSeal, bug)
 }

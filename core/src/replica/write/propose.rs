@@ -20,6 +20,7 @@ use crate::replica::apply::script_caches::Retention;
 use crate::replica::base::Base;
 use crate::replica::memory::expiry::{self, MOST_OPERATIONS, Progress};
 use crate::replica::read::reads::Position;
+use crate::replica::ring::reshard::is_surely_unsealed;
 use crate::replica::write::backlog::Backlog;
 use crate::replica::write::step_down;
 use crate::replica::{Replica, Waiter};
@@ -292,7 +293,7 @@ impl Replica {
         }
         let local = request.local
             && !self.participant.bars(request)
-            && self.is_surely_unsealed(context.config.bug)
+            && is_surely_unsealed(&self.base, &self.touched, context.config.bug)
             && !command::meets_closed(spec, *keyspace, args, &self.base.store);
         self.base.batch.waiters.push((request.origin, request.proto, local));
     }

@@ -296,10 +296,10 @@ pub(in crate::replica) fn committed(
     for read in replica.recalled.settle(write) {
         match replica.read_at_once(&read.request(&mut buffer), context) {
             Some((reply, lookups)) => {
-                context.answer_read(replica.base.id, read.origin, &reply, lookups)
+                context.answer_read(replica.base.id, read.origin, &reply, lookups);
             }
             None => {
-                context.answer(replica.base.id, read.origin, read.proto, |it| it.error(OVERTAKEN))
+                context.answer(replica.base.id, read.origin, read.proto, |it| it.error(OVERTAKEN));
             }
         }
     }
