@@ -1,10 +1,17 @@
-//! Elections: pre-votes, votes and the conditions for both.
+//! A candidate: when a replica campaigns, and how it becomes the leader (Raft, section 5.2).
+//!
+//! 1. Its election timeout ends, and it asks for pre-votes: [`Raft::campaign`].
+//! 2. With a majority of those, it raises its term and votes for itself: [`Raft::stand`].
+//! 3. Once that vote is on disk, it asks for the others: [`Raft::ask_for_votes`].
+//! 4. With a majority of votes, it leads: [`Raft::lead`].
+//!
+//! The voter's side is in [`vote`](super::vote).
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-use crate::config::{Bug, EngineConfig, Flaw, planted};
+use crate::config::{Bug, Flaw, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, Message, RequestVote, RequestVoteReply};
@@ -15,6 +22,9 @@ use crate::time::{Instant, Span};
 /// After a crash, a voter's turn is this part of the election spread: enough for a pre-vote and a
 /// sync within a data centre.
 const TURNS_IN_SPREAD: u64 = 16;
+
+/// Each lost election doubles the waits of the next one, but at most this often.
+const MOST_DOUBLINGS: u32 = 4;
 
 /// The state of a replica that asks for votes or owes one.
 #[derive(Debug, Default)]
@@ -28,9 +38,9 @@ pub(crate) struct Electing {
     /// The term and the votes of a candidacy that has timed out. A late vote resumes it.
     suspended: Option<(Term, Vec<NodeId>)>,
     /// The candidate whose vote is not on disk yet.
-    vote_due: Option<NodeId>,
+    pub(super) vote_due: Option<NodeId>,
     /// The old leader has sent `TimeoutNow` for this campaign: its lease is over.
-    transferred: bool,
+    pub(super) transferred: bool,
     /// Elections lost in a row: disks may be too slow for the election timeout.
     pub(super) lost: u32,
     /// When the vote of this replica reached its disk, unless a leader was elected since.
@@ -39,6 +49,11 @@ pub(crate) struct Electing {
 }
 
 impl Electing {
+    /// A wait that is doubled for each lost election, since slow disks may need more time.
+    pub(super) fn backed_off(&self, wait: Span) -> Span {
+        Span(wait.0 << self.lost.min(MOST_DOUBLINGS))
+    }
+
     /// A leader is elected.
     pub(super) fn end(&mut self) {
         self.lost = 0;
@@ -65,10 +80,11 @@ impl Raft {
     /// short turns by rank.
     fn hasten_campaign<J: Journal>(&mut self, crashed: NodeId, context: &Context<'_, J>) {
         let others = self.config().voters.iter().filter(|node| **node != crashed);
-        let before = others.take_while(|node| **node != self.me).count() as u64;
+        let rank = others.take_while(|node| **node != self.me).count() as u64;
         let turn = context.config.timing.election_spread.0 / TURNS_IN_SPREAD;
+        // A barred replica keeps its long timeout, so that the others come first.
         if let Some(at) = self.campaign_at.as_mut().filter(|_| !self.barred) {
-            *at = context.now.plus(Span(turn * (before + 1)));
+            *at = context.now.plus(Span(turn * (rank + 1)));
         }
         if Flaw::CrashEndsLease.active(context.flaw) {
             self.foreign_at = Instant(0);
@@ -82,25 +98,34 @@ impl Raft {
         }
     }
 
+    /// Whether this replica may become the leader. It must be a voter, and must still have all the
+    /// entries and votes that it has promised to keep.
+    fn is_eligible(&self) -> bool {
+        !self.damaged && !self.lacks_entries() && self.config().is_voter(self.me)
+    }
+
     /// Begins an election timeout: `least`, more for a higher rank, and a random part.
     pub(crate) fn plan_campaign<J: Journal>(&mut self, least: Span, context: &mut Context<'_, J>) {
-        let config = self.configs.current();
-        if self.damaged || self.lacks_entries() || !config.is_voter(self.me) {
+        if !self.is_eligible() {
             self.campaign_at = None;
             return;
         }
+        let config = self.configs.current();
+        let timing = &context.config.timing;
+        // A sole voter has no rival to keep apart from.
         if config.voters.len() == 1 && config.outgoing.is_empty() {
             self.campaign_at = Some(context.now.plus(least));
             return;
         }
+        // Candidates split the votes if they stand at the same time (Raft, section 5.2). Their
+        // ranks set them apart in one half of the spread, and chance does so in the other.
+        let half_spread = self.electing.backed_off(timing.election_spread).0 / 2;
         let rank = config.voters.iter().position(|node| *node == self.me).unwrap_or_default();
-        // Candidates split the votes if they stand at the same time. Each lost election doubles the
-        // spread, since slow disks may need more time than it leaves.
-        let spread = context.config.timing.election_spread.0 << self.electing.lost.min(4);
-        let stagger = spread / 2 * rank as u64 / config.voters.len() as u64;
-        let others_first = if self.barred { context.config.timing.election_timeout.0 } else { 0 };
-        let wait = stagger + context.chance.up_to(spread / 2) + others_first;
-        self.campaign_at = Some(context.now.plus(least).plus(Span(wait)));
+        let by_rank = half_spread * rank as u64 / config.voters.len() as u64;
+        let by_chance = context.chance.up_to(half_spread);
+        let others_first = if self.barred { timing.election_timeout.0 } else { 0 };
+        let wait = Span(by_rank + by_chance + others_first);
+        self.campaign_at = Some(context.now.plus(least).plus(wait));
     }
 
     /// Begins the first election timeout of a process. It is short, since no leader is known.
@@ -110,27 +135,34 @@ impl Raft {
         self.plan_campaign(Span(least), context);
     }
 
-    /// Asks for pre-votes. That changes no state of others, and not even the term here.
+    /// The election timeout has ended: asks for pre-votes (Ongaro's thesis, section 9.6). They
+    /// raise no term, so a replica that cannot win deposes no leader.
     pub(crate) fn campaign<J: Journal>(&mut self, context: &mut Context<'_, J>) {
-        let may_lead = !self.damaged && !self.lacks_entries() && self.config().is_voter(self.me);
-        if self.role == Role::Leader || !may_lead {
+        if self.role == Role::Leader || !self.is_eligible() {
             self.campaign_at = None;
             return;
         }
-        if !self.config().quorum(Bug::None, |node| node == self.me || context.peers.alive(node)) {
-            // No majority could answer: the next campaign waits for [`Self::node_heard`].
+        // No majority could answer: the next campaign waits for `node_heard`.
+        let is_heard = |node| node == self.me || context.peers.alive(node);
+        if !self.config().quorum(Bug::None, is_heard) {
             self.campaign_at = None;
             return;
         }
+
+        // Whatever stops this campaign below, the replica tries again after the next timeout.
         self.plan_campaign(context.config.timing.election_timeout, context);
-        let voting_for_itself = self.role == Role::Candidate && !self.hard_state_is_durable();
-        let goes_on = voting_for_itself
-            || self.is_saving_vote(context)
-            || self.awaits_votes(context)
-            || self.expected_candidate(context).is_some();
-        if goes_on || self.may_yet_win(context) || self.is_outpaced(context) || self.installing {
+        if self.is_election_under_way(context) {
             return;
         }
+        // A majority with faster disks can elect a better leader.
+        if self.is_outpaced(context) {
+            return;
+        }
+        // A leader appends to its log, and a snapshot is about to replace this one.
+        if self.installing {
+            return;
+        }
+
         if self.role == Role::Candidate {
             self.electing.suspended = Some((self.term, self.electing.votes.clone()));
         }
@@ -139,11 +171,25 @@ impl Raft {
         self.electing.votes.clear();
         self.electing.damaged_votes.clear();
         self.electing.votes.push(self.me);
-        if self.won(context) || planted!(NoPreVote, context.config.bug) {
+        // A sole voter is a majority by itself.
+        let has_won = self.won(context);
+        let has_won = planted!(has_won, context.config.bug, NoPreVote => true);
+        if has_won {
             self.stand(false, context);
-            return;
+        } else {
+            self.request_votes(true, context);
         }
-        self.request_votes(true, context);
+    }
+
+    /// Whether slow disks explain why the last election has no winner yet. A new one would need the
+    /// same disks again, so it would end no sooner.
+    fn is_election_under_way<J>(&self, context: &Context<'_, J>) -> bool {
+        let is_voting_for_itself = self.role == Role::Candidate && !self.hard_state_is_durable();
+        is_voting_for_itself
+            || self.is_saving_vote(context)
+            || self.awaits_votes(context)
+            || self.expected_candidate(context).is_some()
+            || self.may_yet_win(context)
     }
 
     /// Stands for election in a new term. The requests leave once this node's own vote is on disk.
@@ -158,16 +204,20 @@ impl Raft {
         self.electing.damaged_votes.clear();
         self.electing.refusals.clear();
         self.electing.transferred = transferred;
+        // The election counts as lost until a leader is known.
         self.electing.lost += 1;
         self.following.restart();
         self.plan_campaign(context.config.timing.election_timeout, context);
         self.write_hard_state(context);
         context.events.push(Event::Campaigning { partition: self.partition, term: self.term });
-        if planted!(self.hard_state_is_durable(), context.config.bug, VoteBeforeDurable => true) {
+        let is_durable = self.hard_state_is_durable();
+        let is_durable = planted!(is_durable, context.config.bug, VoteBeforeDurable => true);
+        if is_durable {
             self.ask_for_votes(context);
         }
     }
 
+    /// The candidate's own vote is on disk: counts it, and asks the other voters.
     pub(super) fn ask_for_votes<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         if !self.electing.votes.contains(&self.me) {
             self.electing.votes.push(self.me);
@@ -177,13 +227,14 @@ impl Raft {
             return;
         }
         self.electing.voted_at = Some(context.now);
-        // The sync of the own vote may have used up the election timeout: it begins again. It is
-        // longer after each lost election.
-        let patience = context.config.timing.election_timeout.0 << self.electing.lost.min(4) >> 1;
+        // The sync of the own vote may have used up the election timeout: it begins again. This
+        // election counts as lost already, so one doubling is taken back.
+        let patience = self.electing.backed_off(context.config.timing.election_timeout).0 / 2;
         self.plan_campaign(Span(patience), context);
         self.request_votes(false, context);
     }
 
+    /// Asks all other voters for their votes, or for pre-votes if `pre` is set.
     fn request_votes<J: Journal>(&self, pre: bool, context: &mut Context<'_, J>) {
         for node in self.config().members() {
             if node != self.me && self.config().is_voter(node) {
@@ -193,10 +244,11 @@ impl Raft {
     }
 
     fn request_vote<J: Journal>(&self, to: NodeId, pre: bool, context: &mut Context<'_, J>) {
-        let is_ordered =
-            self.electing.transferred || Flaw::EveryVoteClaimsTransfer.active(context.flaw);
+        let is_ordered = self.electing.transferred;
+        let is_ordered = is_ordered || Flaw::EveryVoteClaimsTransfer.active(context.flaw);
         let request = RequestVote {
             partition: self.partition,
+            // A pre-vote asks about the term in which this replica would stand.
             term: Term(self.term.0 + u64::from(pre)),
             last: self.log.last(),
             last_term: self.log.last_term(),
@@ -207,78 +259,9 @@ impl Raft {
         message::send(context.sends, to.0, &Message::RequestVote(request));
     }
 
-    /// A candidate asks for this replica's vote.
-    pub(crate) fn on_request_vote<J: Journal>(
-        &mut self,
-        from: NodeId,
-        request: &RequestVote,
-        context: &mut Context<'_, J>,
-    ) {
-        let bug = context.config.bug;
-        let is_unclean = request.term.is_unclean();
-        if is_unclean && !self.backs_unclean(request, context) {
-            return;
-        }
-        let consents = is_unclean || (self.damaged && request.pair);
-        if !planted!(!self.damaged || consents, bug, DamagedVotes => true) {
-            return;
-        }
-        if request.term < self.term {
-            self.send_vote(from, self.term, request.pre, false, context);
-            return;
-        }
-        let hears_leader = self.leader.is_some_and(|leader| {
-            leader == self.me || (leader != from && context.peers.may_lead(leader))
-        });
-        // A pre-vote would begin the next election before any node knows of this replica's vote.
-        // That of a disk which hangs would promise a vote that never comes, and so split the votes.
-        let abstains = || {
-            self.is_saving_vote(context)
-                || self.may_yet_win(context)
-                || self.is_outpaced(context)
-                || self.expected_candidate(context).is_some_and(|node| node != from)
-        };
-        if hears_leader && !request.transfer || request.pre && !is_unclean && abstains() {
-            return;
-        }
-        let own = (self.log.last_term(), self.log.last());
-        let up_to_date = (request.last_term, request.last) >= own.max((self.vote_floor, Index(0)));
-        let up_to_date = planted!(up_to_date || consents, bug, NoUpToDateCheck => true);
-        if request.pre {
-            let possible = request.term > self.term;
-            let term = if possible && up_to_date { request.term } else { self.term };
-            self.send_vote(from, term, true, possible && up_to_date, context);
-            if self.role == Role::PreCandidate && possible && !is_unclean {
-                self.meet_rival(from, request, context);
-            } else if possible && up_to_date && !is_unclean {
-                self.note_pre_vote(from, context.now);
-            }
-            return;
-        }
-        if request.term > self.term {
-            // On disk, an unclean term without a vote means damage.
-            let vote = is_unclean.then_some(from);
-            self.follow_with_vote((request.term, vote), StepDown::HigherTerm, context);
-        }
-        let free = planted!(self.vote.is_none_or(|vote| vote == from), bug, VotesTwice => true);
-        if !(free && up_to_date) {
-            self.send_vote(from, self.term, false, false, context);
-            return;
-        }
-        if self.vote.is_none() {
-            self.vote = Some(from);
-            self.write_hard_state(context);
-            self.plan_campaign(context.config.timing.election_timeout, context);
-        }
-        self.electing.vote_due = Some(from);
-        if planted!(self.hard_state_is_durable(), bug, VoteBeforeDurable => true) {
-            self.grant_vote_due(context);
-        }
-    }
-
     /// Another replica asks for pre-votes at the same time. This one repeats its request or gives
     /// way, because otherwise both might wait for an election timeout.
-    fn meet_rival<J: Journal>(
+    pub(super) fn meet_rival<J: Journal>(
         &mut self,
         rival: NodeId,
         request: &RequestVote,
@@ -286,8 +269,10 @@ impl Raft {
     ) {
         assert_eq!(self.role, Role::PreCandidate, "only a pre-vote can be given up or repeated");
         let first = self.config().voters.iter().find(|node| [rival, self.me].contains(node));
-        match (request.last_term, request.last).cmp(&(self.log.last_term(), self.log.last())) {
-            // It has no leader now, but may have ignored the request while it still heard one.
+        let rival_end = (request.last_term, request.last);
+        let own_end = (self.log.last_term(), self.log.last());
+        match rival_end.cmp(&own_end) {
+            // The rival may have ignored the request while it still heard a leader.
             Ordering::Less if !self.electing.votes.contains(&rival) => {
                 self.request_vote(rival, true, context);
             }
@@ -295,31 +280,6 @@ impl Raft {
             Ordering::Equal if first == Some(&rival) => self.role = Role::Follower,
             Ordering::Less | Ordering::Equal | Ordering::Greater => {}
         }
-    }
-
-    /// Sends the vote, which is on disk now.
-    pub(super) fn grant_vote_due<J: Journal>(&mut self, context: &mut Context<'_, J>) {
-        if let Some(to) = self.electing.vote_due.take()
-            && planted!(self.vote == Some(to), context.config.bug, VotesTwice => true)
-        {
-            self.electing.voted_at = Some(context.now);
-            self.plan_campaign(context.config.timing.election_timeout, context);
-            self.send_vote(to, self.term, false, true, context);
-        }
-    }
-
-    fn send_vote<J: Journal>(
-        &self,
-        to: NodeId,
-        term: Term,
-        pre: bool,
-        granted: bool,
-        context: &mut Context<'_, J>,
-    ) {
-        let damaged = self.damaged || (term.is_unclean() && self.unclean.misses_entries);
-        let damaged = planted!(damaged, context.config.bug, DamagedVotes => false);
-        let vote = RequestVoteReply { partition: self.partition, term, pre, granted, damaged };
-        message::send(context.sends, to.0, &Message::RequestVoteReply(vote));
     }
 
     /// Pre-votes change no term, so the election of this term is still open. A new one would need
@@ -333,7 +293,7 @@ impl Raft {
         }
     }
 
-    /// A voter has answered.
+    /// A voter has answered. With a majority, the campaign takes its next step.
     pub(crate) fn on_request_vote_reply<J: Journal>(
         &mut self,
         from: NodeId,
@@ -341,32 +301,19 @@ impl Raft {
         context: &mut Context<'_, J>,
     ) {
         if !vote.granted {
-            if vote.term > self.term {
-                self.follow(vote.term, StepDown::HigherTerm, context);
-            } else if !vote.pre && vote.term == self.term && !self.electing.refusals.contains(&from)
-            {
-                self.electing.refusals.push(from);
-            }
-            return;
+            return self.on_vote_refused(from, vote, context);
         }
         if vote.term.is_unclean() {
             return self.on_unclean_vote(from, vote, context);
         }
-        if !vote.pre && vote.term == self.term && self.role == Role::PreCandidate {
+        let is_vote_of_term = !vote.pre && vote.term == self.term;
+        if is_vote_of_term && self.role == Role::PreCandidate {
             self.resume_candidacy();
         }
-        let counts = if self.installing {
-            false
-        } else if vote.pre {
-            self.role == Role::PreCandidate && vote.term == Term(self.term.0 + 1)
-        } else {
-            let bug = context.config.bug;
-            let current = planted!(vote.term == self.term, bug, StaleVoteCounted => true);
-            self.role == Role::Candidate && current && self.electing.votes.contains(&self.me)
-        };
-        if !counts {
+        if !self.counts_vote(vote, context.config.bug) {
             return;
         }
+        // The votes of damaged replicas count only in a pair, so they are kept apart.
         let Electing { votes, damaged_votes, .. } = &mut self.electing;
         let votes = if vote.damaged { damaged_votes } else { votes };
         if !votes.contains(&from) {
@@ -375,6 +322,41 @@ impl Raft {
         if self.won(context) {
             if vote.pre { self.stand(false, context) } else { self.lead(context) }
         }
+    }
+
+    fn on_vote_refused<J: Journal>(
+        &mut self,
+        from: NodeId,
+        refusal: &RequestVoteReply,
+        context: &mut Context<'_, J>,
+    ) {
+        // The term of this replica is over (Raft, section 5.1).
+        if refusal.term > self.term {
+            self.follow(refusal.term, StepDown::HigherTerm, context);
+            return;
+        }
+        // The candidate no longer waits for this voter, however slow its disk is.
+        let is_of_term = !refusal.pre && refusal.term == self.term;
+        if is_of_term && !self.electing.refusals.contains(&from) {
+            self.electing.refusals.push(from);
+        }
+    }
+
+    /// Whether a granted vote answers the present request, and this replica can still use it.
+    fn counts_vote(&self, vote: &RequestVoteReply, bug: Bug) -> bool {
+        // A snapshot is about to replace the log, so this replica cannot lead.
+        if self.installing {
+            return false;
+        }
+        if vote.pre {
+            return self.role == Role::PreCandidate && vote.term == Term(self.term.0 + 1);
+        }
+        // The voter may have chosen another candidate since a vote of an earlier term.
+        let is_of_term = vote.term == self.term;
+        let is_of_term = planted!(is_of_term, bug, StaleVoteCounted => true);
+        // A candidate counts its own vote once that is on disk, and asks for no other before.
+        let has_asked = self.role == Role::Candidate && self.electing.votes.contains(&self.me);
+        is_of_term && has_asked
     }
 
     /// Whether the votes elect this replica.
@@ -386,7 +368,8 @@ impl Raft {
         self.config().elects(context.config.bug, &self.electing.votes, &self.electing.damaged_votes)
     }
 
-    /// The leader transfers leadership to this replica.
+    /// `TimeoutNow`: the leader transfers leadership to this replica, which stands at once and
+    /// without pre-votes (Ongaro's thesis, section 3.10).
     pub(crate) fn on_timeout_now<J: Journal>(
         &mut self,
         from: NodeId,
@@ -394,15 +377,18 @@ impl Raft {
         last: Index,
         context: &mut Context<'_, J>,
     ) {
-        let fit = self.role == Role::Follower
-            && !self.damaged
-            && !self.lacks_entries()
-            && !self.installing
-            && !self.barred
-            && !self.is_outpaced(context)
-            && self.config().is_voter(self.me);
-        let current = term == self.term && self.leader == Some(from) && self.log.last() == last;
-        if fit && current {
+        let can_lead = self.role == Role::Follower && self.is_eligible() && !self.installing;
+        if !can_lead {
+            return;
+        }
+        // With wrong keys or a stalled disk, this replica would be a bad successor.
+        if self.barred || self.is_outpaced(context) {
+            return;
+        }
+        // The winner of a transfer waits for no lease, so a late order must have no effect. A
+        // leader that has appended more since then may be reading by its lease again.
+        let is_from_leader = term == self.term && self.leader == Some(from);
+        if is_from_leader && self.log.last() == last {
             self.stand(true, context);
         }
     }
@@ -419,13 +405,6 @@ impl Raft {
         }
     }
 
-    /// How long the lease of an earlier leader may last after the newest entry here.
-    fn longest_lease(&self, config: &EngineConfig) -> Span {
-        let logged = self.configs.longest_lease(self.commit);
-        let is_known = planted!(logged > Span(0), config.bug, LeaseBySettings => false);
-        if is_known { logged } else { Self::lease_bound(config.timing.lease, config) }
-    }
-
     /// Becomes the leader of the current term.
     pub(super) fn lead<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         assert!(!self.damaged, "a damaged replica cannot lead");
@@ -433,15 +412,7 @@ impl Raft {
         self.leader = Some(self.me);
         self.campaign_at = None;
         self.electing.end();
-        let alone = self.config().is_alone();
-        let is_ordered =
-            self.electing.transferred && !Flaw::TransferAwaitsLease.active(context.flaw);
-        let no_lease = alone || is_ordered;
-        let hold_until = if planted!(no_lease, context.config.bug, NoCommitWait => true) {
-            context.now
-        } else {
-            self.foreign_at.plus(self.longest_lease(context.config))
-        };
+        let hold_until = self.end_of_earlier_leases(context);
         self.leading = Some(Box::new(Leading::new(self, hold_until, context.now)));
         self.electing.votes.clear();
         context.events.push(Event::Leading { partition: self.partition, term: self.term });

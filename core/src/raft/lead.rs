@@ -1,4 +1,5 @@
-//! A leader: sends entries, counts acknowledgements and commits.
+//! A leader: appends entries, sends them to its followers, and takes their replies (Raft, section
+//! 5.3). The rule by which it commits them is in [`commit`](super::commit).
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -25,13 +26,13 @@ pub(crate) struct Leading {
     /// The last entry of earlier terms. An earlier leader may have committed entries up to it.
     pub(crate) inherited: Index,
     /// The own entries that are not committed yet, and when they were made.
-    created: VecDeque<(Index, Instant)>,
+    pub(super) created: VecDeque<(Index, Instant)>,
     /// When the newest committed own entry was made: the lease begins there.
     pub(super) lease_from: Option<Instant>,
     /// See [`Raft::take_commit_time`].
     pub(super) commit_time: Option<Span>,
     /// The leases of earlier leaders are over by then: this leader commits nothing before.
-    hold_until: Instant,
+    pub(super) hold_until: Instant,
     /// The newest round that followers should confirm.
     pub(super) round: u64,
     pub(super) transfer: Option<Transfer>,
@@ -58,6 +59,7 @@ impl Leading {
         }
     }
 
+    /// When the leader next has work to do without a message.
     pub(super) fn deadline(
         &self,
         raft: &Raft,
@@ -74,10 +76,12 @@ impl Leading {
             if follower.owes(last, raft.commit) && !waits {
                 sooner(raft.resend_at(follower, config, peers));
             }
+            // A follower gets one append in a turn, so the rest needs the next turn at once.
             if raft.may_send(follower, config) {
                 sooner(Instant(now.0 + 1));
             }
         }
+        // Entries may be waiting only for the end of the earlier leases.
         if self.hold_until > now {
             sooner(self.hold_until);
         }
@@ -85,6 +89,13 @@ impl Leading {
             sooner(transfer.until);
         }
         at
+    }
+
+    /// Whether this leader has committed an entry of its term. From then on it knows that all
+    /// inherited entries are committed, and the leases of earlier leaders are over.
+    #[inline(always)]
+    pub(super) fn has_committed(&self) -> bool {
+        self.lease_from.is_some()
     }
 
     /// Whether a leadership transfer is under way. The leader takes no writes meanwhile.
@@ -110,6 +121,7 @@ impl Raft {
         context: &mut Context<'_, J>,
     ) -> Index {
         let index = self.append(self.term, bytes, context);
+        // A configuration is in force once it is appended (Raft, section 6).
         if self.note_config(index, bytes) {
             self.update_followers(context);
         }
@@ -135,65 +147,63 @@ impl Raft {
         index
     }
 
-    /// A follower acknowledges entries.
+    /// A follower acknowledges entries, which are on its disk.
     pub(crate) fn on_appended<J: Journal>(
         &mut self,
         from: NodeId,
         reply: &AppendReply,
         context: &mut Context<'_, J>,
     ) {
+        let bug = context.config.bug;
+        // The term of this leader is over (Raft, section 5.1).
         if reply.term > self.term {
             self.follow(reply.term, StepDown::HigherTerm, context);
             return;
         }
-        let stale = planted!(reply.term < self.term, context.config.bug, StaleAckCounted => false);
-        let last = self.log.last();
-        let Some(leading) = self.leading.as_mut().filter(|_| !stale) else {
+        // A reply of an earlier term is about entries that may have been replaced since.
+        let is_stale = reply.term < self.term;
+        let is_stale = planted!(is_stale, bug, StaleAckCounted => false);
+        if is_stale {
             return;
-        };
+        }
+        let last = self.log.last();
+        let Some(leading) = self.leading.as_mut() else { return };
         let Some(at) = leading.progress.iter().position(|follower| follower.node == from) else {
             return;
         };
         let follower = &mut leading.progress[at];
-        let late = follower.awaits_repair(reply.matched);
-        let damaged =
-            reply.damaged || planted!(late, context.config.bug, DeletedReplicaAcks => false);
-        if !follower.hears(reply.life, damaged, last, context.config.bug) {
+
+        let awaits_repair = follower.awaits_repair(reply.matched);
+        let awaits_repair = planted!(awaits_repair, bug, DeletedReplicaAcks => false);
+        let damaged = reply.damaged || awaits_repair;
+        if !follower.hears(reply.life, damaged, last, bug) {
             return;
         }
-        let before = (follower.matched, follower.commit);
-        let round = follower.round;
-        follower.matched = follower.matched.max(reply.matched);
-        follower.commit = follower.commit.max(reply.commit);
-        if !damaged {
-            follower.round = follower.round.max(reply.round);
-        }
-        follower.next = follower.next.max(follower.matched.next());
-        // A round does not name the entries sent from files, so only the timeout finds their loss.
-        let owes_stored = follower.state == State::Files && follower.matched.next() < follower.next;
-        let has_advanced = (follower.matched, follower.commit) != before;
-        if has_advanced || (follower.round > round && !owes_stored) {
-            follower.moved_at = context.now;
-        }
-        follower.waiting = false;
+        follower.acknowledge(reply, damaged, context.now);
+
+        // The logs agree, so probing is over. But a follower goes on waiting for its snapshot until
+        // the log in memory continues its own.
         if follower.state != State::Snapshot || self.log.term(follower.matched).is_some() {
-            let is_held = follower.next > self.log.before();
-            follower.state = if is_held { State::Pipeline } else { State::Files };
+            let is_in_memory = follower.next > self.log.before();
+            follower.state = if is_in_memory { State::Pipeline } else { State::Files };
         }
         leading.matched[at].1 = follower.counted();
     }
 
-    /// A follower refuses an append: it lacks the entry before those sent.
+    /// A follower refuses an append, because it lacks the entry before those sent. The leader goes
+    /// back in its log until it finds an entry that both have (Raft, section 5.3).
     pub(crate) fn on_behind<J: Journal>(
         &mut self,
         from: NodeId,
         refusal: &AppendRefused,
         context: &mut Context<'_, J>,
     ) {
+        // The term of this leader is over (Raft, section 5.1).
         if refusal.term > self.term {
             self.follow(refusal.term, StepDown::HigherTerm, context);
             return;
         }
+        // A refusal of an earlier term says nothing about the present logs.
         if refusal.term < self.term {
             return;
         }
@@ -203,43 +213,31 @@ impl Raft {
             return;
         };
         let follower = &mut leading.progress[at];
+
+        // A refusal acknowledges no entry, so it cannot show that a repair is done.
         let damaged = refusal.damaged || follower.awaits_repair(Index(0));
         if !follower.hears(refusal.life, damaged, last, context.config.bug) {
             return;
         }
+
         if refusal.overruled {
-            let follower = &mut leading.progress[at];
+            // The follower has committed entries that this leader lacks. No append replaces those.
             follower.state = State::Snapshot;
             follower.matched = Index(0);
-        }
-        leading.matched[at].1 = leading.progress[at].counted();
-        let follower = &mut leading.progress[at];
-        // A late refusal is about entries that both logs share by now.
-        let current = match follower.state {
-            State::Probe => refusal.refused == follower.next.previous(),
-            State::Pipeline | State::Files => refusal.refused > follower.matched,
-            State::Snapshot => false,
-        };
-        if current && refusal.refused <= follower.matched {
-            // It had acknowledged this very entry: its disk has lost it unnoticed.
-            follower.matched = Index(0);
-            leading.matched[at].1 = Index(0);
-        }
-        let follower = &mut leading.progress[at];
-        if current {
-            // A follower that has committed another entry there can name no earlier one. It would
-            // refuse the next probe in the same way, so that one waits for the timeout.
-            let contradicts = refusal.refused > Index(0) && refusal.last >= refusal.refused;
-            follower.state = State::Probe;
-            follower.next = refusal.last.next().min(follower.next).max(follower.matched.next());
-            follower.waiting = contradicts;
-            follower.moved_at = context.now;
-            if contradicts && !core::mem::replace(&mut follower.contradicts, true) {
-                let partition = self.partition;
-                let index = refusal.refused;
-                context.events.push(Event::Contradicted { partition, node: from, index });
+        } else if follower.is_current_refusal(refusal.refused) {
+            follower.back_up(refusal, context.now);
+            if is_contradiction(refusal) {
+                // The follower would refuse the next probe too, so that one waits for the timeout.
+                follower.waiting = true;
+                if !follower.contradicts {
+                    follower.contradicts = true;
+                    let partition = self.partition;
+                    let index = refusal.refused;
+                    context.events.push(Event::Contradicted { partition, node: from, index });
+                }
             }
         }
+        leading.matched[at].1 = follower.counted();
     }
 
     /// Steps down without a later term, and tells the others.
@@ -255,52 +253,14 @@ impl Raft {
         self.follow(term, why, context);
     }
 
-    /// Steps down if this leader does not hear a majority: another one may lead by now.
+    /// Steps down if this leader does not hear a majority. It can commit nothing then, and another
+    /// one may lead by now (`CheckQuorum`: Ongaro's thesis, section 6.2).
     pub(crate) fn check_quorum<J: Journal>(&mut self, context: &mut Context<'_, J>) {
-        if self.role == Role::Leader
-            && !self
-                .config()
-                .quorum(Bug::None, |node| node == self.me || context.peers.connected(node))
-        {
+        let is_connected = |node| node == self.me || context.peers.connected(node);
+        if self.role == Role::Leader && !self.config().quorum(Bug::None, is_connected) {
             // Others may still hear this node, and wait for it in vain.
             self.resign(StepDown::NoQuorum, context);
         }
-    }
-
-    /// Commits the entries that a majority has on disk; returns whether there were new ones. Only
-    /// an entry of this term is committed by counting, and with it all before (Raft, section
-    /// 5.4.2). The leases of earlier leaders must be over.
-    pub(crate) fn advance_commit<J: Journal>(&mut self, context: &mut Context<'_, J>) -> bool {
-        let Some(leading) = self.leading.as_ref().filter(|_| self.commit < self.log.last()) else {
-            return false;
-        };
-        let bug = context.config.bug;
-        let config = planted!(self.config(), bug, ConfigCountsLate => self.config_at(self.commit));
-        let agreed = config.agreed(bug, |node| self.reached(node, bug));
-        let of_term = self.log.term(agreed) == Some(self.term);
-        let no_lease = context.now >= leading.hold_until;
-        let may = planted!(of_term && no_lease, bug, OldTermCommit => !of_term || no_lease);
-        if agreed <= self.commit || !may {
-            return false;
-        }
-        self.commit = agreed.min(self.log.last());
-        let leading = self.leading.as_mut().expect("it led a moment ago");
-        while let Some((_, at)) = leading.created.pop_front_if(|(index, _)| *index <= agreed) {
-            leading.lease_from = Some(planted!(at, bug, LeaseFromAnswer => context.now));
-            let took = context.now.since(at.max(leading.hold_until));
-            leading.commit_time = leading.commit_time.max(Some(took));
-        }
-        true
-    }
-
-    /// The last entry that a voter has on disk, as far as this leader may count it.
-    pub(super) fn reached(&self, node: NodeId, bug: Bug) -> Index {
-        if node == self.me {
-            return planted!(self.durable, bug, LeaderCountsUndurable => self.log.last());
-        }
-        let leading = self.leading.as_ref().expect("only a leader counts");
-        let known = leading.progress.iter().find(|follower| follower.node == node);
-        known.map_or(Index(0), Progress::counted)
     }
 
     /// Sends each follower the entries that it lacks, at the end of a turn.
@@ -311,8 +271,8 @@ impl Raft {
         };
         let round = leading.round;
         // Learners wait for the first commit: see the invariants of `membership`.
-        let to_all =
-            planted!(leading.lease_from.is_some(), context.config.bug, LearnerGetsNewTerm => true);
+        let to_all = leading.has_committed();
+        let to_all = planted!(to_all, context.config.bug, LearnerGetsNewTerm => true);
         for follower in &mut leading.progress {
             if to_all || self.config().is_voter(follower.node) {
                 self.send_to(follower, round, context);
@@ -322,6 +282,7 @@ impl Raft {
         self.leading = Some(leading);
     }
 
+    /// Sends a follower what its [`State`] allows: a probe, entries, or an append without entries.
     fn send_to<J: Journal>(
         &self,
         follower: &mut Progress,
@@ -340,6 +301,7 @@ impl Raft {
             State::Pipeline => {
                 // A follower that lacks more gets one message in each turn.
                 if self.may_send(follower, context.config) {
+                    // Nothing was on its way, so the wait for a reply begins now.
                     if follower.matched.next() == follower.next {
                         follower.moved_at = context.now;
                     }
@@ -352,7 +314,8 @@ impl Raft {
                 // A copy may be long in coming. The follower must not think that it lacks nothing.
                 let awaits_copy =
                     follower.state == State::Snapshot && follower.commit_sent == Index(0);
-                let is_unaware = (awaits_copy || follower.is_spared())
+                let gets_no_entries = awaits_copy || follower.is_spared();
+                let is_unaware = gets_no_entries
                     && follower.commit_sent < self.commit
                     && context.peers.connected(follower.node);
                 if follower.round_sent < round || is_unaware {
@@ -362,7 +325,8 @@ impl Raft {
         }
     }
 
-    /// Whether a follower can get more entries now.
+    /// Whether a follower can get more entries now. A pipeline does not wait for replies (Ongaro's
+    /// thesis, section 10.2.2), so a window of bytes limits it.
     fn may_send(&self, follower: &Progress, config: &EngineConfig) -> bool {
         follower.state == State::Pipeline
             && !follower.is_spared()
@@ -370,11 +334,14 @@ impl Raft {
             && self.in_flight(follower) < config.limits.in_flight_bytes as u64
     }
 
+    /// The bytes of entries in memory that a follower has been sent, and has not acknowledged.
     pub(super) fn in_flight(&self, follower: &Progress) -> u64 {
         let sent = self.log.position(follower.next.previous());
         sent - self.log.position(follower.matched.max(self.log.before())).min(sent)
     }
 
+    /// An append without entries that follows `previous`. The follower counts as having been sent
+    /// its commit index and its round.
     pub(super) fn header(
         &self,
         follower: &mut Progress,
@@ -382,7 +349,8 @@ impl Raft {
         round: u64,
         now: Instant,
     ) -> AppendEntries<'static> {
-        let asks = round > follower.round_sent;
+        // A follower replies by itself only when new entries reach its disk.
+        let is_new_round = round > follower.round_sent;
         follower.round_sent = round;
         follower.commit_sent = self.commit;
         AppendEntries {
@@ -392,13 +360,15 @@ impl Raft {
             previous_term: self.log.term(previous).unwrap_or_default(),
             commit: self.commit,
             round,
-            reply: asks,
+            reply: is_new_round,
             heal: Index(0),
             age: now.since(self.proposed_at),
             entries: &[],
         }
     }
 
+    /// Sends the entries from `nextIndex` on that fit into one message. With `reply`, the follower
+    /// replies even if none of them is new to it.
     fn send_append<J: Journal>(
         &self,
         follower: &mut Progress,
@@ -409,6 +379,7 @@ impl Raft {
         let previous = follower.next.previous();
         let mut append = self.header(follower, previous, round, context.now);
         append.reply |= reply;
+        // Memory has dropped that entry, so the header lacks its term.
         if previous < self.log.before() {
             let term = context.journal.stored_term(self.partition, previous);
             append.previous_term = term.expect("otherwise the follower gets a snapshot");
@@ -425,6 +396,7 @@ impl Raft {
         }
         message::finish(buffer, start);
         self.send_repair(follower, append, context);
+        // A probe may be refused, so only a pipeline moves on before the reply.
         if follower.state == State::Pipeline {
             follower.next = next;
         }
@@ -441,7 +413,7 @@ impl Raft {
             State::Pipeline => follower.next.previous(),
             State::Probe | State::Files | State::Snapshot => follower.matched,
         };
-        // All logs share index 0.
+        // If memory has dropped that entry, index 0 stands in for it, which all logs share.
         let held = self.log.term(previous).is_some();
         let previous = if held { previous } else { Index(0) };
         let append = self.header(follower, previous, round, context.now);
@@ -475,10 +447,10 @@ impl Raft {
     pub(crate) fn has_no_successor(&self, peers: &Peers) -> bool {
         let Some(leading) = self.leading.as_ref() else { return false };
         let heard = |node: NodeId| node == self.me || peers.alive(node);
-        let may = |other: &Progress| {
+        let may_succeed = |other: &Progress| {
             heard(other.node) && !other.barred && self.config().is_voter(other.node)
         };
-        self.config().quorum(Bug::None, heard) && !leading.progress.iter().any(may)
+        self.config().quorum(Bug::None, heard) && !leading.progress.iter().any(may_succeed)
     }
 
     /// The lowest `matchIndex` of the followers that get entries. None needs those before it.
@@ -504,4 +476,10 @@ impl Raft {
     pub(crate) fn leading_term(&self) -> Option<Term> {
         (self.role == Role::Leader).then_some(self.term)
     }
+}
+
+/// Whether a follower has committed another entry than the leader has at the refused index. It then
+/// names no earlier entry to try, because it never goes back behind its commit index.
+fn is_contradiction(refusal: &AppendRefused) -> bool {
+    refusal.refused > Index(0) && refusal.last >= refusal.refused
 }

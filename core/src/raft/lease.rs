@@ -1,5 +1,21 @@
-//! When a leader may answer reads. Either the log is its lease (`LeaseGuard`), or a majority
-//! confirms a round of messages (Ongaro's thesis, section 6.4).
+//! When a leader may answer reads.
+//!
+//! A leader may be deposed without knowing it. If its successor has committed a write, a read from
+//! the old leader's state is stale. A leader rules that out in one of two ways:
+//!
+//! * **By a lease**, without a message. The log is the lease (`LeaseGuard`): it begins when the
+//!   leader makes an entry, and is in force once that entry is committed. Every successor has the
+//!   entry, and has got it after it was made. The successor commits nothing until a whole lease has
+//!   passed since its newest entry arrived. So each node measures a span on its own clock, and only
+//!   the rates of the clocks must agree. The two sides are [`Raft::lease_holds`] and
+//!   [`Raft::end_of_earlier_leases`].
+//! * **By a round**, without a clock (`ReadIndex`: Ongaro's thesis, section 6.4). After the read
+//!   has arrived, the leader sends a new number with its appends. A majority that returns the
+//!   number was still in this term, so it had elected no successor when the read arrived. See
+//!   [`Raft::begin_round`] and [`Raft::confirmed_round`].
+//!
+//! A round proves only that the replica leads. A new leader may not have applied all committed
+//! entries yet, so the caller must also wait for those that the read depends on.
 //!
 //! **Invariant: a leader uses no longer lease than any successor waits for.** A successor has the
 //! committed configuration, and may have the newest one. So the shorter of their leases counts.
@@ -7,7 +23,7 @@
 use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::ids::{Index, NodeId};
 use crate::quorum::Config;
-use crate::raft::Raft;
+use crate::raft::{Context, Raft};
 use crate::time::{Instant, Span};
 
 impl Raft {
@@ -18,29 +34,73 @@ impl Raft {
             return false;
         };
         let bug = config.bug;
-        if planted!(self.config().is_alone(), bug, ReadWithoutLease => true) {
-            return leading.lease_from.is_some();
+
+        // The only member has no successor, so its lease never ends.
+        let is_endless = self.config().is_alone();
+        let is_endless = planted!(is_endless, bug, ReadWithoutLease => true);
+        if is_endless {
+            return leading.has_committed();
         }
-        let stays = planted!(!leading.transferring(), bug, ReadsAfterOrder => true);
-        let is_young = |age: Span| {
-            age < config.timing.lease && Self::lease_bound(age, config) <= self.logged_lease(flaw)
+
+        // The winner of a transfer does not wait for this lease.
+        let is_given_up = leading.transferring();
+        let is_given_up = planted!(is_given_up, bug, ReadsAfterOrder => false);
+        if is_given_up {
+            return false;
+        }
+
+        // Before its first commit, a leader has no lease. Nor does it know which of the entries
+        // that it has inherited are committed (Raft, section 8).
+        let Some(age) = self.lease_age(now) else {
+            return false;
         };
-        stays && self.lease_age(now).is_some_and(is_young)
+        // This node's setting limits the lease. So does the length in the log, because a successor
+        // waits only for that long, and by a clock that may run faster.
+        age < config.timing.lease && Self::lease_bound(age, config) <= self.logged_lease(flaw)
+    }
+
+    /// When the leases of all earlier leaders are over, for a replica that has just been elected.
+    /// It commits nothing before then, because such a leader may still answer reads.
+    pub(super) fn end_of_earlier_leases<J>(&self, context: &Context<'_, J>) -> Instant {
+        // A leader gives up its lease before it sends `TimeoutNow`.
+        let is_given_up = self.electing.transferred;
+        let is_given_up = is_given_up && !Flaw::TransferAwaitsLease.active(context.flaw);
+        let are_over = self.config().is_alone() || is_given_up;
+        let are_over = planted!(are_over, context.config.bug, NoCommitWait => true);
+        if are_over {
+            return context.now;
+        }
+        // Each lease rests on a committed entry, which arrived here no later than `foreign_at`.
+        self.foreign_at.plus(self.longest_lease(context.config))
+    }
+
+    /// How long the lease of an earlier leader may last after the newest entry here. That leader
+    /// may have had other settings, so those of this node count only if the log names no length.
+    fn longest_lease(&self, config: &EngineConfig) -> Span {
+        let logged = self.configs.longest_lease(self.commit);
+        let is_known = logged > Span(0);
+        let is_known = planted!(is_known, config.bug, LeaseBySettings => false);
+        if is_known { logged } else { Self::lease_bound(config.timing.lease, config) }
     }
 
     /// How long each successor waits, at least.
     pub(crate) fn logged_lease(&self, flaw: Flaw) -> Span {
         let newest = self.config().lease;
-        if self.configs.last() <= self.commit || Flaw::LongerLeaseUncommitted.active(flaw) {
+        let is_committed = self.configs.last() <= self.commit;
+        let is_committed = is_committed || Flaw::LongerLeaseUncommitted.active(flaw);
+        if is_committed {
             return newest;
         }
+        // A successor may have the newest configuration, or only the committed one.
         newest.min(self.config_at(self.commit).lease)
     }
 
     /// How long a lease of this node may last by the clock of another one.
     pub(crate) fn lease_bound(lease: Span, config: &EngineConfig) -> Span {
+        // The drift counts twice: this clock may be slow while the other one is fast.
         let drift = lease.0 / 1_000_000 * config.timing.drift_ppm * 2 + 1;
-        Span(lease.0 + planted!(drift, config.bug, LeaseForgetsDrift => 0))
+        let drift = planted!(drift, config.bug, LeaseForgetsDrift => 0);
+        Span(lease.0 + drift)
     }
 
     /// The longest time that a commit of this leader has taken since the last call, if there was
@@ -75,6 +135,7 @@ impl Raft {
         let Some(leading) = self.leading.as_ref() else {
             return 0;
         };
+        // Rounds only grow, as indexes do. So the rule that finds a majority's index serves here.
         let reached = |node: NodeId| {
             if node == self.me {
                 return Index(leading.round);

@@ -4,9 +4,28 @@
 //! Invariant: nothing here knows what a key is, reads a clock or touches a disk. Entries are bytes.
 //! Writes go to a [`Journal`]. [`Raft::entries_durable`] and [`Raft::hard_state_durable`] report
 //! that they are on disk. Only then do the votes and acknowledgements leave that rest on them.
+//!
+//! "Raft" in a citation is the extended version of Ongaro and Ousterhout, *In Search of an
+//! Understandable Consensus Algorithm* (2014). The thesis is *Consensus: Bridging Theory and
+//! Practice* (2014). Read the first five rows first: they are the protocol of the paper.
+//!
+//! | question | files |
+//! |---|---|
+//! | When does a replica campaign, and when has it won? | [`election`] |
+//! | When is a vote refused? | [`vote`] |
+//! | How do entries reach the followers? | [`lead`], [`progress`], [`resend`], [`follow`] |
+//! | When is an entry committed? | [`commit`] |
+//! | When may a leader answer a read? | [`lease`] |
+//! | Where are the entries? | [`log`], [`append`] |
+//! | How do the voters or the leader change by plan? | [`membership`], [`transfer`], [`handover`] |
+//! | What if a follower is far behind? | [`stragglers`], [`term_starts`] |
+//! | What if a disk is slow? | [`slow_disks`] |
+//! | What if a disk is damaged, empty or an old copy? | [`repair`], [`bootstrap`], [`sole`] |
+//! | What if most disks are lost? | [`unclean`], [`salvage`] |
 
 mod append;
 mod bootstrap;
+mod commit;
 mod election;
 mod follow;
 mod handover;
@@ -26,6 +45,7 @@ mod term_starts;
 mod tests;
 mod transfer;
 mod unclean;
+mod vote;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -177,9 +197,10 @@ impl Raft {
     pub(crate) fn new(start: Start) -> Self {
         let Start { partition, me, hard_state, vote_floor, log, configs, damaged, now } = start;
         // The log may hold a later term than the record of term and vote: no vote was given in it.
-        let (term, vote) =
-            if hard_state.0 >= log.last_term() { hard_state } else { (log.last_term(), None) };
-        let is_passed_over = unclean::was_passed_over((term, vote), log.last_term());
+        let (recorded_term, recorded_vote) = hard_state;
+        let term = recorded_term.max(log.last_term());
+        let vote = if term == recorded_term { recorded_vote } else { None };
+        let is_passed_over = unclean::was_passed_over(term, vote, log.last_term());
         Self {
             partition,
             me,
@@ -189,6 +210,7 @@ impl Raft {
             role: Role::Follower,
             leader: None,
             durable: log.last(),
+            // The snapshot holds only committed entries.
             commit: log.before(),
             log,
             configs,
@@ -270,9 +292,11 @@ impl Raft {
         // Another entry may have taken its place since, in a later record (an ABA race).
         let held = self.log.record(index);
         let bug = context.config.bug;
-        let same = planted!(held == Some(record), bug, SyncCreditedByIndex => held.is_some());
-        if same && index > self.durable {
+        let is_same = held == Some(record);
+        let is_same = planted!(is_same, bug, SyncCreditedByIndex => held.is_some());
+        if is_same && index > self.durable {
             self.durable = index;
+            // A follower may acknowledge the entry now. A leader counts it in `advance_commit`.
             self.following.reply_due |= self.role != Role::Leader && self.leader.is_some();
         }
         self.heal_if_whole(context);
@@ -297,6 +321,7 @@ impl Raft {
 
     /// Sends the votes, or requests for them, that waited for the disk.
     fn release_promises<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+        // The term or the vote has changed again during the sync, so another one follows.
         if !self.hard_state_is_durable() {
             return;
         }
@@ -318,30 +343,35 @@ impl Raft {
 
     /// Becomes a follower, in a later term or in the current one.
     fn follow<J: Journal>(&mut self, term: Term, why: StepDown, context: &mut Context<'_, J>) {
-        self.follow_with_vote((term, None), why, context);
+        self.follow_with_vote(term, None, why, context);
     }
 
     /// The same, with a vote in a later term. One record holds both, so no power cut parts them.
     fn follow_with_vote<J: Journal>(
         &mut self,
-        (term, vote): (Term, Option<NodeId>),
+        term: Term,
+        vote: Option<NodeId>,
         why: StepDown,
         context: &mut Context<'_, J>,
     ) {
         assert!(term >= self.term, "terms never go back");
-        let led = self.role == Role::Leader;
-        if led {
+        if self.role == Role::Leader {
             let partition = self.partition;
             let term = self.term;
             context.events.push(Event::SteppedDown { partition, term, why });
         }
         self.doubt_if_passed_over(term);
-        let later = term > self.term;
+        let is_later = term > self.term;
         let bug = context.config.bug;
-        if later {
+        if is_later {
             self.note_handover(context);
         }
-        if planted!(later, bug, StepDownClearsVote => later || self.role != Role::Follower) {
+        // Within a term the vote stays, or this replica could vote twice in it (Raft, section 5.2).
+        let resets_vote = is_later;
+        let resets_vote = planted!(resets_vote, bug, StepDownClearsVote => {
+            is_later || self.role != Role::Follower
+        });
+        if resets_vote {
             self.term = term;
             self.vote = vote;
             if vote.is_some() && planted!(TermBeforeUncleanVote, bug) {

@@ -2,6 +2,7 @@
 
 use crate::config::{Bug, planted};
 use crate::ids::{Index, Life, NodeId};
+use crate::message::{AppendRefused, AppendReply};
 use crate::time::Instant;
 
 /// How a leader sends to one follower.
@@ -101,36 +102,95 @@ impl Progress {
     pub(super) fn owes(&self, last: Index, commit: Index) -> bool {
         // A lost probe is repeated even if the follower has the whole log. Without a reply, it
         // cannot become the next leader.
-        let answer = self.waiting || self.round < self.round_sent;
-        self.matched < last || self.commit < commit || answer || self.damaged
+        let owes_reply = self.waiting || self.round < self.round_sent;
+        self.matched < last || self.commit < commit || owes_reply || self.damaged
     }
 
-    /// Its `matchIndex`, as far as it counts for a majority.
+    /// Its `matchIndex`, as far as it counts for a majority. A damaged follower may have forgotten
+    /// a later term in which it has voted, so its acknowledgements count for nothing.
     pub(super) fn counted(&self) -> Index {
         if self.damaged { Index(0) } else { self.matched }
     }
 
-    /// Takes note of a reply; false if it comes from an earlier run of the process.
+    /// Notes the life and the damage that a reply reports. `last` is the end of the leader's log.
+    /// Returns false if the reply comes from an earlier run of the process, and must be ignored.
     pub(super) fn hears(&mut self, life: Life, damaged: bool, last: Index, bug: Bug) -> bool {
         if life < self.life {
             return false;
         }
-        let anew = life > self.life;
+        // A repair counts for one life, since the follower may have lost its disk again.
+        let knows_damage = self.damaged && life == self.life;
         self.life = life;
-        if damaged && (anew || !self.damaged) {
+        if damaged && !knows_damage {
+            // Only an entry that is made after the loss can repair it: see `repair`.
+            let heal = last.next();
+            let heal = planted!(heal, bug, OldEntryHeals => last);
             self.damaged = true;
-            self.heal = planted!(last.next(), bug, OldEntryHeals => last);
+            self.heal = heal;
             self.heals = false;
             self.matched = Index(0);
             self.state = State::Probe;
             self.waiting = false;
         } else if !damaged && self.damaged {
-            self.matched = planted!(self.matched, bug, RepairedCountsWhole => last);
+            // The follower is repaired, and counts again with the entries that it has acknowledged.
+            if planted!(RepairedCountsWhole, bug) {
+                self.matched = last;
+            }
             self.damaged = false;
             self.heal = Index(0);
             self.heals = false;
         }
         true
+    }
+
+    /// Takes the numbers of an acknowledgement. None of them falls, so a late reply does no harm.
+    #[inline]
+    pub(super) fn acknowledge(&mut self, reply: &AppendReply, damaged: bool, now: Instant) {
+        let has_advanced = reply.matched > self.matched || reply.commit > self.commit;
+        self.matched = self.matched.max(reply.matched);
+        self.commit = self.commit.max(reply.commit);
+        self.next = self.next.max(self.matched.next());
+
+        // A damaged follower may have forgotten a later term, so it cannot confirm this leader.
+        let confirms_round = !damaged && reply.round > self.round;
+        if confirms_round {
+            self.round = reply.round;
+        }
+
+        // A round does not name the entries sent from files, so only the timeout finds their loss.
+        let owes_stored = self.state == State::Files && self.matched.next() < self.next;
+        let round_shows_progress = confirms_round && !owes_stored;
+        if has_advanced || round_shows_progress {
+            self.moved_at = now;
+        }
+        self.waiting = false;
+    }
+
+    /// Whether a refusal of the append behind `refused` still says something about the follower.
+    pub(super) fn is_current_refusal(&self, refused: Index) -> bool {
+        match self.state {
+            // Only the answer to the latest probe counts.
+            State::Probe => refused == self.next.previous(),
+            // A late refusal is about entries that both logs share by now.
+            State::Pipeline | State::Files => refused > self.matched,
+            // The snapshot will replace its log anyway.
+            State::Snapshot => false,
+        }
+    }
+
+    /// Lowers `nextIndex` after a refusal, and probes from there.
+    pub(super) fn back_up(&mut self, refusal: &AppendRefused, now: Instant) {
+        if refusal.refused <= self.matched {
+            // It had acknowledged this very entry: its disk has lost it unnoticed.
+            self.matched = Index(0);
+        }
+        // The follower names the last entry that both logs might share, which saves a round trip
+        // for each entry in between. They are known to share those up to `matchIndex`.
+        let hinted = refusal.last.next().min(self.next);
+        self.next = hinted.max(self.matched.next());
+        self.state = State::Probe;
+        self.waiting = false;
+        self.moved_at = now;
     }
 
     /// Probes again, since messages to the follower may be lost. Within a probe, or without a

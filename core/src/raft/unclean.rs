@@ -93,8 +93,9 @@ impl Unclean {
 
 /// Whether a disk has learnt of a generation, but has neither voted in its unclean election nor got
 /// an entry since. Then its replica is still damaged: see [`Raft::doubt_if_passed_over`].
-pub(super) fn was_passed_over((term, vote): (Term, Option<NodeId>), last_term: Term) -> bool {
-    term.generation() > last_term.generation() && !(term.is_unclean() && vote.is_some())
+pub(super) fn was_passed_over(term: Term, vote: Option<NodeId>, last_term: Term) -> bool {
+    let has_voted = term.is_unclean() && vote.is_some();
+    term.generation() > last_term.generation() && !has_voted
 }
 
 /// The configuration that a row describes, with the winner of an election among its voters.
@@ -187,7 +188,7 @@ impl Raft {
 
     /// Leaves an election its time. That grows with each lost one, since disks may be slow.
     fn put_off_unclean<J: Journal>(&mut self, context: &mut Context<'_, J>) {
-        let least = context.config.timing.election_timeout.0 << self.electing.lost.min(4);
+        let least = self.electing.backed_off(context.config.timing.election_timeout).0;
         self.unclean.look_at = context.now.plus(Span(least + context.chance.up_to(least)));
     }
 
@@ -307,7 +308,7 @@ impl Raft {
     /// Votes for itself. The replica stays a follower meanwhile, as a damaged one must.
     fn stand_unclean<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         self.unclean.joined = self.unclean.term;
-        self.follow_with_vote((self.unclean.term, Some(self.me)), StepDown::HigherTerm, context);
+        self.follow_with_vote(self.unclean.term, Some(self.me), StepDown::HigherTerm, context);
         self.unclean.stage = Stage::OwnVote;
         self.electing.lost += 1;
         self.put_off_unclean(context);
