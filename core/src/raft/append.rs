@@ -31,6 +31,7 @@ impl Raft {
         context: &mut Context<'_, J>,
     ) -> Index {
         let limits = &context.config.limits;
+        // The log would keep the whole capacity of the buffer, so a mostly empty one is copied.
         if !is_long(buffer, limits) || buffer.len() < buffer.capacity() / 4 {
             return self.append(term, buffer, context);
         }

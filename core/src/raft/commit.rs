@@ -73,8 +73,7 @@ impl Leading {
         while let Some((_, made_at)) = self.created.pop_front_if(|(index, _)| *index <= commit) {
             // A successor counts its wait from the arrival of the entry, which may be long before
             // the commit. Only the making of the entry is sure to be no later than that.
-            let lease_from = made_at;
-            let lease_from = planted!(lease_from, bug, LeaseFromAnswer => now);
+            let lease_from = planted!(made_at, bug, LeaseFromAnswer => now);
             self.lease_from = Some(lease_from);
             // The wait for earlier leases says nothing about the speed of commits.
             let took = now.since(made_at.max(self.hold_until));

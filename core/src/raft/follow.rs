@@ -1,9 +1,9 @@
-//! A follower: takes entries, and acknowledges those on its disk.
+//! A follower: takes entries, and acknowledges those on its disk (Raft, section 5.3).
 
 use crate::bytes::{Malformed, Reader};
 use crate::config::{Bug, Fsync, planted};
 use crate::event::{Event, StepDown};
-use crate::ids::{Index, NodeId, Term};
+use crate::ids::{Index, Life, NodeId, Term};
 use crate::message::{self, AppendEntries, AppendRefused, AppendReply, Message, take_entry};
 use crate::quorum::{Config, Configs};
 use crate::raft::{Context, Journal, Log, Raft, Role};
@@ -44,13 +44,15 @@ impl Following {
 }
 
 impl Raft {
-    /// `AppendEntries` from a leader, perhaps without entries.
+    /// `AppendEntries` from a leader, perhaps without entries (Raft, figure 2). A refusal leaves at
+    /// once. An acknowledgement waits for the disk, and leaves in [`Self::acknowledge`].
     pub(crate) fn on_append<J: Journal>(
         &mut self,
         from: NodeId,
         append: &AppendEntries<'_>,
         context: &mut Context<'_, J>,
     ) -> Result<(), Malformed> {
+        let bug = context.config.bug;
         if !self.follows(from, append.term, context) {
             // A late append of an earlier term does not show that the logs agree.
             self.tell_term(from, context);
@@ -60,12 +62,7 @@ impl Raft {
             self.say_overruled(from, append, context);
             return Ok(());
         }
-        let bug = context.config.bug;
-        let held = self.log.term(append.previous);
-        // Entries before the log held are committed, so the leader has the same.
-        let known = append.previous < self.log.before();
-        let same = held == Some(append.previous_term);
-        if !known && !planted!(same, bug, PreviousTermIgnored => held.is_some()) {
+        if !self.has_previous_entry(append, bug) {
             self.refuse(from, append, context);
             return Ok(());
         }
@@ -74,12 +71,9 @@ impl Raft {
             return Ok(());
         };
         self.following.agreed = self.following.agreed.max(agreed);
-        let bound = planted!(self.following.agreed, bug, CommitUnbounded => self.log.last());
-        self.commit = self.commit.max(append.commit.min(bound));
-        if append.commit > self.following.leader_commit {
-            self.following.leader_commit = append.commit;
-            self.following.leader_commit_at = context.now;
-        }
+        self.take_commit(append.commit, context.now, bug);
+
+        // The next acknowledgement returns the round, which confirms the leader for its reads.
         self.following.round = self.following.round.max(append.round);
         self.following.reply_due |= append.reply;
         if append.heal > Index(0) && self.damaged {
@@ -87,6 +81,32 @@ impl Raft {
         }
         self.heal_if_whole(context);
         Ok(())
+    }
+
+    /// The consistency check (Raft, section 5.3): whether this log has the entry that the append
+    /// follows. Two logs with the same term at an index are the same up to that index.
+    #[inline]
+    fn has_previous_entry(&self, append: &AppendEntries<'_>, bug: Bug) -> bool {
+        // Memory drops only committed entries, so the leader has the same.
+        if append.previous < self.log.before() {
+            return true;
+        }
+        let held = self.log.term(append.previous);
+        let is_same = held == Some(append.previous_term);
+        planted!(is_same, bug, PreviousTermIgnored => held.is_some())
+    }
+
+    /// Takes the leader's commit index, as far as this log is known to be the leader's. Entries
+    /// after that may be left from another leader, and so differ from the committed ones.
+    #[inline]
+    fn take_commit(&mut self, leader_commit: Index, now: Instant, bug: Bug) {
+        let bound = self.following.agreed;
+        let bound = planted!(bound, bug, CommitUnbounded => self.log.last());
+        self.commit = self.commit.max(leader_commit.min(bound));
+        if leader_commit > self.following.leader_commit {
+            self.following.leader_commit = leader_commit;
+            self.following.leader_commit_at = now;
+        }
     }
 
     /// Whether its leader has committed entries that are not here yet. Then no commit waits for the
@@ -117,9 +137,15 @@ impl Raft {
         context: &Context<'_, J>,
     ) -> Result<bool, Malformed> {
         let bug = context.config.bug;
-        let lossy = context.config.fsync != Fsync::Always || context.peers.some_skip_syncs;
-        let lossy = planted!(lossy, bug, OverruledStays => false);
-        if !(lossy || self.has_missed_a_generation()) || append.previous > self.commit {
+        let skips_syncs = context.config.fsync != Fsync::Always || context.peers.some_skip_syncs;
+        let skips_syncs = planted!(skips_syncs, bug, OverruledStays => false);
+        // Without such a loss, every leader has all committed entries (Raft, section 5.4.3).
+        let may_have_lost = skips_syncs || self.has_missed_a_generation();
+        if !may_have_lost {
+            return Ok(false);
+        }
+        // The append names no entry that is committed here.
+        if append.previous > self.commit {
             return Ok(false);
         }
         let differs = |index, term| match self.log.term(index) {
@@ -142,9 +168,9 @@ impl Raft {
 
     /// Whether an unclean election has come after all entries that are committed here.
     fn has_missed_a_generation(&self) -> bool {
-        let now = self.term.generation();
+        let present = self.term.generation();
         let committed = || self.log.term(self.commit);
-        now > 0 && committed().is_some_and(|term| term.generation() < now)
+        present > 0 && committed().is_some_and(|term| term.generation() < present)
     }
 
     /// Asks the leader for a snapshot of its state.
@@ -159,7 +185,9 @@ impl Raft {
             let commit = self.commit;
             context.events.push(Event::Overruled { partition, leader: to, commit });
         }
-        self.send_refusal(to, (append.previous, Index(0)), true, context);
+        let refusal = self.refusal(context.life);
+        let refusal = AppendRefused { refused: append.previous, overruled: true, ..refusal };
+        send_refusal(to, refusal, context);
     }
 
     /// Whether this replica takes over the leader's state because the leader lacks entries that are
@@ -176,7 +204,8 @@ impl Raft {
     pub(crate) fn next_vote_floor(&self, bug: Bug) -> Term {
         let committed = self.log.term(self.commit).unwrap_or_default();
         let committed = self.overruled_in.unwrap_or_default().max(committed);
-        planted!(self.vote_floor.max(committed), bug, OverruledVotes => Term(0))
+        let floor = self.vote_floor.max(committed);
+        planted!(floor, bug, OverruledVotes => Term(0))
     }
 
     /// Whether entries are missing here that this replica once had.
@@ -198,6 +227,7 @@ impl Raft {
             term > self.term || self.role != Role::Leader,
             "two leaders in one term: {from:?} and this one"
         );
+        // A candidate of this term has lost its election (Raft, section 5.2).
         if term > self.term || self.role != Role::Follower {
             self.follow(term, StepDown::HigherTerm, context);
         }
@@ -205,6 +235,7 @@ impl Raft {
             self.leader = Some(from);
             context.events.push(Event::Following { partition: self.partition, term, leader: from });
         }
+        // No election timeout runs while a leader is heard. `leader_lost` begins the next one.
         self.campaign_at = None;
         self.electing.end();
         true
@@ -221,10 +252,12 @@ impl Raft {
         let mut index = append.previous;
         while let Some((term, bytes)) = take_entry(&mut reader)? {
             index = index.next();
+            // Memory has dropped this entry, so it is committed, and the leader's is the same.
             if index <= self.log.before() {
                 continue;
             }
             match self.log.term(index) {
+                // The same term at the same index means the same entry (Raft, section 5.3).
                 Some(held) if held == term => continue,
                 Some(_) if index <= self.commit => return Ok(None),
                 Some(_) => self.cut(index, context),
@@ -233,15 +266,17 @@ impl Raft {
             let appended = self.append(term, bytes, context);
             debug_assert_eq!(appended, index, "entries are taken in order");
             self.note_config(index, bytes);
+            // The leader's lease may come to rest on this entry.
             self.foreign_at = context.now;
         }
-        // Entries behind these stay: the append may be a late one.
+        // Entries after these stay: the append may be a late one.
         let bug = context.config.bug;
         let overlaps = !append.entries.is_empty();
-        if planted!(false, bug, TruncateOnOverlap => overlaps && index < self.log.last()) {
+        if planted!(TruncateOnOverlap, bug) && overlaps && index < self.log.last() {
             self.log.truncate(index);
             self.durable = self.durable.min(index);
         }
+        // Those later entries may also be left from another leader, so they do not count as shared.
         Ok(Some(planted!(index, bug, AckOwnLast => self.log.last())))
     }
 
@@ -268,32 +303,28 @@ impl Raft {
         {
             last = last.previous();
         }
+        // The leader has the entries that are committed here, so it need not go back further.
         let last = last.max(self.commit.min(append.previous));
-        self.send_refusal(to, (append.previous, last), false, context);
+        let refusal = self.refusal(context.life);
+        send_refusal(to, AppendRefused { refused: append.previous, last, ..refusal }, context);
     }
 
     /// Tells a leader of an earlier term that there is a later one.
     pub(crate) fn tell_term<J: Journal>(&self, to: NodeId, context: &mut Context<'_, J>) {
-        self.send_refusal(to, (Index(0), Index(0)), false, context);
+        send_refusal(to, self.refusal(context.life), context);
     }
 
-    fn send_refusal<J: Journal>(
-        &self,
-        to: NodeId,
-        (refused, last): (Index, Index),
-        overruled: bool,
-        context: &mut Context<'_, J>,
-    ) {
-        let refusal = AppendRefused {
+    /// A refusal that tells the term and the damage of this replica, and names no entry.
+    fn refusal(&self, life: Life) -> AppendRefused {
+        AppendRefused {
             partition: self.partition,
             term: self.term,
-            life: context.life,
-            refused,
-            last,
+            life,
+            refused: Index(0),
+            last: Index(0),
             damaged: self.damaged,
-            overruled,
-        };
-        message::send(context.sends, to.0, &Message::AppendRefused(refusal));
+            overruled: false,
+        }
     }
 
     /// Acknowledges the leader's entries that are on this disk, at the end of a turn.
@@ -301,12 +332,24 @@ impl Raft {
         let Some(leader) = self.leader.filter(|_| self.role == Role::Follower) else {
             return;
         };
-        if !self.following.reply_due || !self.hard_state_is_durable() || self.overruled() {
+        if !self.following.reply_due {
+            return;
+        }
+        // The reply promises to refuse leaders of earlier terms, so this term must survive a crash.
+        if !self.hard_state_is_durable() {
+            return;
+        }
+        // A snapshot is going to replace this log.
+        if self.overruled() {
             return;
         }
         self.following.reply_due = false;
         let bug = context.config.bug;
-        let durable = planted!(self.durable, bug, AckBeforeDurable => self.log.last());
+        // The leader may commit on the strength of this reply, so only entries on disk count.
+        let durable = self.durable;
+        let durable = planted!(durable, bug, AckBeforeDurable => self.log.last());
+        let damaged = self.damaged;
+        let damaged = planted!(damaged, bug, DamagedVotes => false);
         let reply = AppendReply {
             partition: self.partition,
             term: self.term,
@@ -314,12 +357,13 @@ impl Raft {
             matched: self.following.agreed.min(durable),
             commit: self.commit,
             round: self.following.round,
-            damaged: planted!(self.damaged, bug, DamagedVotes => false),
+            damaged,
         };
         message::send(context.sends, leader.0, &Message::AppendReply(reply));
     }
 
-    /// A snapshot up to `index` is on disk and has replaced the state of this replica.
+    /// A snapshot up to `index` is on disk and has replaced the state of this replica (Raft,
+    /// section 7).
     pub(crate) fn installed<J: Journal>(
         &mut self,
         index: Index,
@@ -357,6 +401,8 @@ impl Raft {
             self.following.reply_due = true;
             return false;
         }
+        // The log holds all that the snapshot does. It stays, because the entries after the
+        // snapshot may be acknowledged already (Raft, figure 13).
         if held == Some(term) {
             self.commit = index;
             self.following.agreed = self.following.agreed.max(index);
@@ -365,4 +411,8 @@ impl Raft {
         }
         true
     }
+}
+
+fn send_refusal<J>(to: NodeId, refusal: AppendRefused, context: &mut Context<'_, J>) {
+    message::send(context.sends, to.0, &Message::AppendRefused(refusal));
 }

@@ -479,7 +479,7 @@ impl Raft {
 }
 
 /// Whether a follower has committed another entry than the leader has at the refused index. It then
-/// names no earlier entry to try, because it never goes back behind its commit index.
+/// names no earlier entry to try, because it never names one below its commit index.
 fn is_contradiction(refusal: &AppendRefused) -> bool {
     refusal.refused > Index(0) && refusal.last >= refusal.refused
 }

@@ -70,7 +70,7 @@ impl Raft {
         if are_over {
             return context.now;
         }
-        // Each lease rests on a committed entry, which arrived here no later than `foreign_at`.
+        // The lease of another node rests on a committed entry, which was here by `foreign_at`.
         self.foreign_at.plus(self.longest_lease(context.config))
     }
 

@@ -186,9 +186,10 @@ impl Log {
             let Some(entry) = self.entries.pop_front() else {
                 return;
             };
+            // A deposed leader may still need the first entry of a term: see `term_starts`.
             if entry.term > self.before_term && self.before > Index(0) {
                 let bytes = self.bytes_of(&entry).to_vec();
-                self.starts.keep((self.before, self.before_term), entry.term, bytes);
+                self.starts.keep(self.before, self.before_term, entry.term, bytes);
             }
             self.before = self.before.next();
             self.before_term = entry.term;

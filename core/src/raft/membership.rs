@@ -38,35 +38,67 @@ impl Raft {
         if !self.may_reconfigure(bug) {
             return None;
         }
+        // A change that has begun is finished first, whatever the target is by now.
         if config.is_joint() {
-            if config.voters.contains(&self.me) {
-                return Some(Config { outgoing: Vec::new(), ..config.clone() });
-            }
-            let fit = |node: &NodeId| {
-                self.is_up_to_date(*node, context)
-                    && context.peers.fit(*node)
-                    && !self.is_barred(*node)
-            };
-            let to = config.voters.iter().copied().find(fit);
-            let to = planted!(to, bug, DrainedLeaderStays => None)?;
-            self.leading.as_mut()?.transfer = Some(Transfer::new(to, context));
-            return None;
+            return self.leave_joint_config(context);
         }
-        if planted!(epoch > config.epoch, bug, OldTargetFollowed => epoch != config.epoch) {
+        // New nodes begin as learners, so that no commit waits while they catch up (Ongaro's
+        // thesis, section 4.2.1).
+        let is_new = epoch > config.epoch;
+        let is_new = planted!(is_new, bug, OldTargetFollowed => epoch != config.epoch);
+        if is_new {
             let learners = target.iter().copied().filter(|node| !config.is_voter(*node)).collect();
             return Some(Config { learners, epoch, ..config.clone() });
         }
-        // The founders come from settings, which may be wrong. They move nothing.
-        if epoch < config.epoch || epoch == Epoch(0) || same_nodes(&config.voters, target) {
+        // The ring of this leader is older than its log.
+        if epoch < config.epoch {
             return None;
         }
+        // The founders come from settings, which may be wrong. They move nothing.
+        if epoch == Epoch(0) {
+            return None;
+        }
+        if same_nodes(&config.voters, target) {
+            return None;
+        }
+        self.joint_config(target, context)
+    }
+
+    /// The configuration in which both the present voters and `target` decide, if it would not hold
+    /// up commits: all learners and a majority of the target must be up to date.
+    fn joint_config<J>(&self, target: &[NodeId], context: &Context<'_, J>) -> Option<Config> {
+        let config = self.config();
+        let bug = context.config.bug;
         let next = Config { voters: target.to_vec(), learners: Vec::new(), ..config.clone() };
-        let ready = |node| node == self.me || self.is_up_to_date(node, context);
-        let ready =
-            config.learners.iter().all(|node| ready(*node)) && next.quorum(Bug::None, ready);
-        let direct = planted!(false, bug, NoJointConfig => next.is_voter(self.me));
-        let outgoing = if direct { Vec::new() } else { config.voters.clone() };
-        planted!(ready, bug, EmptyLearnerPromoted => true).then_some(Config { outgoing, ..next })
+        let is_up_to_date = |node| node == self.me || self.is_up_to_date(node, context);
+        let learners_are_ready = config.learners.iter().all(|node| is_up_to_date(*node));
+        let is_ready = learners_are_ready && next.quorum(Bug::None, is_up_to_date);
+        let is_ready = planted!(is_ready, bug, EmptyLearnerPromoted => true);
+        if !is_ready {
+            return None;
+        }
+        // Without the old voters, the two sets could each elect a leader (Raft, section 6).
+        let mut outgoing = config.voters.clone();
+        if planted!(NoJointConfig, bug) && next.is_voter(self.me) {
+            outgoing.clear();
+        }
+        Some(Config { outgoing, ..next })
+    }
+
+    /// The final configuration, if this leader is among its voters. Otherwise the leader hands over
+    /// to one of them, which appends it (Ongaro's thesis, section 4.2.2).
+    fn leave_joint_config<J>(&mut self, context: &Context<'_, J>) -> Option<Config> {
+        let config = self.config();
+        if config.voters.contains(&self.me) {
+            return Some(Config { outgoing: Vec::new(), ..config.clone() });
+        }
+        let is_fit = |node: &NodeId| {
+            self.is_up_to_date(*node, context) && context.peers.fit(*node) && !self.is_barred(*node)
+        };
+        let successor = config.voters.iter().copied().find(is_fit);
+        let successor = planted!(successor, context.config.bug, DrainedLeaderStays => None)?;
+        self.leading.as_mut()?.transfer = Some(Transfer::new(successor, context));
+        None
     }
 
     /// The configuration of this leader, if it is committed, of this epoch, and not joint.
@@ -84,25 +116,29 @@ impl Raft {
         fit && !self.config().voters.contains(&self.me) && !self.owes_entry()
     }
 
-    /// Without a commit in this term, the configuration of another leader might still win.
+    /// Whether this replica leads, and may append a configuration now.
     pub(super) fn may_reconfigure(&self, bug: Bug) -> bool {
-        let committed = planted!(self.configs.last() <= self.commit, bug, ConfigsPileUp => true);
-        committed && self.leading().is_some_and(|it| it.lease_from.is_some() && !it.transferring())
+        let Some(leading) = self.leading() else { return false };
+        // Only the quorums of consecutive configurations overlap, so one change runs at a time.
+        let is_committed = self.configs.last() <= self.commit;
+        let is_committed = planted!(is_committed, bug, ConfigsPileUp => true);
+        // Without a commit in this term, the configuration of another leader might still win.
+        is_committed && leading.has_committed() && !leading.transferring()
     }
 
     /// Whether a follower has the present configuration, and would not hold up commits.
     fn is_up_to_date<J>(&self, node: NodeId, context: &Context<'_, J>) -> bool {
-        let mut followers = self.leading().into_iter().flat_map(|leading| &leading.progress);
-        followers.find(|follower| follower.node == node).is_some_and(|follower| {
-            let uncommitted = self.log.bytes_after(self.commit);
-            let lacks = self.lacks(node).map_or(u64::MAX, |it| it.saturating_sub(uncommitted));
-            let knows = follower.counted() >= self.configs.last();
-            follower.state == State::Pipeline
-                && !follower.is_spared()
-                && planted!(knows, context.config.bug, LearnerPromotedEarly => true)
-                && lacks <= context.config.limits.in_flight_bytes as u64
-                && context.peers.connected(node)
-        })
+        let Some(follower) = self.follower(node) else { return false };
+        let has_config = follower.counted() >= self.configs.last();
+        let has_config = planted!(has_config, context.config.bug, LearnerPromotedEarly => true);
+        // The voters may lack the uncommitted entries too, so those do not count.
+        let uncommitted = self.log.bytes_after(self.commit);
+        let lacks = self.lacks(node).map_or(u64::MAX, |it| it.saturating_sub(uncommitted));
+        follower.state == State::Pipeline
+            && !follower.is_spared()
+            && has_config
+            && lacks <= context.config.limits.in_flight_bytes as u64
+            && context.peers.connected(node)
     }
 
     /// The bytes of the log that a follower lacks. `None` if it needs a snapshot.
@@ -128,6 +164,7 @@ impl Raft {
         let term = self.term;
         let members = self.config().members();
         let leading = self.leading.as_mut().expect("only a leader appends configurations");
+        // A removed member gets no more appends, so it must not go on waiting for this leader.
         for gone in leading.progress.extract_if(.., |it| !members.contains(&it.node)) {
             message::send(context.sends, gone.node.0, &Message::Resigned { partition, term });
         }

@@ -7,7 +7,7 @@
 //!
 //! "Raft" in a citation is the extended version of Ongaro and Ousterhout, *In Search of an
 //! Understandable Consensus Algorithm* (2014). The thesis is *Consensus: Bridging Theory and
-//! Practice* (2014). Read the first five rows first: they are the protocol of the paper.
+//! Practice* (2014). Begin with the first five rows of this table, which are the main protocol.
 //!
 //! | question | files |
 //! |---|---|
@@ -367,8 +367,7 @@ impl Raft {
             self.note_handover(context);
         }
         // Within a term the vote stays, or this replica could vote twice in it (Raft, section 5.2).
-        let resets_vote = is_later;
-        let resets_vote = planted!(resets_vote, bug, StepDownClearsVote => {
+        let resets_vote = planted!(is_later, bug, StepDownClearsVote => {
             is_later || self.role != Role::Follower
         });
         if resets_vote {

@@ -166,7 +166,7 @@ impl Progress {
         self.waiting = false;
     }
 
-    /// Whether a refusal of the append behind `refused` still says something about the follower.
+    /// Whether a refusal of the append after `refused` still says something about the follower.
     pub(super) fn is_current_refusal(&self, refused: Index) -> bool {
         match self.state {
             // Only the answer to the latest probe counts.

@@ -66,8 +66,10 @@ impl Raft {
             let follower = leading.progress[at];
             if follower.damaged && !follower.heals {
                 let holds = |node| self.reached(node, bug) >= follower.heal;
-                let heals = self.config().quorum_beside(follower.node, holds)
-                    || self.unclean.has_vote_of(&follower, self.term);
+                // Each quorum then has another voter with the entry, which refuses older logs.
+                let others_hold_entry = self.config().quorum_beside(follower.node, holds);
+                // The winner of an unclean election repairs its voters without a majority.
+                let heals = others_hold_entry || self.unclean.has_vote_of(&follower, self.term);
                 self.leading.as_mut().expect("it has followers").progress[at].heals = heals;
             }
         }
@@ -109,8 +111,9 @@ impl Raft {
             return;
         }
         // Late messages to a deleted replica must not repair its successor.
-        let member = Some(self.configs.at(following.heal).epoch) > self.deleted_at;
-        if member && self.durable.min(following.agreed) >= following.heal {
+        let is_member = Some(self.configs.at(following.heal).epoch) > self.deleted_at;
+        let holds_entry = self.durable.min(following.agreed) >= following.heal;
+        if is_member && holds_entry {
             following.repair_asked = true;
             context.journal.repaired(self.partition);
         }
@@ -140,12 +143,14 @@ impl Raft {
         if self.damaged && self.following.repair_asked {
             self.damaged = false;
             self.healed = true;
+            // No leader has repaired a blank replica: it has found that the partition is new.
             if self.is_blank() {
                 context.events.push(Event::Born { partition: self.partition });
                 self.begin(context);
                 return;
             }
             context.events.push(Event::Repaired { partition: self.partition, index: self.durable });
+            // The leader counts this replica again once a reply reports no damage.
             self.following.reply_due = true;
             if self.leader.is_none() {
                 self.plan_campaign(context.config.timing.election_timeout, context);

@@ -15,6 +15,8 @@ impl Raft {
         let Some(mut leading) = self.leading.take() else {
             return;
         };
+        // A transfer that fails must end, so that the leader takes writes again (Ongaro's thesis,
+        // section 3.10). Only a leader that has to leave begins it anew.
         if leading.transfer.is_some_and(|transfer| transfer.until <= context.now) {
             leading.transfer =
                 leading.transfer.filter(|_| goes_on).map(|it| Transfer::new(it.to, context));

@@ -53,15 +53,15 @@ impl Raft {
         let disks = context.peers.disks(self.me, context.now);
         // A follower that has lost its data cannot elect a successor.
         let is_intact = |node| self.follower(node).is_none_or(|follower| !follower.damaged);
-        self.config().quorum(Bug::None, |node| disks.outpaces(node, self.me) && is_intact(node))
-            && !Flaw::HungLeaderStays.active(context.flaw)
+        let is_faster = |node| disks.outpaces(node, self.me) && is_intact(node);
+        let is_outpaced = self.config().quorum(Bug::None, is_faster);
+        is_outpaced && !Flaw::HungLeaderStays.active(context.flaw)
     }
 
     /// Whether the vote of this replica is on its way to the disk. No other node knows it yet.
     pub(super) fn is_saving_vote<J>(&self, context: &Context<'_, J>) -> bool {
-        self.vote.is_some()
-            && !self.hard_state_is_durable()
-            && !Flaw::ElectionIgnoresDisks.active(context.flaw)
+        let is_saving = self.vote.is_some() && !self.hard_state_is_durable();
+        is_saving && !Flaw::ElectionIgnoresDisks.active(context.flaw)
     }
 
     /// Whether other votes may still be on their way to the disks, in the election in which this
@@ -86,16 +86,20 @@ impl Raft {
             && self.has_voted_within(MOST_SYNCS_OF_VOTE, context)
     }
 
+    /// Whether the vote of this replica reached its disk less than `syncs` syncs of the fastest
+    /// majority ago, plus the time between two heartbeats.
     fn has_voted_within<J>(&self, syncs: u64, context: &Context<'_, J>) -> bool {
         let Some(voted_at) = self.electing.voted_at else { return false };
         let syncs = self.majority_sync_time(context).0.saturating_mul(syncs);
         let most = Span(syncs.saturating_add(context.config.timing.heartbeat_every.0));
-        context.now.since(voted_at) < most && !Flaw::ElectionIgnoresDisks.active(context.flaw)
+        let is_recent = context.now.since(voted_at) < most;
+        is_recent && !Flaw::ElectionIgnoresDisks.active(context.flaw)
     }
 
     /// How long the fastest majority needs for a sync. A minority that hangs does not count.
     fn majority_sync_time<J>(&self, context: &Context<'_, J>) -> Span {
         let disks = context.peers.disks(self.me, context.now);
+        // `agreed` finds the highest number that a majority reaches, so the times are inverted.
         let speed = |node| Index(disks.of(node).map_or(0, |it| u64::MAX - it.sync_time().0));
         Span(u64::MAX - self.config().agreed(Bug::None, speed).0)
     }

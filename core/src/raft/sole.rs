@@ -26,9 +26,11 @@ impl Raft {
         // Either a change to this one voter is not reported yet, or the row has another leader.
         let row = ring.row(self.partition);
         let is_in_doubt = row.epoch > self.config().epoch && row.voters() != [self.me];
-        let limit = if is_in_doubt || peers.iter().any(|it| it.alive && it.epoch > ring.epoch()) {
+        let has_old_ring = peers.iter().any(|it| it.alive && it.epoch > ring.epoch());
+        let has_heard_no_node = peers.iter().all(|it| it.life == Life(0));
+        let limit = if is_in_doubt || has_old_ring {
             timing.patience
-        } else if peers.iter().all(|it| it.life == Life(0)) {
+        } else if has_heard_no_node {
             Span(TIMEOUTS * timing.election_timeout.0)
         } else {
             return;

@@ -7,7 +7,7 @@ use crate::ids::{Index, NodeId, Term};
 use crate::message;
 use crate::peers::Peers;
 use crate::raft::progress::{Progress, State};
-use crate::raft::{Context, Journal, Raft};
+use crate::raft::{Context, Journal, Leading, Raft};
 use crate::time::Instant;
 
 impl Raft {
@@ -36,7 +36,7 @@ impl Raft {
 
     /// Learners wait for the first commit: see the invariants of `membership`.
     fn may_send_to(&self, node: NodeId) -> bool {
-        self.leading().is_some_and(|it| it.lease_from.is_some()) || self.config().is_voter(node)
+        self.leading().is_some_and(Leading::has_committed) || self.config().is_voter(node)
     }
 
     /// An overruled follower will vote only for logs with an entry of this term: one must last.
@@ -68,10 +68,12 @@ impl Raft {
         assert!(!follower.is_spared(), "a spared follower has no feed");
         let previous = context.journal.stored_term(self.partition, follower.next.previous());
         let mut previous_term = previous.expect("the entries are stored");
+        // Nothing was on its way, so the wait for a reply begins now.
         if follower.matched.next() == follower.next {
             follower.moved_at = context.now;
         }
         while !entries.is_empty() {
+            // An append takes entries until it is full, so even the longest entry gets sent.
             let mut bytes = 0;
             let fits = |(_, entry): &&(Term, &[u8])| {
                 bytes += entry.len();
@@ -79,8 +81,8 @@ impl Raft {
             };
             let (first, rest) = entries.split_at(entries.iter().take_while(fits).count());
             let mut append = self.header(follower, follower.next.previous(), round, context.now);
-            // A follower that has these entries already would not reply by itself.
             append.previous_term = previous_term;
+            // A follower that has these entries already would not reply by itself.
             append.reply = append.reply || rest.is_empty();
             let buffer = context.sends.buffer(node.0);
             let start = message::begin_append(buffer, &append);
@@ -93,6 +95,7 @@ impl Raft {
             entries = rest;
         }
         assert!(follower.next.previous() <= self.commit, "only committed entries come from files");
+        // The follower has reached the entries that memory still holds.
         if follower.next > self.log.before() {
             follower.state = State::Pipeline;
         }

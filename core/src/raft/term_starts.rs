@@ -19,7 +19,9 @@ pub(super) struct TermStarts(Vec<Start>);
 
 #[derive(Debug)]
 struct Start {
-    previous: (Index, Term),
+    /// The last entry of the term before.
+    previous: Index,
+    previous_term: Term,
     term: Term,
     bytes: Vec<u8>,
 }
@@ -27,27 +29,34 @@ struct Start {
 impl TermStarts {
     /// Keeps the committed entry that follows the last one of an earlier term.
     #[cold]
-    pub(super) fn keep(&mut self, previous: (Index, Term), term: Term, bytes: Vec<u8>) {
-        assert!(previous.1 < term, "the entry begins a term");
+    pub(super) fn keep(
+        &mut self,
+        previous: Index,
+        previous_term: Term,
+        term: Term,
+        bytes: Vec<u8>,
+    ) {
+        assert!(previous_term < term, "the entry begins a term");
         if self.0.len() == KEPT {
             self.0.remove(0);
         }
-        self.0.push(Start { previous, term, bytes });
+        self.0.push(Start { previous, previous_term, term, bytes });
     }
 
     /// The last entry of a term that one of them has ended.
     pub(super) fn last_of(&self, term: Term) -> Option<Index> {
-        self.0.iter().find(|start| start.previous.1 == term).map(|start| start.previous.0)
+        self.0.iter().find(|start| start.previous_term == term).map(|start| start.previous)
     }
 }
 
 impl Raft {
-    /// Sends them to a follower that needs a snapshot. It refuses those that do not fit its log.
+    /// Sends the kept entries to a follower that needs a snapshot. It refuses those that do not fit
+    /// its log.
     pub(crate) fn send_term_starts<J>(&self, to: NodeId, context: &mut Context<'_, J>) {
         let mut followers = self.leading.iter().flat_map(|leading| &leading.progress);
         let Some(follower) = followers.find(|it| it.node == to && !it.damaged) else { return };
-        for start in self.log.starts.0.iter().filter(|it| it.previous.0 >= follower.matched) {
-            let (previous, previous_term) = start.previous;
+        for start in self.log.starts.0.iter().filter(|it| it.previous >= follower.matched) {
+            let Start { previous, previous_term, .. } = *start;
             assert!(previous < self.commit, "a log drops only committed entries");
             let append = AppendEntries {
                 partition: self.partition,

@@ -1,4 +1,7 @@
 //! A leader hands its leadership to a follower (Ongaro's thesis, section 3.10).
+//!
+//! The leader takes no more writes, and gives up its lease. Once the successor has the whole log,
+//! the leader sends it `TimeoutNow`, and the successor stands for election at once.
 
 use crate::config::planted;
 use crate::ids::NodeId;
@@ -66,7 +69,7 @@ impl Raft {
             return false;
         };
         // Once this leader has committed an entry of its term, earlier leases are over.
-        if leading.transfer.is_some() || leading.lease_from.is_none() {
+        if leading.transfer.is_some() || !leading.has_committed() {
             return false;
         }
         let Some(follower) = leading.of(to) else { return false };
@@ -86,32 +89,34 @@ impl Raft {
         ready
     }
 
+    /// Sends `TimeoutNow`, once this leader has finished its work and the successor can win.
     pub(super) fn transfer_if_ready<J: Journal>(
         &self,
         leading: &mut Leading,
         context: &mut Context<'_, J>,
     ) {
-        // Once this leader has committed an entry of its term, earlier leases are over.
-        let settled = leading.lease_from.is_some() && self.commit == self.log.last();
-        let settled =
-            planted!(settled, context.config.bug, TransfersUnsettled => true) && !self.has_duties;
-        let Some(transfer) = leading.transfer.filter(|transfer| settled && !transfer.ordered)
-        else {
+        let Some(transfer) = leading.transfer.filter(|transfer| !transfer.ordered) else {
             return;
         };
-        let target = leading.progress.iter().find(|follower| follower.node == transfer.to);
-        if target.is_some_and(|follower| follower.counted() == self.log.last()) {
-            // `TimeoutNow` may arrive late: until then, this leader must not read by a lease.
-            let until = transfer.until.max(context.now.plus(transfer_timeout(context)));
-            leading.transfer = Some(Transfer { ordered: true, until, ..transfer });
-            let partition = self.partition;
-            let term = self.term;
-            let last = self.log.last();
-            message::send(
-                context.sends,
-                transfer.to.0,
-                &Message::TimeoutNow { partition, term, last },
-            );
+        let last = self.log.last();
+        // The successor will wait for no lease, so those of earlier leaders must be over. They are
+        // once this leader has committed an entry of its term.
+        let is_settled = leading.has_committed() && self.commit == last;
+        let is_settled = planted!(is_settled, context.config.bug, TransfersUnsettled => true);
+        if !is_settled || self.has_duties {
+            return;
         }
+        // With the whole log, the successor is as up to date as any voter.
+        let successor = leading.progress.iter().find(|follower| follower.node == transfer.to);
+        let has_whole_log = successor.is_some_and(|follower| follower.counted() == last);
+        if !has_whole_log {
+            return;
+        }
+        // `TimeoutNow` may arrive late, so this leader must not read by its present lease again.
+        // The transfer lasts for an election timeout from now, and no lease may be longer.
+        let until = transfer.until.max(context.now.plus(transfer_timeout(context)));
+        leading.transfer = Some(Transfer { ordered: true, until, ..transfer });
+        let order = Message::TimeoutNow { partition: self.partition, term: self.term, last };
+        message::send(context.sends, transfer.to.0, &order);
     }
 }

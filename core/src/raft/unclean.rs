@@ -87,7 +87,8 @@ impl Unclean {
     fn is_unanimous(&self, bug: Bug) -> bool {
         let votes = self.votes.len();
         let all = self.electorate.len();
-        planted!(votes == all, bug, UncleanByMajority => 2 * votes >= all)
+        let is_unanimous = votes == all;
+        planted!(is_unanimous, bug, UncleanByMajority => 2 * votes >= all)
     }
 }
 
@@ -128,9 +129,15 @@ impl Raft {
     /// When to look whether the partition needs an unclean election, or its leader must give up.
     #[inline]
     pub(crate) fn unclean_due(&self, config: &EngineConfig) -> Option<Instant> {
-        let repairs = || self.leading().is_some_and(|it| it.progress.iter().any(|it| it.damaged));
-        let repairs = || planted!(repairs(), config.bug, LeadsBeyondRepair => config.accept_loss && repairs());
-        ((config.accept_loss && self.leader.is_none()) || repairs()).then_some(self.unclean.look_at)
+        let may_campaign = config.accept_loss && self.leader.is_none();
+        if may_campaign {
+            return Some(self.unclean.look_at);
+        }
+        let repairs = self.leading().is_some_and(|it| it.progress.iter().any(|it| it.damaged));
+        let repairs = planted!(repairs, config.bug, LeadsBeyondRepair => {
+            config.accept_loss && repairs
+        });
+        repairs.then_some(self.unclean.look_at)
     }
 
     /// Whether this replica campaigns in vain, though it reaches all members.
@@ -152,38 +159,55 @@ impl Raft {
             return self.resign_if_beyond_repair(context);
         }
         assert!(context.config.accept_loss, "only an operator accepts a loss");
-        let waits = (self.may_be_new && self.is_blank()) || self.has_only_remains();
-        if !is_ring_sure || waits || self.installing || context.peers.stalled {
+        // The election needs the votes of all replicas, so all of them must be known.
+        if !is_ring_sure {
+            return;
+        }
+        // A new partition has lost nothing, and begins by `bootstrap`.
+        if self.may_be_new && self.is_blank() {
+            return;
+        }
+        if self.has_only_remains() || self.installing || context.peers.stalled {
             return;
         }
         let row = ring.row(self.partition);
-        let is_empty = self.log.last() == Index(0);
+        // A salvaged copy may lead only alone: see `salvage`.
         if self.is_salvaged() && row.voters() != [self.me] {
             return;
         }
+        let is_empty = self.log.last() == Index(0);
         if is_empty && !self.config().is_of(row.voters()) {
             // An empty replica may be older than the ring.
             self.configs = Configs::new(Index(0), Config::of(row.voters()));
         }
         let config = self.config();
         let is_member = config.members().contains(&self.me);
-        let knows_more = !is_empty && row.epoch > Epoch(0) && row.epoch >= config.epoch;
-        if !is_member && !knows_more {
+        let ring_knows_more = !is_empty && row.epoch > Epoch(0) && row.epoch >= config.epoch;
+        if !is_member && !ring_knows_more {
             return;
         }
         // A row drops a node only after a committed configuration has done so.
-        let voters = config.voters.iter().chain(&config.outgoing).copied();
-        let missed_move = knows_more && voters.clone().any(|node| !row.has(node));
-        let mut electorate: Vec<_> = voters.filter(|_| !missed_move).chain(row.nodes()).collect();
+        let mut voters = config.voters.iter().chain(&config.outgoing);
+        let missed_move = ring_knows_more && voters.any(|node| !row.has(*node));
         let is_outdated = missed_move || !is_member || self.is_salvaged();
+
         self.unclean.members = is_outdated.then(|| members_of(row, self.me));
         self.unclean.missed_move = missed_move;
+        self.unclean.term = self.term.next_generation();
+        self.unclean.electorate = self.electorate(row, missed_move);
+        self.ask_all(Stage::PreVotes, context);
+    }
+
+    /// The other nodes that may have a replica: those of the row, and the voters in the log. After
+    /// a missed move only the row counts, since some of those voters have no replica any more.
+    fn electorate(&self, row: Row<'_>, missed_move: bool) -> Vec<NodeId> {
+        let config = self.config();
+        let voters = config.voters.iter().chain(&config.outgoing).copied();
+        let mut electorate: Vec<_> = voters.filter(|_| !missed_move).chain(row.nodes()).collect();
         electorate.retain(|node| *node != self.me);
         electorate.sort_unstable();
         electorate.dedup();
-        self.unclean.term = self.term.next_generation();
-        self.unclean.electorate = electorate;
-        self.ask_all(Stage::PreVotes, context);
+        electorate
     }
 
     /// Leaves an election its time. That grows with each lost one, since disks may be slow.
@@ -211,6 +235,7 @@ impl Raft {
         !self.config().elects(Bug::None, &intact, damaged)
     }
 
+    /// Begins a stage of the election: asks the electorate for its pre-votes or votes.
     fn ask_all<J: Journal>(&mut self, stage: Stage, context: &mut Context<'_, J>) {
         self.unclean.stage = stage;
         self.unclean.votes.clear();
@@ -235,7 +260,8 @@ impl Raft {
     /// was not empty.
     fn has_only_remains(&self) -> bool {
         let was_used = self.term.within_generation() > 0;
-        self.damaged && self.log.last() == Index(0) && (self.has_damaged_files || was_used)
+        let may_hold_keys = self.has_damaged_files || was_used;
+        self.damaged && self.log.last() == Index(0) && may_hold_keys
     }
 
     /// Whether this replica would vote in an unclean election. If its own copy is better, it stays
@@ -245,12 +271,15 @@ impl Raft {
         request: &RequestVote,
         context: &mut Context<'_, J>,
     ) -> bool {
-        let is_best = (request.last_term, request.last) >= self.unclean_rank()
-            && !(self.has_only_remains() && request.last == Index(0));
+        let is_up_to_date = (request.last_term, request.last) >= self.unclean_rank();
+        // Keys in damaged files are still better than an empty log.
+        let would_lose_remains = self.has_only_remains() && request.last == Index(0);
+        let is_best = is_up_to_date && !would_lose_remains;
         let is_best = planted!(is_best, context.config.bug, UncleanElectsAnyCopy => true);
         let backs = context.config.accept_loss && is_best && !self.installing;
         self.unclean.misses_entries = request.last_term < self.vote_floor;
         if backs && !request.pre {
+            // This generation does not begin without this replica: see `doubt_if_passed_over`.
             self.unclean.joined = self.unclean.joined.max(request.term);
             self.put_off_unclean(context);
         }
@@ -267,7 +296,7 @@ impl Raft {
         let Unclean { term, stage, electorate, votes, .. } = &mut self.unclean;
         let awaited = if vote.pre { Stage::PreVotes } else { Stage::Votes };
         let is_new = electorate.contains(&from) && votes.iter().all(|it| it.node != from);
-        if (*term, *stage) == (vote.term, awaited) && is_new {
+        if *term == vote.term && *stage == awaited && is_new {
             let life = context.peers.peer(from).map_or(Life(0), |peer| peer.life);
             votes.push(Grant { node: from, life, damaged: vote.damaged });
             self.count_unclean(context);
@@ -282,27 +311,37 @@ impl Raft {
         }
     }
 
+    /// Ends the present stage if all replicas have agreed: stands after the pre-votes, and leads
+    /// after the votes.
     fn count_unclean<J: Journal>(&mut self, context: &mut Context<'_, J>) {
-        if !self.unclean.is_unanimous(context.config.bug) {
+        let bug = context.config.bug;
+        if !self.unclean.is_unanimous(bug) {
             return;
         }
         let term = self.unclean.term;
         let stage = core::mem::take(&mut self.unclean.stage);
+        // A leader has turned up meanwhile, or its snapshot has.
         if self.leader.is_some() || self.installing {
             return;
         }
         if stage == Stage::Votes && term == self.term {
             return self.lead_unclean(context);
         }
+        let is_needed = self.needs_unclean_election();
+        let is_needed = planted!(is_needed, bug, UncleanWithoutNeed => true);
+        if term > self.term && is_needed {
+            self.stand_unclean(context);
+        }
+    }
+
+    /// Whether no ordinary election can succeed, by the damage that the pre-votes have reported.
+    fn needs_unclean_election(&self) -> bool {
         let Unclean { electorate, votes, .. } = &self.unclean;
         let is_intact = |node: &NodeId| votes.iter().any(|it| it.node == *node && !it.damaged);
         let others = electorate.iter().copied().filter(|node| !is_intact(node));
         let own = (self.damaged || self.lacks_entries()).then_some(self.me);
         let damaged: Vec<_> = others.chain(own).collect();
-        let is_needed = self.unclean.missed_move || self.lacks_intact_quorum(&damaged);
-        if term > self.term && planted!(is_needed, context.config.bug, UncleanWithoutNeed => true) {
-            self.stand_unclean(context);
-        }
+        self.unclean.missed_move || self.lacks_intact_quorum(&damaged)
     }
 
     /// Votes for itself. The replica stays a follower meanwhile, as a damaged one must.
