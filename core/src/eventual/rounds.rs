@@ -1,13 +1,25 @@
-//! Anti-entropy, at the receiver of summaries: decides whether a summary needs a comparison (R10),
-//! and merges it (R12).
+//! Anti-entropy, at the receiver of summaries: decides whether a summary needs a comparison, and
+//! merges it.
+//!
+//! A summary has the digest of its sender's records, and its `seen`: the names (dots) of all writes
+//! that it knows. To merge a summary is to add that `seen` to the one here. Rule R10 of
+//! `EVENTUAL.md` gives a summary three ways to get there:
+//!
+//! 1. The digests are equal, so the records are. The summary is merged at once.
+//! 2. This replica has seen all writes of the summary, and more. Those explain the other digest, so
+//!    the summary counts as merged, unless it is *thorough*.
+//! 3. Otherwise the summary waits for batches that are on their way, which may bring about one of
+//!    the first two cases. Then the replica [compares](super::comparison) its records with the
+//!    sender's, and merges the summary after the last piece (R12).
 //!
 //! **Invariant: `seen` gets the dots of a summary only once the replica holds all records of that
-//! summary that are not removed, and none that its sender had removed.**
+//! summary that are not removed, and none that its sender had removed.** A replica takes no record
+//! whose dot is in `seen` (R2), so a dot that came too early would keep its record out for good.
 
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::config::{Flaw, planted};
+use crate::config::{Bug, Flaw, planted};
 use crate::context::Context;
 use crate::crdt::{Crdt, Receiving};
 use crate::dots::Seen;
@@ -41,6 +53,7 @@ pub(super) struct Offer {
     is_thorough: bool,
     /// Its comparison has no cause that an operator should hear of.
     pub(super) is_routine: bool,
+    /// When its wait for batches ends.
     compare_at: Instant,
 }
 
@@ -50,6 +63,7 @@ pub(super) struct Outcome {
     pub(super) offer: Offer,
     /// Whether the records were equal or were compared. Otherwise only `seen` covers the summary.
     pub(super) is_whole: bool,
+    /// Whether a comparison has changed records here.
     pub(super) has_changed: bool,
 }
 
@@ -68,14 +82,20 @@ impl Rounds {
     ) {
         context.counts.eventual.rounds += 1;
         let bug = context.config.bug;
-        let hurries = is_filling || planted!(head.leaving, bug, ReceiptBySeen => false);
+        // A leaving replica is deleted once its summary is merged (R16), and a filling one may
+        // serve from then on (R15). Both need equal digests or a comparison, and do not wait.
+        let is_leaving = head.leaving;
+        let is_leaving = planted!(is_leaving, bug, ReceiptBySeen => false);
+        let hurries = is_filling || is_leaving;
         let compare_at = context.now.mono.plus(if hurries { Span(0) } else { BATCHES_TAKE });
         let is_thorough = is_thorough || hurries;
         let new = Offer { from, head, seen, is_thorough, is_routine: is_filling, compare_at };
         match self.offers.iter_mut().find(|offer| offer.from == from) {
             Some(old) => {
+                // Otherwise frequent summaries could put off a comparison for ever.
                 let is_thorough = old.is_thorough || new.is_thorough;
-                *old = Offer { is_thorough, compare_at: old.compare_at.min(compare_at), ..new };
+                let compare_at = old.compare_at.min(new.compare_at);
+                *old = Offer { is_thorough, compare_at, ..new };
             }
             None => self.offers.push(new),
         }
@@ -116,6 +136,7 @@ impl Rounds {
         context: &mut Context<'_>,
     ) -> Result<Vec<u8>, Malformed> {
         match self.comparison.as_mut().filter(|it| it.is_named(from, number, context)) {
+            // A piece would have to finish a large write first, so a busy replica drops it.
             Some(comparison) if !crdt.is_busy() => comparison.take(piece, crdt, receiving, context),
             Some(_) | None => Ok(Vec::new()),
         }
@@ -143,6 +164,8 @@ impl Rounds {
         (crdt, log): (&mut Crdt, &mut Log),
         context: &mut Context<'_>,
     ) -> Option<Outcome> {
+        // The records lag behind `seen` during a large write, so the digest proves nothing. The
+        // source is not to blame for this wait.
         if crdt.is_busy() {
             self.comparison.iter_mut().for_each(|comparison| comparison.wait_longer(context));
             return None;
@@ -156,13 +179,18 @@ impl Rounds {
         outcome
     }
 
+    /// Takes out the summary whose comparison has got its last piece.
     fn end_comparison(&mut self, id: PartitionId, context: &mut Context<'_>) -> Option<Outcome> {
-        if let Some(partial) = self.comparison.take_if(|it| it.is_complete() && it.has_skipped()) {
+        let comparison = self.comparison.take_if(|it| it.is_complete())?;
+        // Some records found no memory here, so `seen` must not get their dots.
+        if comparison.has_skipped() {
             let until = context.now.mono.plus(context.config.timing.scrub_every);
-            self.paused.push((partial.offer().from, until));
+            self.paused.push((comparison.offer().from, until));
+            return None;
         }
-        let (mut offer, has_changed) =
-            self.comparison.take_if(|it| it.is_complete())?.end(id, context);
+        // Only the `seen` of the summary that began the comparison is merged (R12). A later one may
+        // name writes in ranges that were compared before.
+        let (mut offer, has_changed) = comparison.end(id, context);
         if planted!(SeenTakenFromEnd, context.config.bug)
             && let Some(later) = self.offers.iter().find(|later| later.from == offer.from)
         {
@@ -173,14 +201,10 @@ impl Rounds {
 
     /// Takes out a summary that needs no comparison.
     fn take_settled(&mut self, crdt: &Crdt, context: &Context<'_>) -> Option<Outcome> {
-        let trusts_digest = !Flaw::EqualDigestsCompared.active(context.flaw);
-        let is_equal = |offer: &Offer| offer.head.digest == crdt.digest() && trusts_digest;
-        let is_covered = |offer: &Offer| {
-            planted!(!offer.is_thorough && is_ahead(crdt, offer), context.config.bug, DigestIgnored => {
-                !offer.head.leaving && crdt.seen().is_superset(&offer.seen)
-            })
-        };
-        let at = self.offers.iter().position(|offer| is_equal(offer) || is_covered(offer))?;
+        let is_equal = |offer: &Offer| has_equal_records(crdt, offer, context.flaw);
+        let is_settled =
+            |offer: &Offer| is_equal(offer) || is_covered(crdt, offer, context.config.bug);
+        let at = self.offers.iter().position(is_settled)?;
         let offer = self.offers.remove(at);
         Some(Outcome { is_whole: is_equal(&offer), has_changed: false, offer })
     }
@@ -193,15 +217,12 @@ impl Rounds {
         log: &mut Log,
         context: &mut Context<'_>,
     ) {
-        self.comparison.take_if(|comparison| comparison.has_failed(context));
-        self.paused
-            .retain(|(_, until)| context.peers.rooms.is_overfull() && context.now.mono < *until);
-        let is_paused = |from| self.paused.iter().any(|(node, _)| *node == from);
-        self.offers.retain(|offer| context.peers.connected(offer.from) && !is_paused(offer.from));
+        self.drop_hopeless(context);
         if self.comparison.is_none()
             && let Some(at) = self.offers.iter().position(|it| it.compare_at <= context.now.mono)
         {
             let mut offer = self.offers.remove(at);
+            // Later writes explain the digests, so this comparison is only a precaution.
             offer.is_routine |= !offer.head.leaving && is_ahead(crdt, &offer);
             if planted!(SeenTakenAtStart, context.config.bug) {
                 add_seen(&offer.seen, crdt, log, context);
@@ -213,6 +234,17 @@ impl Rounds {
         }
     }
 
+    /// Drops a failed comparison, and the summaries whose comparison could not succeed now. Their
+    /// senders send new ones in the next round.
+    fn drop_hopeless(&mut self, context: &Context<'_>) {
+        self.comparison.take_if(|comparison| comparison.has_failed(context));
+        // A pause ends early once this node has memory again.
+        self.paused
+            .retain(|(_, until)| context.peers.rooms.is_overfull() && context.now.mono < *until);
+        let is_paused = |from| self.paused.iter().any(|(node, _)| *node == from);
+        self.offers.retain(|offer| context.peers.connected(offer.from) && !is_paused(offer.from));
+    }
+
     pub(super) fn deadline(&self) -> Option<Instant> {
         match &self.comparison {
             Some(comparison) => Some(comparison.deadline()),
@@ -221,12 +253,28 @@ impl Rounds {
     }
 }
 
+/// Whether the sender of a summary had the same records as this replica, by their digests.
+fn has_equal_records(crdt: &Crdt, offer: &Offer, flaw: Flaw) -> bool {
+    let is_equal = offer.head.digest == crdt.digest();
+    is_equal && !Flaw::EqualDigestsCompared.active(flaw)
+}
+
+/// Whether `seen` alone lets a summary count as merged. Equal `seen` is not enough: with different
+/// digests, it shows that the records differ though no write is on its way.
+fn is_covered(crdt: &Crdt, offer: &Offer, bug: Bug) -> bool {
+    let is_covered = !offer.is_thorough && is_ahead(crdt, offer);
+    planted!(is_covered, bug, DigestIgnored => {
+        !offer.head.leaving && crdt.seen().is_superset(&offer.seen)
+    })
+}
+
 /// Whether a replica has seen all that a summary has, and more. Then later writes explain why the
 /// digests differ.
 fn is_ahead(crdt: &Crdt, offer: &Offer) -> bool {
     crdt.seen().is_superset(&offer.seen) && *crdt.seen() != offer.seen
 }
 
+/// Adds the dots of a summary to `seen`, and logs the change if there is one.
 fn add_seen(seen: &Seen, crdt: &mut Crdt, log: &mut Log, context: &mut Context<'_>) {
     let mut entry = Vec::new();
     crdt.merge_seen(seen, &mut entry);
