@@ -25,24 +25,30 @@ impl Swim {
         let every = self.config.timing.digest_every;
         self.compare_at = Some(self.now.plus(every));
         let own = self.config.node;
-        let others = self.view.members().filter(|member| member.is_live() && member.node != own);
-        let others: Vec<NodeId> = others.map(|member| member.node).collect();
-        // Each node counts from its own place, so that nodes which began together choose apart.
-        let next = others.partition_point(|node| *node < own) + self.comparisons;
-        let live = next.checked_rem(others.len()).map(|at| others[at]);
-        self.comparisons += 1;
+        let live = self.next_live_partner();
         let live = planted!(live, self.config.bug, ViewsComparedAtRandom => {
             self.view.pick(&mut self.peers, 1, Member::is_live).first().copied()
         });
-        let dead = |liveness| liveness == Liveness::Dead;
-        let dead = self.view.pick(&mut self.peers, 1, |member| dead(member.liveness));
+        let dead = self.view.pick(&mut self.peers, 1, |member| member.liveness == Liveness::Dead);
         for node in live.into_iter().chain(dead) {
             let member = self.view.member(node).expect("picked nodes are members");
             let to = member.address;
             let liveness = member.liveness;
+            // A member that counts as suspect or dead learns so, and can refute it.
             let subject = if liveness == Liveness::Alive { own } else { node };
             self.send(to, Some(subject), &Message::Digest { digest: self.view.digest() }, out);
         }
+    }
+
+    /// The live member whose turn it is to compare views.
+    fn next_live_partner(&mut self) -> Option<NodeId> {
+        let own = self.config.node;
+        let others = self.view.members().filter(|member| member.is_live() && member.node != own);
+        let others: Vec<NodeId> = others.map(|member| member.node).collect();
+        // Each node counts from its own place, so that nodes which began together choose apart.
+        let next = others.partition_point(|node| *node < own) + self.comparisons;
+        self.comparisons += 1;
+        next.checked_rem(others.len()).map(|at| others[at])
     }
 
     /// Contacts the seeds that have not answered yet.
@@ -54,6 +60,7 @@ impl Swim {
         }
     }
 
+    /// Answers a digest that differs from this view's with a summary of the view, in pages.
     pub(super) fn on_digest(
         &mut self,
         from: SocketAddr,
@@ -67,6 +74,7 @@ impl Swim {
         let mut first = NodeId(0);
         loop {
             let lines = self.view.lines(first, LINES_MAX);
+            // The pages cover all ids without a gap, so the receiver sees which members are absent.
             let full = lines.len() == LINES_MAX;
             let end = lines.last().filter(|_| full).map_or(u32::MAX, |line| line.node.0);
             self.send(from, subject, &Message::Summary { first, last: NodeId(end), lines }, out);
@@ -77,10 +85,13 @@ impl Swim {
         }
     }
 
+    /// Compares a page of a summary with the members from `first` to `last` here. Requests the
+    /// updates in which the sender is ahead, and sends those in which it is behind.
     pub(super) fn on_summary(
         &mut self,
         from: SocketAddr,
-        range: (NodeId, NodeId),
+        first: NodeId,
+        last: NodeId,
         lines: &[Line],
         out: &mut ClusterOutputs,
     ) {
@@ -98,7 +109,7 @@ impl Swim {
             }
         }
         let mut missing = Vec::new();
-        for (node, held) in self.view.between(range.0, range.1) {
+        for (node, held) in self.view.between(first, last) {
             let line = lines.binary_search_by_key(&node, |line| line.node);
             if line.map_or(true, |at| held.overrides(theirs(&lines[at]), bug)) {
                 missing.push(node);

@@ -35,13 +35,14 @@ pub(crate) struct IndirectProbe {
 }
 
 impl IndirectProbes {
-    /// Adds a probe with sequence number `ours` for `requester`, which waits for `wait`. Returns
-    /// whether there was room.
+    /// Adds a probe with the sequence number `ours`. The ping-req of `requester` had the number
+    /// `sequence`, and lasts for `wait`. Returns whether there was room.
     pub(crate) fn start(
         &mut self,
         now: Instant,
         ours: u32,
-        requester: (SocketAddr, u32),
+        requester: SocketAddr,
+        sequence: u32,
         target: NodeId,
         wait: Span,
     ) -> bool {
@@ -52,7 +53,6 @@ impl IndirectProbes {
         // Late enough for an ack from the target, and early enough for the nack to arrive in time.
         let nack_at = Some(now.plus(Span(wait.0 / 3 * 2)));
         let ends_at = now.plus(wait);
-        let (requester, sequence) = requester;
         self.probes.insert(ours, IndirectProbe { requester, sequence, target, nack_at, ends_at });
         true
     }
@@ -95,8 +95,8 @@ mod tests {
     fn an_ack_of_its_target_ends_a_probe_and_makes_room_for_another() {
         let mut probes = IndirectProbes::default();
         let start = |probes: &mut IndirectProbes, sequence| {
-            let requester = (SocketAddr::from(([127, 0, 0, 1], 1)), sequence);
-            probes.start(Instant(0), sequence, requester, NodeId(2), Span::millis(600))
+            let requester = SocketAddr::from(([127, 0, 0, 1], 1));
+            probes.start(Instant(0), sequence, requester, sequence, NodeId(2), Span::millis(600))
         };
         assert!((1..=PROBES_MAX as u32).all(|sequence| start(&mut probes, sequence)));
         assert!(!start(&mut probes, 0));

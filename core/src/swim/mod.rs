@@ -1,6 +1,15 @@
 //! The membership machine: SWIM (Das, Gupta, Motivala, DSN 2002) with Lifeguard (Dadgar, Phillips,
 //! Currey, DSN 2018). It does not know partitions, keys or logs. Its results are hints for
 //! elections.
+//!
+//! | question | file |
+//! |---|---|
+//! | When is a member suspected? | [`probe`], with [`indirect`] at its helpers |
+//! | When is a suspect declared dead? | [`suspicion`] |
+//! | How does a suspect prove that it lives? | [`refute`] |
+//! | Which of two updates wins? | [`member`], applied in [`view`] |
+//! | How do updates spread? | [`gossip`], and [`anti_entropy`] for those that it misses |
+//! | What if this node is the slow one? | [`local_health`] |
 
 mod anti_entropy;
 mod config;
@@ -133,7 +142,8 @@ impl Swim {
         };
         let header = datagram.header;
         let is_foreign = header.cluster != self.config.cluster;
-        if planted!(is_foreign, self.config.bug, ClustersMerge => false) {
+        let is_foreign = planted!(is_foreign, self.config.bug, ClustersMerge => false);
+        if is_foreign {
             out.events.push(Event::ForeignCluster);
             return;
         }
@@ -142,11 +152,12 @@ impl Swim {
             return;
         }
         self.seeds.heard(from, header.node);
+        // The updates come first, so that the answer to the message takes them into account.
         for update in &datagram.updates {
             self.on_update(from, update, out);
         }
         let subject = self.check_sender(from, header, &datagram.message, out);
-        self.dispatch((header.node, from), subject, datagram.message, out);
+        self.dispatch(header.node, from, subject, datagram.message, out);
     }
 
     /// Ends a turn: handles due timers and sets the next one.
@@ -158,11 +169,13 @@ impl Swim {
         // be over.
         while let Some(expired) = self.view.expire(self.now) {
             match expired {
+                // Only another process with this node's id can have died under that id.
                 Expired::Died(node) if node == self.config.node => self.reclaim(out),
                 Expired::Died(node) => self.on_change(node, Outcome::Changed, out),
                 Expired::Forgotten(node) => self.gossip.remove(node),
             }
         }
+        // A nack tells the requester that its own connection works (Lifeguard, section 4).
         for probe in self.indirect_probes.due(self.now) {
             let sequence = probe.sequence;
             let target = probe.target;
@@ -197,9 +210,11 @@ impl Swim {
         }
     }
 
+    /// Handles a message. An answer carries the update about `subject` first.
     fn dispatch(
         &mut self,
-        (sender, from): (NodeId, SocketAddr),
+        sender: NodeId,
+        from: SocketAddr,
         subject: Option<NodeId>,
         message: Message,
         out: &mut ClusterOutputs,
@@ -210,13 +225,13 @@ impl Swim {
             }
             Message::PingReq { sequence, target, address, wait_ms } => {
                 let wait = Span::millis(u64::from(wait_ms));
-                self.on_ping_req((from, sequence), (target, address), wait, out);
+                self.on_ping_req(from, sequence, target, address, wait, out);
             }
             Message::Ack { sequence, target } => self.on_ack(sender, sequence, target, out),
             Message::Nack { sequence, target } => self.prober.on_nack(sequence, target),
             Message::Digest { digest } => self.on_digest(from, subject, digest, out),
             Message::Summary { first, last, lines } => {
-                self.on_summary(from, (first, last), &lines, out);
+                self.on_summary(from, first, last, &lines, out);
             }
             Message::Request { nodes } => self.send_updates(from, &nodes, out),
             Message::Updates => {}
@@ -237,22 +252,28 @@ impl Swim {
         }
     }
 
+    /// Pings `target` at `address` for a member that has got no ack from it (SWIM, section 3.1).
     fn on_ping_req(
         &mut self,
-        requester: (SocketAddr, u32),
-        (target, address): (NodeId, SocketAddr),
+        requester: SocketAddr,
+        their_sequence: u32,
+        target: NodeId,
+        address: SocketAddr,
         wait: Span,
         out: &mut ClusterOutputs,
     ) {
         if target == self.config.node {
-            return self.on_ping(requester.0, None, requester.1, target, out);
+            return self.on_ping(requester, None, their_sequence, target, out);
         }
+        // The numbers of different requesters may collide, so the ping gets one of this node.
         let sequence = self.prober.next_sequence();
-        if self.indirect_probes.start(self.now, sequence, requester, target, wait) {
+        let probes = &mut self.indirect_probes;
+        if probes.start(self.now, sequence, requester, their_sequence, target, wait) {
             self.send(address, None, &Message::Ping { sequence, target }, out);
         }
     }
 
+    /// An ack ends this node's own probe, or goes on to the member that has asked for the ping.
     fn on_ack(&mut self, sender: NodeId, sequence: u32, target: NodeId, out: &mut ClusterOutputs) {
         if self.prober.on_ack(sender, sequence, target) {
             self.local_health.decrement();
@@ -288,9 +309,10 @@ impl Swim {
             let nodes = [header.node].into();
             self.send(from, None, &Message::Request { nodes }, out);
         }
-        let claims = |held: &Precedence| (held.incarnation, held.liveness);
-        held.filter(|held| claims(held) > (header.incarnation, Liveness::Alive))
-            .map(|_| header.node)
+        // A datagram says that its sender is alive in the incarnation of its header.
+        let claimed = (header.incarnation, Liveness::Alive);
+        let contradicts = |held: Precedence| (held.incarnation, held.liveness) > claimed;
+        held.is_some_and(contradicts).then_some(header.node)
     }
 
     /// Handles a change of another member: reports it, spreads it and probes the member.
@@ -299,6 +321,7 @@ impl Swim {
             return;
         }
         self.gossip.push(node);
+        // A confirmation spreads, so that others shorten their timeouts. It changes no liveness.
         if outcome == Outcome::Confirmed {
             return;
         }

@@ -71,7 +71,8 @@ impl Prober {
     /// Adds a new or revived member at a random position of this round. None gets a second turn,
     /// or members that keep changing would prolong the round for ever.
     pub(crate) fn add(&mut self, node: NodeId, flaw: Flaw) {
-        let has_had_turn = self.visited.contains(&node) && !Flaw::ChangesProlongRound.active(flaw);
+        let has_had_turn = self.visited.contains(&node);
+        let has_had_turn = has_had_turn && !Flaw::ChangesProlongRound.active(flaw);
         if !has_had_turn && !self.round.contains(&node) {
             let at = self.chance.up_to(self.round.len() as u64);
             self.round.insert(at as usize, node);
@@ -130,6 +131,7 @@ impl Prober {
         if let Some(suspect) = view.unconfirmed() {
             return Some(suspect);
         }
+        // The rest of this round may have no live member. If a new round has none, there is none.
         for _ in 0..2 {
             while let Some(node) = self.round.pop() {
                 if node != own && view.member(node).is_some_and(Member::is_live) {
@@ -137,6 +139,8 @@ impl Prober {
                     return Some(node);
                 }
             }
+            // Each round has a new random order, and visits every member. That bounds the time
+            // until a failed member is probed (SWIM, section 4.3).
             let all = usize::try_from(view.live()).expect("the number of members is limited");
             self.visited.clear();
             self.round = view.pick(&mut self.chance, all, Member::is_live);
@@ -168,12 +172,14 @@ impl Swim {
         }
     }
 
+    /// Begins a protocol period with a ping to the next member.
     fn probe_next(&mut self, out: &mut ClusterOutputs) {
         assert!(self.prober.probe.is_none(), "a probe ends before the next one begins");
         let Some(target) = self.prober.next_target(self.config.node, &self.view) else {
             self.prober.next_at = None;
             return;
         };
+        // A node that may be slow itself probes less often and waits longer (Lifeguard, section 4).
         let period = self.local_health.scale(self.config.timing.probe_every);
         let timeout = self.local_health.scale(self.config.timing.probe_timeout);
         let member = self.view.member(target).expect("targets are members");
@@ -184,6 +190,7 @@ impl Swim {
         let subject = (member.liveness != Liveness::Alive).then_some(target);
         let sequence = self.prober.next_sequence();
         self.prober.next_at = Some(self.now.plus(period));
+        // The timeout only begins the indirect probes. An ack counts until the end of the period.
         let lasts = if Flaw::SuspectsAtTimeout.active(self.flaw) { timeout } else { period };
         self.prober.probe = Some(Probe {
             target,
@@ -197,22 +204,16 @@ impl Swim {
         self.send(address, subject, &Message::Ping { sequence, target }, out);
     }
 
+    /// The target has not answered in time. Only the path to it may be bad, so other members are
+    /// asked to ping it (SWIM, section 3.1).
     fn probe_indirectly(&mut self, out: &mut ClusterOutputs) {
-        let Some(probe) = self.prober.probe.as_mut() else { return };
+        let Some(probe) = self.prober.probe.as_ref() else { return };
         let target = probe.target;
         let sequence = probe.sequence;
         let wait_ms = probe.ends_at.since(self.now).as_millis() as u32;
         let Some(address) = self.view.member(target).map(|member| member.address) else { return };
-        let fits = |member: &Member| member.node != target && member.liveness == Liveness::Alive;
-        let count = planted!(self.config.timing.indirect, self.config.bug, NoIndirectProbe => 0);
-        let mut helpers = self.view.pick(&mut self.peers, count as usize, fits);
-        let helper = planted!(self.prober.helper, self.config.bug, HelperForgotten => None);
-        let proven = helper.and_then(|node| self.view.member(node));
-        if let Some(proven) = proven.filter(|it| fits(it) && !helpers.contains(&it.node))
-            && let Some(last) = helpers.last_mut()
-        {
-            *last = proven.node;
-        }
+        let helpers = self.pick_helpers(target);
+        let probe = self.prober.probe.as_mut().expect("the probe ran a moment ago");
         probe.helpers_asked = helpers.len() as u32;
         for helper in helpers {
             let to = self.view.member(helper).expect("picked among members").address;
@@ -220,6 +221,26 @@ impl Swim {
         }
     }
 
+    /// Random members that get a ping-req. The one that has helped last is among them.
+    fn pick_helpers(&mut self, target: NodeId) -> Vec<NodeId> {
+        let bug = self.config.bug;
+        let fits = |member: &Member| member.node != target && member.liveness == Liveness::Alive;
+        let count = self.config.timing.indirect;
+        let count = planted!(count, bug, NoIndirectProbe => 0);
+        let mut helpers = self.view.pick(&mut self.peers, count as usize, fits);
+        let proven = self.prober.helper;
+        let proven = planted!(proven, bug, HelperForgotten => None);
+        let proven = proven.and_then(|node| self.view.member(node));
+        if let Some(proven) = proven.filter(|it| fits(it) && !helpers.contains(&it.node))
+            && let Some(last) = helpers.last_mut()
+        {
+            *last = proven.node;
+        }
+        helpers
+    }
+
+    /// The period has ended without an ack. The target may only be slow, so it becomes a suspect,
+    /// and is not yet dead (SWIM, section 4.2).
     fn probe_failed(&mut self, probe: &Probe, out: &mut ClusterOutputs) {
         // A missing nack suggests that this node's own connection is bad.
         self.local_health.increment(match probe.helpers_asked {
@@ -230,6 +251,7 @@ impl Swim {
         let own = self.config.node;
         let outcome = self.view.suspect(target, probe.incarnation, own, self.now);
         self.on_change(target, outcome, out);
+        // The suspect is told at once, so that it has the whole timeout to refute the suspicion.
         if outcome == Outcome::Changed {
             let to = self.view.member(target).expect("the suspect is a member").address;
             self.send(to, Some(target), &Message::Updates, out);

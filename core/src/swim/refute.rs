@@ -9,7 +9,6 @@ use super::member::{INCARNATION_MAX, Member, Update};
 use super::message::Message;
 use crate::config::planted;
 use crate::event::{Event, Liveness};
-use crate::ids::NodeId;
 use crate::time::Instant;
 
 /// The number of members that a leaving node informs directly. Gossip informs the others.
@@ -86,8 +85,10 @@ impl Swim {
         if self.presence == Presence::Left || update.precedence() <= held {
             return;
         }
-        let elsewhere = update.address != self.config.address;
-        if elsewhere && update.liveness <= Liveness::Suspect {
+        // Another process runs with this id. If both refuted each other, they would never stop.
+        let is_elsewhere = update.address != self.config.address;
+        let is_live = update.liveness <= Liveness::Suspect;
+        if is_elsewhere && is_live {
             self.supersede(update, out);
             return;
         }
@@ -110,6 +111,7 @@ impl Swim {
         if let Some(update) = updates.iter().find(|update| update.node == self.config.node) {
             self.on_own_update(None, update, out);
         }
+        // The other process has the lower incarnation, and gives way once it learns of this one.
         if incarnation < self.incarnation && self.presence == Presence::Member {
             let own = [self.config.node];
             self.send_updates(from, &own, out);
@@ -122,6 +124,7 @@ impl Swim {
         self.refute(held.incarnation, out);
     }
 
+    /// Gives way to another live process with this node's id, whose update has precedence.
     fn supersede(&mut self, update: &Update<'_>, out: &mut ClusterOutputs) {
         let node = self.config.node;
         self.view.apply(update, self.now);
@@ -133,7 +136,8 @@ impl Swim {
         }
     }
 
-    /// Refutes an update with a higher incarnation, which only this node may choose.
+    /// Refutes an update with a higher incarnation, which only this node may choose (SWIM, section
+    /// 4.2).
     fn refute(&mut self, incarnation: u64, out: &mut ClusterOutputs) {
         if planted!(RefuteWithoutIncarnation, self.config.bug) {
             self.gossip.push(self.config.node);
@@ -141,9 +145,11 @@ impl Swim {
         }
         let above = self.incarnation.max(incarnation) + 1;
         self.incarnation = above.min(INCARNATION_MAX);
+        // A node that others suspect may be slow itself (Lifeguard, section 4).
         self.local_health.increment(1);
         self.presence = Presence::Member;
         self.announce(Liveness::Alive, out);
+        // A process that was superseded has stopped probing, and begins again here.
         let others = self.view.pick(&mut self.peers, usize::MAX, Member::is_live);
         for node in others {
             self.prober.add(node, self.flaw);
@@ -151,8 +157,10 @@ impl Swim {
         }
     }
 
+    /// Changes this node's own entry, and spreads it.
     fn announce(&mut self, liveness: Liveness, out: &mut ClusterOutputs) {
-        let (node, incarnation): (NodeId, u64) = (self.config.node, self.incarnation);
+        let node = self.config.node;
+        let incarnation = self.incarnation;
         self.view.set_own(own_member(&self.config, incarnation, liveness, self.now));
         self.gossip.push(node);
         out.events.push(Event::Member { node, liveness, incarnation });

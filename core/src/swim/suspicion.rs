@@ -23,6 +23,7 @@ pub(crate) struct Suspicion {
 impl Suspicion {
     /// Begins a suspicion in a cluster with `live` members, including the suspect and this node.
     pub(crate) fn new(since: Instant, live: u32, timing: &GossipTiming) -> Self {
+        // A refutation spreads by gossip, whose time grows with the logarithm of the cluster.
         let scale = log10_milli(u64::from(live.max(1))).max(1_000);
         let periods = timing.probe_every.0.saturating_mul(u64::from(timing.suspicion_min));
         let shortest = Span((u128::from(periods) * u128::from(scale) / 1_000) as u64);
@@ -61,7 +62,10 @@ impl Suspicion {
         self.since = self.since.plus(by);
     }
 
+    /// The timeout after C of the K confirmations that are `enough` (Lifeguard, section 4):
+    /// `longest - (longest - shortest) * log(C + 1) / log(K + 1)`.
     fn span(&self) -> Span {
+        // No confirmation is expected, so none is waited for.
         if self.enough == 0 {
             return self.shortest;
         }

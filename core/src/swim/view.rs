@@ -96,7 +96,8 @@ impl View {
         self.digest
     }
 
-    /// Applies an update from another node.
+    /// Applies an update from another node. The higher precedence wins (SWIM, section 4.2), so a
+    /// late update does not undo a newer one.
     pub(crate) fn apply(&mut self, update: &Update<'_>, now: Instant) -> Outcome {
         let precedence = update.precedence();
         match self.precedence(update.node) {
@@ -118,6 +119,7 @@ impl View {
     ) -> Outcome {
         assert!(node != by, "a node does not suspect itself");
         let Some(entry) = self.entries.get(&node) else { return Outcome::Nothing };
+        // The probe says nothing about an incarnation that has begun since.
         if entry.member.incarnation != incarnation || !entry.member.is_live() {
             return Outcome::Nothing;
         }
@@ -147,6 +149,7 @@ impl View {
             return None;
         }
         let entry = self.entries.get(&node).expect("only known members have deadlines");
+        // The only live members with a deadline are suspects.
         if entry.member.is_live() {
             let mut member = entry.member.clone();
             member.liveness = Liveness::Dead;
@@ -291,6 +294,7 @@ impl View {
         self.confirm(update.node, &update.suspected_by)
     }
 
+    /// Adds members that suspect `node`. Each new one may bring its deadline forward.
     fn confirm(&mut self, node: NodeId, suspected_by: &[NodeId]) -> Outcome {
         let entry = self.entries.get_mut(&node).expect("the member is known");
         let suspicion = entry.suspicion.as_mut().expect("suspects have a suspicion");
@@ -308,6 +312,7 @@ impl View {
         Outcome::Confirmed
     }
 
+    /// Makes the update the entry of its member, with the deadline of its liveness.
     fn replace(&mut self, update: &Update<'_>, now: Instant) -> Outcome {
         let mut suspicion = None;
         let deadline = match update.liveness {
@@ -338,6 +343,7 @@ impl View {
         Outcome::Changed
     }
 
+    /// Whether an update about an unknown member is worth an entry: see [`FORGET_MARGIN`].
     fn is_recent(&self, update: &Update<'_>) -> bool {
         let gone = Span::millis(u64::from(update.gone_seconds) * 1_000 + FORGET_MARGIN.as_millis());
         update.liveness <= Liveness::Suspect || gone < self.timing.forget_after
@@ -358,7 +364,8 @@ impl View {
     }
 
     fn dead_at(&self, suspicion: &Suspicion) -> Option<Instant> {
-        planted!(Some(suspicion.deadline()), self.bug, SuspicionForever => None)
+        let deadline = Some(suspicion.deadline());
+        planted!(deadline, self.bug, SuspicionForever => None)
     }
 
     /// When to remove a dead member. This node's own entry is never removed.
