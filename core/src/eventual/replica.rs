@@ -288,7 +288,9 @@ impl EventualReplica {
         let is_thorough = self.peers.note_summary(from, summary.head, self.serves(context.config));
         if !self.standing.is_leaving() {
             self.rounds.offer(
-                (from, summary.head, seen),
+                from,
+                summary.head,
+                seen,
                 is_thorough,
                 !self.standing.is_filled(),
                 context,
@@ -487,7 +489,7 @@ impl EventualReplica {
         if !self.rounds.is_empty() {
             self.close_batch(context);
             while let Some(outcome) =
-                self.rounds.next_merged(self.id, (&mut self.crdt, &mut self.log), context)
+                self.rounds.next_merged(self.id, &mut self.crdt, &mut self.log, context)
             {
                 self.on_merged(outcome, context);
             }

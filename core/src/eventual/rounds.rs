@@ -75,7 +75,9 @@ impl Rounds {
     /// Takes a summary. It replaces an earlier one of its sender that still waits.
     pub(super) fn offer(
         &mut self,
-        (from, head, seen): (NodeId, SummaryHead, Seen),
+        from: NodeId,
+        head: SummaryHead,
+        seen: Seen,
         is_thorough: bool,
         is_filling: bool,
         context: &mut Context<'_>,
@@ -130,9 +132,11 @@ impl Rounds {
     /// Takes a piece of a comparison. Returns its entry for the log, which may be empty.
     pub(super) fn on_piece(
         &mut self,
-        (from, number): (NodeId, u64),
+        from: NodeId,
+        number: u64,
         piece: &[u8],
-        (crdt, receiving): (&mut Crdt, Receiving),
+        crdt: &mut Crdt,
+        receiving: Receiving,
         context: &mut Context<'_>,
     ) -> Result<Vec<u8>, Malformed> {
         match self.comparison.as_mut().filter(|it| it.is_named(from, number, context)) {
@@ -161,7 +165,8 @@ impl Rounds {
     pub(super) fn next_merged(
         &mut self,
         id: PartitionId,
-        (crdt, log): (&mut Crdt, &mut Log),
+        crdt: &mut Crdt,
+        log: &mut Log,
         context: &mut Context<'_>,
     ) -> Option<Outcome> {
         // The records lag behind `seen` during a large write, so the digest proves nothing. The

@@ -148,7 +148,7 @@ impl Raft {
     }
 
     /// A follower acknowledges entries, which are on its disk.
-    pub(crate) fn on_appended<J: Journal>(
+    pub(crate) fn on_append_reply<J: Journal>(
         &mut self,
         from: NodeId,
         reply: &AppendReply,
@@ -192,7 +192,7 @@ impl Raft {
 
     /// A follower refuses an append, because it lacks the entry before those sent. The leader goes
     /// back in its log until it finds an entry that both have (Raft, section 5.3).
-    pub(crate) fn on_behind<J: Journal>(
+    pub(crate) fn on_append_refused<J: Journal>(
         &mut self,
         from: NodeId,
         refusal: &AppendRefused,

@@ -30,7 +30,8 @@ impl Raft {
     /// Takes the next step towards the target of an epoch. Returns a configuration to propose.
     pub(crate) fn step_towards<J: Journal>(
         &mut self,
-        (target, epoch): (&[NodeId], Epoch),
+        target: &[NodeId],
+        epoch: Epoch,
         context: &mut Context<'_, J>,
     ) -> Option<Config> {
         let config = self.config();

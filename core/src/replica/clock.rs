@@ -1,5 +1,13 @@
 //! The time of a partition, and how it relates to wall clocks.
 //!
+//! Deadlines count in the time of the log. The leader stamps each entry with that time, and
+//! [`expiry`](super::memory::expiry) says how keys expire by those stamps. This file uses three
+//! more words:
+//!
+//! * The *offset* is how far the log is ahead of the wall clock of its leader.
+//! * The *skew* is how far the log is ahead of Unix time, which is the median of all wall clocks.
+//! * A *slew* is a span in which the clock of scripts runs at half speed instead of going back.
+//!
 //! **Invariant: while anything has a deadline, the time of the log runs with monotonic clocks.** So
 //! setting a wall clock moves no deadline. Instead the two times drift apart, with three effects:
 //!
@@ -18,7 +26,7 @@ use crate::command;
 use crate::config::{Flaw, planted};
 use crate::context::{Context, Request};
 use crate::entry;
-use crate::ids::{Index, PartitionId};
+use crate::ids::{Index, NodeId, PartitionId};
 use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::transactions::participant::Participant;
@@ -37,6 +45,13 @@ const OFFSET_STEP_MS: u64 = 1_000;
 /// For this long after a new skew is proposed, scripts that came before it may still read TIME.
 const SLEW_DELAY_MS: i64 = 20;
 
+/// The clock of scripts runs at half speed during a slew. So a slew lasts this many times as long
+/// as the step that it replaces.
+const SLEW_FACTOR: i64 = 2;
+
+/// A slew is shorter than this, so it replaces a step of less than a second.
+const LONGEST_SLEW_MS: i64 = SLEW_FACTOR * OFFSET_STEP_MS.cast_signed();
+
 /// What a leader has done to note its offset.
 #[derive(Debug, Default)]
 pub(crate) struct Noting {
@@ -51,7 +66,8 @@ pub(crate) struct Noting {
 }
 
 impl Base {
-    /// The present time for the keys of this partition.
+    /// The present time for the keys of this partition. It moves on between entries, while
+    /// [`Self::applied_at`] stands still.
     pub(crate) fn clock(&self, context: &Context<'_>) -> WallTime {
         self.log_time(context).wall()
     }
@@ -60,38 +76,51 @@ impl Base {
     pub(super) fn log_time(&self, context: &Context<'_>) -> Stamp {
         let Context { now, config, .. } = *context;
         let mut time = self.log_clock.read(now);
-        if time.wall().0.abs_diff(now.wall.0) > 1 || !self.log_clock.is_running() {
+        let has_left_wall_clock = time.wall().0.abs_diff(now.wall.0) > 1;
+        if has_left_wall_clock || !self.log_clock.is_running() {
             time = self.time_apart(context);
         }
         let wall = Stamp::at(now.wall);
-        let time =
-            planted!(time, config.bug, LogClockStandsStill => wall.max(self.log_clock.last()));
-        planted!(time, config.bug, LogClockJumps => time.max(wall))
+        let bug = config.bug;
+        let time = planted!(time, bug, LogClockStandsStill => wall.max(self.log_clock.last()));
+        planted!(time, bug, LogClockJumps => time.max(wall))
     }
 
     /// The time of the log, if it may differ from the wall clock.
     fn time_apart(&self, context: &Context<'_>) -> Stamp {
-        let Context { now, config, .. } = *context;
-        let is_current = self.raft.leads() && self.applied == self.raft.log.last();
-        // A piece may bring deadlines that count from the time of its locks.
-        let is_free = self.store.next_deadline().is_none() && !self.store.has_locks();
-        let is_free = is_free && !Flaw::FreeLogStaysBehind.active(context.flaw);
-        if is_current && is_free && !self.keeps_pace(context) {
+        let now = context.now;
+        if self.may_follow_wall_clock(context) {
             return self.log_clock.nearest(now.wall);
         }
         if self.log_clock.is_running() {
             return self.log_clock.read(now);
         }
-        // The wall clock of another node may be the wrong one, so its offset only delays keys.
-        let millis =
-            self.last_offset().map_or(
-                0,
-                |Offset { node, millis, .. }| {
-                    if node == config.node { millis } else { millis.min(0) }
-                },
-            );
-        let millis = planted!(millis, config.bug, OffsetForgotten => 0);
+        // This process does not know how old the last entry is, so it has to ask the wall clock.
+        let millis = self.trusted_offset_ms(context.config.node);
+        let millis = planted!(millis, context.config.bug, OffsetForgotten => 0);
         self.log_clock.read(Now { wall: now.wall.shifted(millis), ..now })
+    }
+
+    /// Whether the log may jump forward to the wall clock, or wait for it. That is harmless only
+    /// while nothing measures a span in the time of the log.
+    fn may_follow_wall_clock(&self, context: &Context<'_>) -> bool {
+        // An entry that is not applied here may set a deadline.
+        let has_applied_all = self.raft.leads() && self.applied == self.raft.log.last();
+        // A piece of a transaction may bring deadlines that count from the time of its locks.
+        let is_free = self.store.next_deadline().is_none() && !self.store.has_locks();
+        let is_free = is_free && !Flaw::FreeLogStaysBehind.active(context.flaw);
+        has_applied_all && is_free && !self.keeps_pace(context)
+    }
+
+    /// The part of the logged offset that node `me` may add to its wall clock.
+    fn trusted_offset_ms(&self, me: NodeId) -> i64 {
+        let Some(offset) = self.last_offset() else { return 0 };
+        if offset.node == me {
+            return offset.millis;
+        }
+        // The wall clock of another node may be the wrong one. So its offset may delay the expiry
+        // of keys, but never hasten it.
+        offset.millis.min(0)
     }
 
     /// A resharding relies on the differences between its logs, so none of them may jump.
@@ -147,8 +176,8 @@ impl Noting {
 
     /// The skew, if this log takes it.
     fn skew_to_log(&self, base: &Base, context: &Context<'_>) -> Option<i64> {
-        let takes = context.ring.level() >= Level::RELEASE_0_5 && base.id != PartitionId::RING;
-        takes.then(|| self.skew(base, context))
+        let takes_skew = context.ring.level() >= Level::RELEASE_0_5 && base.id != PartitionId::RING;
+        takes_skew.then(|| self.skew(base, context))
     }
 
     /// The level that the cluster needs before this leader can note its offset.
@@ -170,18 +199,19 @@ impl Noting {
         context: &Context<'_>,
     ) -> bool {
         let noted = base.store.offset();
-        let logged = noted.map_or(0, Offset::skew);
-        // Once the clocks agree again, nothing of a passing skew may stay.
-        let is_near =
-            |skew: i64| skew == logged || (skew != 0 && skew.abs_diff(logged) < OFFSET_STEP_MS);
-        if new_millis(base, noted, context).is_none()
-            && self.skew_to_log(base, context).is_none_or(is_near)
-        {
+        let logged_skew = noted.map_or(0, Offset::skew);
+        let is_good_enough = corrected_offset_ms(base, noted, context).is_none()
+            && self.skew_to_log(base, context).is_none_or(|skew| is_near(skew, logged_skew));
+        if is_good_enough {
             return false;
         }
         cold_path();
         let matters = matters || base.store.next_deadline().is_some();
-        if !matters || !may_log_offset(base, participant) || self.proposed > base.applied {
+        if !matters || !may_log_offset(base, participant) {
+            return false;
+        }
+        // The store shows the old offset until the new one is applied.
+        if self.proposed > base.applied {
             return false;
         }
         if context.ring.level() < OFFSETS {
@@ -196,6 +226,7 @@ impl Replica {
     /// Precedes an operation that converts Unix times by the skew in the log, and corrects that.
     #[inline(never)]
     pub(super) fn note_skew(&mut self, context: &mut Context<'_>) {
+        // Time stands still during a turn, so one check serves all its operations.
         if self.noting.checked_at == context.now.mono {
             return;
         }
@@ -244,14 +275,13 @@ impl Replica {
         );
         let last = self.noting.last;
         let now = self.base.clock(context);
-        let offset = Offset {
-            node: context.config.node,
-            millis: new_millis(&self.base, last, context).or(last.map(|it| it.millis)).unwrap_or(0),
-            median: self
-                .noting
-                .skew_to_log(&self.base, context)
-                .map(|skew| median_after(last, skew, now)),
-        };
+        let millis = corrected_offset_ms(&self.base, last, context);
+        let millis = millis.or(last.map(|last| last.millis)).unwrap_or(0);
+        let skew = self.noting.skew_to_log(&self.base, context);
+        let median = skew.map(|skew| median_after(last, skew, now));
+        let offset = Offset { node: context.config.node, millis, median };
+
+        // The offset gets an entry of its own: `last_offset` reads only first operations.
         self.propose_whole(context);
         self.base.push_operation(|entry| command::encode_offset(offset, entry));
         self.propose_whole(context);
@@ -260,28 +290,51 @@ impl Replica {
     }
 }
 
-/// What to log for a `skew` that follows the `last` offset at `now`. Late heartbeats and failovers
-/// raise the skew a little, which must not set the clock of scripts back. A second or more does.
+/// What to log for a `skew` that follows the `last` offset at `now`.
+///
+/// Scripts read Unix time as the time of the log less the skew. So a skew that rises would set
+/// their clock back. Late heartbeats and failovers raise the skew a little, and a slew hides such a
+/// rise. With a second or more to make up, the clock of scripts does step back.
 fn median_after(last: Option<Offset>, skew: i64, now: WallTime) -> Median {
     let rise = skew - last.map_or(0, Offset::skew);
-    let earliest = now.shifted(if rise > 0 { SLEW_DELAY_MS } else { 0 });
-    let until = last.map_or(earliest, |last| last.slews_until().max(earliest)).shifted(2 * rise);
-    let slews = (1..2 * OFFSET_STEP_MS.cast_signed()).contains(&until.ahead_of(now));
-    Median { skew, slews_until: if slews { until } else { WallTime(0) } }
+
+    // Scripts that came before this offset still read their clock by the old skew.
+    let delay = if rise > 0 { SLEW_DELAY_MS } else { 0 };
+    let earliest = now.shifted(delay);
+    // A slew that is under way goes on. A rise makes it longer, and a fall makes it shorter.
+    let start = last.map_or(earliest, |last| last.slews_until().max(earliest));
+    let end = start.shifted(SLEW_FACTOR * rise);
+
+    let slews = (1..LONGEST_SLEW_MS).contains(&end.ahead_of(now));
+    let slews_until = if slews { end } else { WallTime(0) };
+    Median { skew, slews_until }
+}
+
+/// Whether the `logged` skew may stand for the present `skew`.
+#[inline]
+fn is_near(skew: i64, logged: i64) -> bool {
+    // Once the clocks agree again, nothing of a passing skew may stay.
+    if skew == 0 {
+        return logged == 0;
+    }
+    skew.abs_diff(logged) < OFFSET_STEP_MS
 }
 
 /// The offset to the wall clock here, unless the `noted` one is good enough.
 #[inline]
-fn new_millis(base: &Base, noted: Option<Offset>, context: &Context<'_>) -> Option<i64> {
+fn corrected_offset_ms(base: &Base, noted: Option<Offset>, context: &Context<'_>) -> Option<i64> {
     let millis = base.clock(context).ahead_of(context.now.wall);
+    // The offset of an earlier leader says nothing about the wall clock of this node.
     let is_foreign = noted.is_some_and(|it| it.millis != 0 && it.node != context.config.node);
     let is_wrong = millis.abs_diff(noted.map_or(0, |it| it.millis)) >= OFFSET_STEP_MS;
     let is_wrong = is_wrong && !Flaw::OffsetNeverNoted.active(context.flaw);
+    // A small offset is logged as none, which the next leader need not replace.
     let millis = if millis.unsigned_abs() < OFFSET_STEP_MS { 0 } else { millis };
     (is_foreign || is_wrong).then_some(millis)
 }
 
-/// Locks freeze the offset, because a piece must translate Unix times as its draft did.
+/// Whether this replica may propose an offset now. Locks freeze the offset, because a piece of a
+/// transaction must translate Unix times as its draft did.
 fn may_log_offset(base: &Base, participant: &Participant) -> bool {
     base.serves() && participant.locks().is_none() && !base.is_proposing()
 }

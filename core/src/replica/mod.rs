@@ -256,8 +256,10 @@ impl Replica {
         }
         match message {
             Message::AppendEntries(append) => self.on_append(from, append, context)?,
-            Message::AppendReply(reply) => raft.on_appended(from, reply, &mut context.raft()),
-            Message::AppendRefused(refused) => raft.on_behind(from, refused, &mut context.raft()),
+            Message::AppendReply(reply) => raft.on_append_reply(from, reply, &mut context.raft()),
+            Message::AppendRefused(refused) => {
+                raft.on_append_refused(from, refused, &mut context.raft())
+            }
             Message::RequestVote(vote) => raft.on_request_vote(from, vote, &mut context.raft()),
             Message::RequestVoteReply(vote) => {
                 raft.on_request_vote_reply(from, vote, &mut context.raft());
@@ -454,16 +456,8 @@ impl Replica {
         let mut at = self.base.raft.deadline(now.mono, config, context.peers);
         let mut sooner = |other: Instant| at = Some(at.map_or(other, |at| at.min(other)));
         if self.base.accepts() {
-            if let Some(deadline) = expiry::next_expiry(&self.base, &self.participant, context)
-                .filter(|_| self.expiry.index <= self.base.applied)
-            {
-                // The wall clock may jump, so the wait has a limit.
-                let wait =
-                    (deadline.0 + 1).saturating_sub(self.base.clock(context).0).clamp(1, 10_000);
-                // CLIENT PAUSE stops the removal of keys, and may end at any time.
-                let wait =
-                    if context.sessions.pause.lasts(now.mono) { wait.max(100) } else { wait };
-                sooner(now.mono.plus(Span::millis(wait)));
+            if let Some(expiry) = self.expiry_deadline(context) {
+                sooner(expiry);
             }
             if self.noting.wanted_level(&self.base).is_some() {
                 sooner(now.mono.plus(config.timing.resend_every));

@@ -24,8 +24,10 @@ impl EventualReplica {
             return Ok(());
         }
         self.close_batch(context);
-        let target = (&mut self.crdt, receiving(&self.peers, &self.rounds, context));
-        let entry = self.rounds.on_piece(comparison, piece, target, context)?;
+        let (from, number) = comparison;
+        let receiving = receiving(&self.peers, &self.rounds, context);
+        let entry =
+            self.rounds.on_piece(from, number, piece, &mut self.crdt, receiving, context)?;
         self.log_merge(&BatchBytes::new(entry.into(), context), context);
         Ok(())
     }

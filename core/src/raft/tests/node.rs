@@ -130,8 +130,8 @@ impl Node {
                     raft.on_append(from, &append, context).expect("a node has sent it");
                 }
             }
-            Message::AppendReply(reply) => raft.on_appended(from, &reply, context),
-            Message::AppendRefused(refused) => raft.on_behind(from, &refused, context),
+            Message::AppendReply(reply) => raft.on_append_reply(from, &reply, context),
+            Message::AppendRefused(refused) => raft.on_append_refused(from, &refused, context),
             Message::RequestVote(request) => raft.on_request_vote(from, &request, context),
             Message::RequestVoteReply(reply) => raft.on_request_vote_reply(from, &reply, context),
             Message::InstallSnapshot(snapshot) => on_snapshot(raft, from, &snapshot, context),
@@ -223,7 +223,7 @@ impl Node {
     /// Takes one step of a move, if one is possible.
     pub(super) fn step_towards(&mut self, target: &[NodeId], epoch: Epoch) -> Sent {
         self.turn(|raft, context| {
-            if let Some(config) = raft.step_towards((target, epoch), context) {
+            if let Some(config) = raft.step_towards(target, epoch, context) {
                 let mut bytes = Vec::new();
                 entry::begin(&mut bytes, Kind::Config, Stamp(0));
                 config.put(&mut bytes);

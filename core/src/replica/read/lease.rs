@@ -2,6 +2,9 @@
 //!
 //! After a crash, writes wait for the end of the old lease, so it should be short. But only a
 //! commit renews it, and without it each read needs a round trip. So it must outlast a few commits.
+//!
+//! `raft::lease` says when a lease holds, and why a read may rely on it. The choices
+//! here decide only how fast reads and failovers are.
 
 use crate::config::{self, Fsync};
 use crate::context::Context;
@@ -16,7 +19,7 @@ const COMMITS_IN_LEASE: u64 = 3;
 
 /// A lease is halved once no commit has needed it for this long. Each change costs a synced entry.
 /// Where other entries are not synced, that one may be a slow commit itself.
-fn calm(fsync: Fsync) -> Span {
+fn calm_time(fsync: Fsync) -> Span {
     Span::millis(if fsync == Fsync::Always { 10_000 } else { 600_000 })
 }
 
@@ -36,22 +39,31 @@ struct LeaseFit {
     needed_at: Instant,
 }
 
+/// The limits for the length of a lease.
+#[derive(Clone, Copy, Debug)]
+struct Bounds {
+    shortest: Span,
+    longest: Span,
+}
+
 impl LeaseFit {
     /// The length between the shortest and the longest.
-    fn length(&self, (shortest, longest): (Span, Span)) -> Span {
+    fn length(&self, bounds: Bounds) -> Span {
+        let Bounds { shortest, longest } = bounds;
         assert!(shortest <= longest, "the settings limit a lease");
         Span(shortest.0.saturating_mul(1 << self.doublings)).min(longest)
     }
 
-    /// Grows at once for a slow commit, and shrinks slowly.
-    fn note_commit(&mut self, took: Span, (now, calm): (Instant, Span), bounds: (Span, Span)) {
-        let (shortest, longest) = bounds;
-        let needed = Span(took.0 * COMMITS_IN_LEASE).min(longest);
+    /// Grows at once for a slow commit. Shrinks by one step once a `calm` time has had no commit
+    /// that needed the present length.
+    fn note_commit(&mut self, took: Span, now: Instant, calm: Span, bounds: Bounds) {
+        let needed = Span(took.0 * COMMITS_IN_LEASE).min(bounds.longest);
         while self.length(bounds) < needed {
             self.doublings += 1;
         }
         let Some(fewer) = self.doublings.checked_sub(1) else { return };
-        if Span(shortest.0 << fewer) < needed {
+        let shorter = Span(bounds.shortest.0 << fewer);
+        if shorter < needed {
             self.needed_at = now;
         } else if now.since(self.needed_at) >= calm {
             self.doublings = fewer;
@@ -69,11 +81,11 @@ impl Lease {
     /// After a commit, proposes another length of leases if that fits better.
     pub(in crate::replica) fn fit(&mut self, base: &mut Base, context: &mut Context<'_>) {
         let Some(took) = base.raft.take_commit_time() else { return };
-        let bounds @ (shortest, longest) = lease_bounds(base, context);
-        if shortest == longest || context.config.reads != config::Reads::Lease {
+        let bounds = lease_bounds(base, context);
+        if bounds.shortest == bounds.longest || context.config.reads != config::Reads::Lease {
             return;
         }
-        self.fit.note_commit(took, (context.now.mono, calm(context.config.fsync)), bounds);
+        self.fit.note_commit(took, context.now.mono, calm_time(context.config.fsync), bounds);
         if base.batch.is_empty()
             && let Some(config) =
                 base.raft.with_lease(self.wanted_length(base, context), context.config)
@@ -107,22 +119,26 @@ impl Lease {
         let raft = &base.raft;
         let now = context.now.mono;
         self.read_pace.end_round(raft.term(), || raft.confirmed_round(), now);
-        if !self.read_pace.end_turn(now, context.shortest_lease) {
+        let reads_are_dense = self.read_pace.end_turn(now, context.shortest_lease);
+        if !reads_are_dense {
             return;
         }
         let length = context.config.timing.lease.min(raft.logged_lease(context.flaw));
-        let is_old = raft.lease_age(now).is_none_or(|age| age > Span(length.0 / 2));
-        let idle = raft.commit() == raft.log.last() && base.batch.is_empty();
-        if is_old && idle && base.accepts() {
+        let is_half_over = raft.lease_age(now).is_none_or(|age| age > Span(length.0 / 2));
+        // Any entry renews the lease when it commits, so one that is on its way is enough.
+        let is_idle = raft.commit() == raft.log.last() && base.batch.is_empty();
+        if is_half_over && is_idle && base.accepts() {
             base.propose_plain(Kind::Open, context);
         }
     }
 }
 
-/// The shortest and the longest lease. No successor waits for a replica that is alone.
-fn lease_bounds(base: &Base, context: &Context<'_>) -> (Span, Span) {
+/// The shortest and the longest lease of this replica.
+fn lease_bounds(base: &Base, context: &Context<'_>) -> Bounds {
     let longest = context.config.timing.lease;
-    (if base.raft.config().is_alone() { longest } else { context.shortest_lease }, longest)
+    // No successor waits for a replica that is alone, so a short lease would gain nothing.
+    let shortest = if base.raft.config().is_alone() { longest } else { context.shortest_lease };
+    Bounds { shortest, longest }
 }
 
 #[cfg(test)]
@@ -132,7 +148,7 @@ mod tests {
     #[test]
     fn a_lease_grows_at_once_and_shrinks_after_a_calm_time() {
         let mut fit = LeaseFit::default();
-        let bounds = (Span::millis(100), Span::millis(350));
+        let bounds = Bounds { shortest: Span::millis(100), longest: Span::millis(350) };
         // The second of a commit, its milliseconds, and the lease afterwards.
         let table = [
             (1, 33, 100),
@@ -147,7 +163,7 @@ mod tests {
         ];
         for (second, took, lease) in table {
             let now = Instant(Span::millis(1_000 * second).0);
-            fit.note_commit(Span::millis(took), (now, calm(Fsync::Always)), bounds);
+            fit.note_commit(Span::millis(took), now, calm_time(Fsync::Always), bounds);
             assert_eq!(fit.length(bounds), Span::millis(lease), "at {second} s");
         }
     }

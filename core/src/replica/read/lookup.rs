@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::command::{self, Outcome, Reading, Scope};
+use crate::command::{self, Outcome, Reading, Scope, Spec};
 use crate::config::{Flaw, planted};
 use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Request, scan};
@@ -25,28 +25,23 @@ impl Replica {
     ) -> Found {
         let Request { spec, proto, args, .. } = request;
         // The history of changes hides a script that is half done, but the keys do not.
-        if self.base.store.has_open_journal()
-            && planted!(spec.scope != Scope::Changes, context.config.bug, ScriptSeenHalfDone => false)
-        {
-            return Found::Overdue;
+        if self.base.store.has_open_journal() {
+            let would_see_half = spec.scope != Scope::Changes;
+            if planted!(would_see_half, context.config.bug, ScriptSeenHalfDone => false) {
+                return Found::Overdue;
+            }
         }
-        let is_locked = command::refuses_locked(spec, args, &self.base.store)
-            && !Flaw::LockedKeyRead.active(context.flaw);
+        let is_locked = command::refuses_locked(spec, args, &self.base.store);
+        let is_locked = is_locked && !Flaw::LockedKeyRead.active(context.flaw);
         if is_locked && self.participant.is_patient(context) {
             return Found::Overdue;
         }
+
         let chance = if spec.is_random { context.chance.bits() } else { 0 };
         let found = Cell::new(command::Found::default());
-        let log = self.base.applied_at();
         let reading = Reading {
-            log,
-            // Without deadlines, the time matters only for idle times in streams, and for scripts.
-            clock: if self.base.store.may_expire() || spec.level >= Level::STREAMS {
-                planted!(arrived, context.config.bug, ReadByLateClock => None)
-                    .map_or_else(|| self.base.clock(context), |arrived| arrived.max(log))
-            } else {
-                log
-            },
+            log: self.base.applied_at(),
+            clock: self.clock_of_read(spec, arrived, context),
             chance,
             found: &found,
             steps: context.config.limits.steps,
@@ -57,8 +52,9 @@ impl Replica {
         let most = room_for_reply(request, self.reads.found_bytes, context);
         let mut reply = Bounded::new(&mut bytes, *proto, most);
         let error = refusal(request, &self.base.store).or(is_locked.then_some(command::LOCKED));
-        let is_overtaken = request.forwarded.is_some_and(|write| self.answers.has_applied(write))
-            && !Flaw::RepeatedReadSeesLaterWrite.active(context.flaw);
+        // A repeated read names the next write of its client, and must not see that write.
+        let is_overtaken = request.forwarded.is_some_and(|write| self.answers.has_applied(write));
+        let is_overtaken = is_overtaken && !Flaw::RepeatedReadSeesLaterWrite.active(context.flaw);
         let outcome = if let Some(error) = error.or(is_overtaken.then_some(OVERTAKEN)) {
             reply.error(error);
             Outcome::Done
@@ -68,9 +64,9 @@ impl Replica {
         } else {
             self.run_read(request, reading, &mut reply, context)
         };
-        if outcome != Outcome::Done
-            || (reply.is_spent() && awaits_room(request, &mut reply, context))
-        {
+        let is_done = outcome == Outcome::Done;
+        let lacks_room = is_done && reply.is_spent() && awaits_room(request, &mut reply, context);
+        if !is_done || lacks_room {
             *context.scratch = bytes;
             let waits = outcome == Outcome::Overdue;
             return if waits { Found::Overdue } else { self.read_later(request, reading, context) };
@@ -83,14 +79,34 @@ impl Replica {
         Found::Answer(bytes, found.get())
     }
 
+    /// The time by which a read finds keys overdue.
+    #[inline(always)]
+    fn clock_of_read(
+        &self,
+        spec: &Spec,
+        arrived: Option<WallTime>,
+        context: &Context<'_>,
+    ) -> WallTime {
+        let log = self.base.applied_at();
+        // Without deadlines, the time matters only for idle times in streams, and for scripts.
+        let time_matters = self.base.store.may_expire() || spec.level >= Level::STREAMS;
+        if !time_matters {
+            return log;
+        }
+        // A read that has waited keeps its time. By a later clock, further keys could be overdue
+        // at each look.
+        let arrived = planted!(arrived, context.config.bug, ReadByLateClock => None);
+        arrived.map_or_else(|| self.base.clock(context), |arrived| arrived.max(log))
+    }
+
     /// The reply to a read at the present place and time of the log, unless it takes longer.
     pub(in crate::replica) fn read_at_once(
         &mut self,
         request: &Request<'_>,
         context: &mut Context<'_>,
     ) -> Option<(Vec<u8>, command::Found)> {
-        let may = !self.base.is_corrupt() && !request.spec.runs_script();
-        match may.then(|| self.look(request, Some(self.base.applied_at()), context))? {
+        let may_read = !self.base.is_corrupt() && !request.spec.runs_script();
+        match may_read.then(|| self.look(request, Some(self.base.applied_at()), context))? {
             Found::Answer(reply, lookups) => Some((reply, lookups)),
             Found::Overdue | Found::Long(_) | Found::Script => None,
         }

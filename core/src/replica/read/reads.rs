@@ -1,5 +1,20 @@
-//! Linearizable reads: Raft's `ReadIndex` and leases. The leader answers at once while its lease
-//! holds, else after a round to a majority. A read waits for earlier writes of the same key.
+//! Linearizable reads: when a leader may answer one.
+//!
+//! A read adds nothing to the log. The leader answers it from its store, once four things hold:
+//!
+//! 1. **It still led when the read arrived.** Either its lease held then, or a majority has since
+//!    confirmed a round of messages (Raft's `ReadIndex`). `raft::lease` says why each is a proof.
+//! 2. **The store has every earlier write of the read's keys.** That includes the entries that a
+//!    new leader has inherited. Writes of other keys hold up no read: see [`Replica::needed_by`].
+//! 3. **None of its keys is overdue**: past its deadline by the clock, but not yet by the log.
+//!    Otherwise the read waits for a new entry: see [`expiry`](crate::replica::memory::expiry).
+//! 4. **No earlier read of its client still needs this leader**: see
+//!    [`read_order`](super::read_order).
+//!
+//! Usually all four hold on arrival, and [`Replica::accept_read`] answers at once. Otherwise the
+//! read waits in [`Reads`]. It reads the store at its [`Position`] in the log, so it sees no write
+//! that its client has sent later. It keeps that answer until [`Replica::serve_reads`] may send it.
+//! A leader that is deposed first passes the read on, by [`Replica::give_back`].
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -76,6 +91,14 @@ pub(crate) struct WaitingRead {
     pub(in crate::replica) round: u64,
 }
 
+/// The place of a read that begins to wait. [`WaitingRead`] describes the fields.
+#[derive(Clone, Copy, Debug)]
+struct Arrival {
+    position: Position,
+    arrived: WallTime,
+    next_entry: Index,
+}
+
 /// How far a waiting read is.
 #[derive(Debug)]
 enum State {
@@ -106,6 +129,11 @@ impl WaitingRead {
         size_of::<Self>() + self.args.capacity()
     }
 
+    /// Whether it runs outside of turns under this number.
+    fn runs_as(&self, number: u64) -> bool {
+        matches!(self.state, State::Runs(run) if run == number)
+    }
+
     fn found_bytes(&self) -> usize {
         match &self.state {
             State::Found(bytes, _) | State::Ran(bytes, _) => bytes.len(),
@@ -127,15 +155,10 @@ impl WaitingRead {
         self.needs_leader() || earlier.has_any(self.origin, self.spec)
     }
 
-    fn new(
-        request: &Request<'_>,
-        at: (Position, WallTime, Index),
-        state: State,
-        round: u64,
-    ) -> Self {
+    fn new(request: &Request<'_>, arrival: Arrival, state: State, round: u64) -> Self {
         let args = request.args.encoded();
         let Request { origin, spec, keyspace, proto, forwarded, .. } = *request;
-        let (position, arrived, next_entry) = at;
+        let Arrival { position, arrived, next_entry } = arrival;
         Self {
             origin,
             spec,
@@ -247,9 +270,11 @@ impl Reads {
         read.in_outbox.is_some()
     }
 
-    /// Later reads need a round of their own.
+    /// Later reads need a round of their own. A round proves nothing for a read that arrives after
+    /// its messages have left.
     pub(in crate::replica) fn end_turn(&mut self, flaw: Flaw) {
-        if !(Flaw::ReadJoinsEarlierRound.active(flaw) && self.needs_leader()) {
+        let keeps_round = Flaw::ReadJoinsEarlierRound.active(flaw) && self.needs_leader();
+        if !keeps_round {
             self.turn_round = 0;
         }
     }
@@ -273,9 +298,8 @@ impl Reads {
         result: LongResult,
         context: &mut Context<'_>,
     ) {
-        let mut reads = self.waiting.iter_mut();
         // The replica may have lost its leadership since, and returned its reads.
-        let read = reads.find(|read| matches!(read.state, State::Runs(run) if run == number));
+        let read = self.waiting.iter_mut().find(|read| read.runs_as(number));
         let Some(read) = read else { return };
         self.found_bytes += result.reply.as_ref().map_or(0, Vec::len);
         context.sessions.room.take(result.reply.as_ref().map_or(0, Vec::len));
@@ -284,7 +308,7 @@ impl Reads {
 
     /// The read that runs under a number, unless the replica has returned it.
     pub(in crate::replica) fn numbered(&self, number: u64) -> Option<&WaitingRead> {
-        self.waiting.iter().find(|read| matches!(read.state, State::Runs(run) if run == number))
+        self.waiting.iter().find(|read| read.runs_as(number))
     }
 
     /// The script of a read has ended: with an answer, or at a key that is overdue.
@@ -294,8 +318,7 @@ impl Reads {
         answer: Option<Vec<u8>>,
         found: command::Found,
     ) {
-        let mut reads = self.waiting.iter_mut();
-        let read = reads.find(|read| matches!(read.state, State::Runs(run) if run == number));
+        let read = self.waiting.iter_mut().find(|read| read.runs_as(number));
         self.found_bytes += answer.as_ref().map_or(0, Vec::len);
         let state = answer.map_or(State::Waits, |answer| State::Found(answer, found));
         read.expect("its script has just run").state = state;
@@ -310,10 +333,12 @@ impl Reads {
     /// Takes out the reads that only a leader can finish, and the later ones of their clients. The
     /// others have seen the store under a confirmed leadership, so their answers stay true.
     fn take_unfinished(&mut self, corrupt: bool, context: &Context<'_>) -> Vec<WaitingRead> {
-        let all = planted!(corrupt, context.config.bug, LongReadDropped => true);
+        // No answer from wrong keys may leave.
+        let takes_all = corrupt;
+        let takes_all = planted!(takes_all, context.config.bug, LongReadDropped => true);
         self.unfinished.clear();
         let mut unfinished = LatestReads::default();
-        let open = |read: &mut WaitingRead| all || read.is_unfinished(&mut unfinished);
+        let open = |read: &mut WaitingRead| takes_all || read.is_unfinished(&mut unfinished);
         let taken: Vec<WaitingRead> = self.waiting.extract_if(.., open).collect();
         self.found_bytes -= taken.iter().map(WaitingRead::found_bytes).sum::<usize>();
         taken
@@ -336,6 +361,14 @@ impl Reads {
     }
 }
 
+impl Base {
+    /// A read waits for `position`. If that is the end of this turn's batch, no later write may
+    /// join the batch, because the read would see that write.
+    fn close_batch_for(&mut self, position: Position) {
+        self.batch.awaited |= position == Position::after(self.batch_index());
+    }
+}
+
 impl Replica {
     /// Answers a read, or keeps it until that is possible.
     pub(crate) fn accept_read(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
@@ -344,16 +377,9 @@ impl Replica {
         if anyone_tells(request) {
             return self.tell_changes(request, context);
         }
-        let lease = self.lease.covers_read(&mut self.base, &mut self.reads, context);
+        let has_lease = self.lease.covers_read(&mut self.base, &mut self.reads, context);
         if request.spec.has(flag::PUBSUB) {
-            let at = (
-                Position::after(self.base.applied),
-                self.base.applied_at(),
-                self.base.batch_index(),
-            );
-            let command = WaitingRead::new(request, at, State::Waits, 0);
-            context.sessions.room.take(command.memory());
-            return self.channels.accept(command);
+            return self.accept_channel_command(request, context);
         }
         if request.spec.keys.is_empty() && self.kills_scripts(request, context) {
             return;
@@ -362,18 +388,33 @@ impl Replica {
         if request.spec.runs_script() {
             self.note_skew(context);
         }
+
         let needed = self.needed_by(request.spec, &request.args, context);
-        let now = needed <= Position::after(self.base.applied);
-        let is_next = self.reads.is_empty()
-            || !self.reads.unfinished.has_any(request.origin, request.spec)
-            || Flaw::PassedReadRepeated.active(context.flaw);
-        match now.then(|| self.look(request, None, context)) {
-            Some(Found::Answer(bytes, lookups)) if lease && is_next => {
+        let has_earlier_writes = needed <= Position::after(self.base.applied);
+        let is_next =
+            self.reads.is_empty() || !self.reads.unfinished.has_any(request.origin, request.spec);
+        let is_next = is_next || Flaw::PassedReadRepeated.active(context.flaw);
+        // Even without a lease, the read looks at the store now. Only its answer has to wait.
+        match has_earlier_writes.then(|| self.look(request, None, context)) {
+            Some(Found::Answer(bytes, lookups)) if has_lease && is_next => {
                 context.answer_read(self.base.id, request.origin, &bytes, lookups);
                 *context.scratch = bytes;
             }
-            found => self.keep_read(request, needed, found, lease, context),
+            found => self.keep_read(request, needed, found, has_lease, context),
         }
+    }
+
+    /// Queues a command of Pub/Sub. It reads no key, so it waits for no write.
+    #[inline]
+    fn accept_channel_command(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
+        let arrival = Arrival {
+            position: Position::after(self.base.applied),
+            arrived: self.base.applied_at(),
+            next_entry: self.base.batch_index(),
+        };
+        let command = WaitingRead::new(request, arrival, State::Waits, 0);
+        context.sessions.room.take(command.memory());
+        self.channels.accept(command);
     }
 
     /// Keeps a read that waits for a position, a round, or its own end. It has `found` this so far.
@@ -383,7 +424,7 @@ impl Replica {
         request: &Request<'_>,
         mut position: Position,
         found: Option<Found>,
-        lease: bool,
+        has_lease: bool,
         context: &mut Context<'_>,
     ) {
         let state = match found {
@@ -398,14 +439,18 @@ impl Replica {
                 State::Waits
             }
         };
-        let round = if lease { 0 } else { self.reads.round_of_turn(&mut self.base) };
-        let waiting =
+        let round = if has_lease { 0 } else { self.reads.round_of_turn(&mut self.base) };
+
+        // Reads look at the store in the order of their arrival, which `look_up` relies on.
+        let previous =
             self.reads.waiting.iter().rev().find(|read| matches!(read.state, State::Waits));
-        position = waiting.map_or(position, |read| position.max(read.position));
-        self.base.batch.awaited |= position == Position::after(self.base.batch_index());
-        let at = (position, self.base.clock(context), self.base.batch_index());
+        position = previous.map_or(position, |read| position.max(read.position));
+        self.base.close_batch_for(position);
+
+        let arrived = self.base.clock(context);
+        let arrival = Arrival { position, arrived, next_entry: self.base.batch_index() };
         context.sessions.room.take(request.args.encoded_len());
-        let read = WaitingRead::new(request, at, state, round);
+        let read = WaitingRead::new(request, arrival, state, round);
         if read.needs_leader() {
             self.reads.unfinished.add(read.origin, read.spec);
         }
@@ -413,6 +458,9 @@ impl Replica {
     }
 
     /// The position after the last write that may change the keys of the read.
+    ///
+    /// Writes that are not committed count too. The client of the read may have sent one of them,
+    /// and an earlier leader may have acknowledged one that this leader has inherited.
     fn needed_by(&self, spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> Position {
         if planted!(DoubtfulTailIgnored, context.config.bug)
             || planted!(ReadBeforeCommit, context.config.bug)
@@ -450,6 +498,7 @@ impl Replica {
         context: &Context<'_>,
     ) -> Index {
         let last = self.base.last_write();
+        // A read that does not name all its keys may depend on any write.
         let names_none = spec.keys.is_empty() && spec.scope != Scope::Exec;
         let names_none = names_none && !Flaw::KeylessReadPassesWrite.active(context.flaw);
         if names_none || spec.runs_script() || !command::patterns(spec, args).is_empty() {
@@ -457,17 +506,18 @@ impl Replica {
         }
         command::reads_any(spec, args, |name| {
             needed = needed.max(name.map_or(last, |name| self.touched.last_write(name)));
-            planted!(false, context.config.bug, FirstKeyDecides => true)
+            let stops = false;
+            planted!(stops, context.config.bug, FirstKeyDecides => true)
         });
         needed
     }
 
-    /// Moves the log's time past this leader's clock. Returns the position after which that is
-    /// done.
+    /// Proposes an entry whose stamp lets the overdue keys expire. Returns the position after it.
     fn catch_up(&mut self, context: &mut Context<'_>) -> Position {
-        let may =
-            self.base.raft.leading().is_some_and(|it| !it.has_ordered()) && !self.base.is_corrupt();
-        let entry = if may { self.push_expiry(context) } else { self.base.raft.log.last() };
+        // After `TimeoutNow`, the successor campaigns with the log as it is, so that must not grow.
+        let may_append = self.base.raft.leading().is_some_and(|leading| !leading.has_ordered())
+            && !self.base.is_corrupt();
+        let entry = if may_append { self.push_expiry(context) } else { self.base.raft.log.last() };
         Position::after(entry)
     }
 
@@ -517,6 +567,7 @@ impl Replica {
                 read.round = 0;
             }
             let is_final = !read.is_unfinished(&mut self.reads.unfinished);
+            // The answer of a copy counts only if the outbox hands the read over.
             if let Some(name) = read.in_outbox.take_if(|_| is_final)
                 && !outbox.hand_over(self.base.id, name, context)
             {
@@ -535,8 +586,7 @@ impl Replica {
                 }
                 State::Waits if is_last && read.position <= Position::after(self.base.applied) => {
                     read.position = self.catch_up(context);
-                    self.base.batch.awaited |=
-                        read.position == Position::after(self.base.batch_index());
+                    self.base.close_batch_for(read.position);
                     self.reads.waiting.push(read);
                 }
                 State::Found(..) | State::Ran(..) | State::Runs(_) | State::Waits => {
@@ -565,19 +615,23 @@ impl Replica {
     fn is_overtaken(&self, read: &WaitingRead, args: &Args<'_>, context: &Context<'_>) -> bool {
         let reached = self.position();
         let is_ahead = matches!(read.state, State::Waits) && read.position >= reached;
-        let written = match read.origin {
+        let may_have_later_write = match read.origin {
             _ if is_ahead || reached.index < read.next_entry => false,
             Origin::Client(ticket) => context.sessions.writes_after(ticket),
+            // Only the engine of the client knows what that client has sent since.
             Origin::Engine(..) => !read.spec.has(flag::PUBSUB),
             Origin::None | Origin::Peer { .. } => false,
         };
+        if !may_have_later_write {
+            return false;
+        }
+        // If the read stands within an entry, a write of that same entry may come after it.
         let within = u64::from(read.position.place < u32::MAX);
-        written
-            && command::reads_any(read.spec, args, |name| {
-                let last = name
-                    .map(|it| self.touched.last_write(it).max(self.touched.last_write_of_all()));
-                last.is_none_or(|last| last.0 + within > read.position.index.0)
-            })
+        command::reads_any(read.spec, args, |name| {
+            let Some(name) = name else { return true };
+            let last = self.touched.last_write(name).max(self.touched.last_write_of_all());
+            last.0 + within > read.position.index.0
+        })
     }
 
     /// Passes reads on to the next leader, or returns them to the node that forwarded them.
@@ -591,6 +645,7 @@ impl Replica {
         let leader = self.base.raft.leader();
         let mut buffer = ArgsBuffer::default();
         let sent = outbox.commands().sent_reads();
+        // A read that is still open in the outbox is repeated from there.
         for read in waiting.into_iter().filter(|read| read.in_outbox.is_none()) {
             match read.origin {
                 Origin::Peer { .. } => {
@@ -602,6 +657,7 @@ impl Replica {
                     let overtaken =
                         read.forwarded.is_some() || self.is_overtaken(&read, &args, context);
                     let WaitingRead { origin, spec, keyspace, proto, .. } = read;
+                    // A repeated read must not see a newer state than its place allows.
                     if overtaken || sent.has_later(origin, spec) {
                         let text = if overtaken { OVERTAKEN } else { PASSED };
                         context.answer(self.base.id, origin, proto, |reply| reply.error(text));

@@ -21,7 +21,7 @@ impl Base {
         }
         cold_path();
         if self.batch.is_empty()
-            && let Some(next) = self.raft.step_towards((row.target, row.epoch), &mut context.raft())
+            && let Some(next) = self.raft.step_towards(row.target, row.epoch, &mut context.raft())
         {
             self.propose_config(&next, context);
         }

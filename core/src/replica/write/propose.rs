@@ -18,7 +18,7 @@ use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::apply::script_caches::Retention;
 use crate::replica::base::Base;
-use crate::replica::memory::expiry::{self, MOST_OPERATIONS, Progress};
+use crate::replica::memory::expiry::MOST_OPERATIONS;
 use crate::replica::read::reads::Position;
 use crate::replica::ring::reshard::is_surely_unsealed;
 use crate::replica::write::backlog::Backlog;
@@ -342,26 +342,6 @@ impl Replica {
         });
     }
 
-    /// Adds operations to this turn's batch that remove expired keys. Returns the index of the
-    /// batch.
-    pub(crate) fn push_expiry(&mut self, context: &mut Context<'_>) -> Index {
-        assert!(self.base.raft.leads(), "only a leader lets keys end");
-        let index = self.base.batch_index();
-        if (self.expiry.index == index && !self.base.batch.is_empty()) || self.base.batch.is_cut() {
-            // The entry alone lets the log's time go on.
-            self.expiry.index = index;
-            return index;
-        }
-        let progress = Progress { clock: self.base.clock(context), commands: self.commands };
-        for _ in 0..self.expiry.operations(progress, &self.base.store, context) {
-            self.base.push_operation(|entry| {
-                command::encode_expire(context.config.limits.expire_batch, entry);
-            });
-        }
-        self.expiry.index = index;
-        index
-    }
-
     /// Proposes an operation that may refuse later commands, in an entry that is always synced.
     /// Reads wait for it, and no write is answered early until it is applied.
     pub(in crate::replica) fn propose_barrier(
@@ -388,16 +368,6 @@ impl Replica {
         if self.base.accepts() && (has_level || Flaw::OperationAboveLevel.active(context.flaw)) {
             // Until it is applied, further commands repeat it, which does no harm.
             self.propose_barrier(command::encode_trace_removals, context);
-        }
-    }
-
-    /// Removes keys that have expired by the clock.
-    pub(in crate::replica) fn expire_if_due(&mut self, context: &mut Context<'_>) {
-        let deadline = expiry::next_expiry(&self.base, &self.participant, context);
-        let due = deadline.is_some_and(|deadline| deadline <= self.base.clock(context));
-        let paused = context.sessions.pause.lasts(context.now.mono);
-        if due && !paused && self.base.accepts() && self.expiry.index <= self.base.applied {
-            self.push_expiry(context);
         }
     }
 
