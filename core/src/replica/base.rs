@@ -118,7 +118,8 @@ impl Base {
     #[inline]
     pub(super) fn owes_parts(&self, context: &Context<'_>) -> bool {
         let will_be_cut = || self.batch.bytes() > context.config.limits.entry_bytes;
-        (self.is_proposing() || will_be_cut()) && !Flaw::TransferAmidLargeWrite.active(context.flaw)
+        let owes_parts = self.is_proposing() || will_be_cut();
+        owes_parts && !Flaw::TransferAmidLargeWrite.active(context.flaw)
     }
 
     /// The entry of the last write that this leader has taken.

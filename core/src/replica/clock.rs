@@ -27,6 +27,7 @@ use crate::config::{Flaw, planted};
 use crate::context::{Context, Request};
 use crate::entry;
 use crate::ids::{Index, NodeId, PartitionId};
+use crate::message::AppendEntries;
 use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::transactions::participant::Participant;
@@ -34,7 +35,7 @@ use crate::replica::write::propose::encode_write;
 use crate::resp::ArgsBuffer;
 use crate::ring::Level;
 use crate::store::{Median, Offset};
-use crate::time::{Instant, Now, Stamp, WallTime};
+use crate::time::{Instant, Now, Span, Stamp, WallTime};
 
 /// The level that the ring needs for offsets in the log.
 const OFFSETS: Level = Level::of("clock offsets");
@@ -84,6 +85,30 @@ impl Base {
         let bug = config.bug;
         let time = planted!(time, bug, LogClockStandsStill => wall.max(self.log_clock.last()));
         planted!(time, bug, LogClockJumps => time.max(wall))
+    }
+
+    /// Sets the clock of a follower by an `append` of its leader, which tells the age of the
+    /// leader's last entry. So the time of the log goes on from there if this replica leads next.
+    #[inline]
+    pub(super) fn follow_leader_clock(
+        &mut self,
+        append: &AppendEntries<'_>,
+        context: &Context<'_>,
+    ) {
+        let age = append.age;
+        let age = if Flaw::IdleTimeLost.active(context.flaw) { Span(0) } else { age };
+        let stamp = self.last_stamp();
+        let end = self.raft.log.last();
+        let has_committed_entries = append.commit <= end;
+        // The append has brought no new stamp, and may be older than the end of the log here.
+        let is_overtaken =
+            stamp == self.log_clock.last() && end > append.previous.max(append.commit);
+        if has_committed_entries && !is_overtaken {
+            self.log_clock.follow(stamp, age, context.now.mono);
+        } else {
+            // The age may be that of another entry than the last one here.
+            self.log_clock.replace(stamp, context.now.mono);
+        }
     }
 
     /// The time of the log, if it may differ from the wall clock.

@@ -50,24 +50,17 @@ use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::apply::scripts;
 use crate::replica::feed::lag;
-use crate::replica::memory::eviction;
-use crate::replica::memory::expiry;
-use crate::replica::memory::usage;
+use crate::replica::memory::{eviction, expiry, usage};
 use crate::replica::pubsub::channels;
-use crate::replica::read::lease;
-use crate::replica::read::reads;
-use crate::replica::read::tracking;
+use crate::replica::read::{lease, reads, tracking};
 use crate::replica::repair::scrub;
 use crate::replica::ring::demand;
 use crate::replica::snapshot::backup::Holds;
 use crate::replica::snapshot::format;
-use crate::replica::transactions::participant;
-use crate::replica::transactions::submissions;
-use crate::replica::write::backlog;
-use crate::replica::write::held;
-use crate::replica::write::step_down;
+use crate::replica::transactions::{participant, submissions};
+use crate::replica::write::{backlog, held, step_down};
 use crate::resp::Proto;
-use crate::time::{Instant, Span};
+use crate::time::Instant;
 
 pub(crate) use base::Base;
 pub(crate) use forwarding::Outbox;
@@ -90,6 +83,9 @@ pub use read::reads::Rounds;
 use read::touched::Touched;
 use read::unapplied::Unapplied;
 use ring::closing::Closing;
+
+/// A leader keeps this many entries that no follower needs, if it has the memory.
+const SPARE_ENTRIES: u64 = 64;
 
 /// One replica.
 #[derive(Debug)]
@@ -215,13 +211,10 @@ impl Replica {
         }
         let is_planted = Flaw::ReadPassesReceivedWrite.active(context.flaw)
             || planted!(ScriptSeenHalfDone, context.config.bug);
-        !is_planted
-            && self.unapplied.concerns(
-                read.spec,
-                &read.args,
-                &self.base.raft.log,
-                self.base.applied,
-            )
+        if is_planted {
+            return false;
+        }
+        self.unapplied.concerns(read.spec, &read.args, &self.base.raft.log, self.base.applied)
     }
 
     /// Whether its limits keep a command of a node out. It takes no writes while it proposes a
@@ -235,8 +228,10 @@ impl Replica {
             let open = self.base.raft.log.bytes_after(self.base.raft.commit());
             queued += open as usize + self.base.batch.bytes() + self.submissions.bytes();
         }
-        (writes && !self.memory.write_order.admits(from, self.has_log_room(), context))
-            || queued > config.limits.uncommitted_bytes
+        if writes && !self.memory.write_order.admits(from, self.has_log_room(), context) {
+            return true;
+        }
+        queued > config.limits.uncommitted_bytes
             || self.recalled.bytes() > config.limits.outbox_bytes
             || self.reads.len() + self.channels.len() + self.held.len()
                 >= config.limits.waiting_reads
@@ -258,7 +253,7 @@ impl Replica {
             Message::AppendEntries(append) => self.on_append(from, append, context)?,
             Message::AppendReply(reply) => raft.on_append_reply(from, reply, &mut context.raft()),
             Message::AppendRefused(refused) => {
-                raft.on_append_refused(from, refused, &mut context.raft())
+                raft.on_append_refused(from, refused, &mut context.raft());
             }
             Message::RequestVote(vote) => raft.on_request_vote(from, vote, &mut context.raft()),
             Message::RequestVoteReply(vote) => {
@@ -297,11 +292,13 @@ impl Replica {
         {
             return Ok(());
         }
+        // Applying relies on this check, and cannot refuse an entry any more.
         let mut reader = Reader::new(append.entries);
         while let Some((_, bytes)) = take_entry(&mut reader)? {
             verify(bytes)?;
         }
         let last = self.base.raft.log.last();
+        // The append may replace the entries of writes that this replica has taken as a leader.
         if !self.waiters.is_empty() && self.base.raft.term() <= append.term {
             step_down::copy_writes(self, context);
         }
@@ -310,17 +307,7 @@ impl Replica {
             self.lag.hear(append.term, append.commit, context.now.mono, &context.config.timing);
         }
         if append.term == self.base.raft.term() && self.base.raft.is_led_by(from) {
-            let age = if Flaw::IdleTimeLost.active(context.flaw) { Span(0) } else { append.age };
-            let stamp = self.base.last_stamp();
-            let end = self.base.raft.log.last();
-            let is_overtaken =
-                stamp == self.base.log_clock.last() && end > append.previous.max(append.commit);
-            if append.commit <= end && !is_overtaken {
-                self.base.log_clock.follow(stamp, age, context.now.mono);
-            } else {
-                // The age may be that of another entry than the last one here.
-                self.base.log_clock.replace(stamp, context.now.mono);
-            }
+            self.base.follow_leader_clock(append, context);
             self.catch_up.hear(append.commit, last, context);
         }
         Ok(())
@@ -453,6 +440,8 @@ impl Replica {
     /// When this replica needs a turn even if nothing arrives.
     pub(crate) fn deadline(&self, context: &Context<'_>) -> Option<Instant> {
         let Context { now, config, .. } = *context;
+        // The monotonic clock rises from turn to turn, so this is as soon as possible.
+        let next_turn = Instant(now.mono.0 + 1);
         let mut at = self.base.raft.deadline(now.mono, config, context.peers);
         let mut sooner = |other: Instant| at = Some(at.map_or(other, |at| at.min(other)));
         if self.base.accepts() {
@@ -469,7 +458,7 @@ impl Replica {
             }
         }
         if let Some(look) = self.base.raft.unclean_due(config) {
-            sooner(look.max(Instant(now.mono.0 + 1)));
+            sooner(look.max(next_turn));
         }
         if let Some(repair) = self.scrub.repair_deadline(&self.base, now.mono, config) {
             sooner(repair);
@@ -477,7 +466,7 @@ impl Replica {
         let runs_script = self.scripts.has_reads() && !self.long_commands.holds_scripts();
         let has_work = runs_script || self.recalled.is_due() || self.is_behind();
         if has_work || self.base.has_part_due(config) || self.base.store.has_waste() {
-            sooner(Instant(now.mono.0 + 1));
+            sooner(next_turn);
         }
         if let Some(report) = self.long_commands.deadline() {
             sooner(report);
@@ -497,7 +486,7 @@ impl Replica {
             sooner(blocked);
         }
         if let Some(held) = self.held_deadline(context) {
-            sooner(held.max(Instant(now.mono.0 + 1)));
+            sooner(held.max(next_turn));
         }
         if let Some(snapshot) = self.snapshot.deadline(context) {
             sooner(snapshot);
@@ -526,14 +515,15 @@ impl Replica {
         }
         let most = self.feeds.log_to_hold(most, &self.base.store, context);
         let too_long = self.base.raft.log.bytes() > most;
-        if planted!(too_long, config.bug, LogKeptForAll => false) {
+        let too_long = planted!(too_long, config.bug, LogKeptForAll => false);
+        if too_long {
             self.base.raft.log.shrink(most / 2, done);
         }
         let needed = self.base.raft.needed_from().min(done);
         // A few entries more than needed spare a follower that was just replaced a snapshot.
         // A follower with a full disk may need a copy instead, which memory must not hold up.
         let keeps_more = self.memory.portion.keeps_spare_log && !self.base.raft.spares_any();
-        let spare = if keeps_more { 64 } else { 0 };
+        let spare = if keeps_more { SPARE_ENTRIES } else { 0 };
         self.base.raft.log.release(Index(needed.0.saturating_sub(spare)));
     }
 }

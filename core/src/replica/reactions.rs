@@ -137,8 +137,12 @@ impl Replica {
     /// resigns, once it has published its events. A very large write ends first, because it may
     /// take longer than a transfer can.
     pub(crate) fn retire(&mut self, context: &mut Context<'_>) {
+        if !self.base.raft.leads() {
+            return;
+        }
         let owes_parts = self.base.owes_parts(context);
-        if !self.base.raft.leads() || !owes_parts && self.base.raft.transfer(&mut context.raft()) {
+        let has_successor = !owes_parts && self.base.raft.transfer(&mut context.raft());
+        if has_successor {
             return;
         }
         if owes_parts || self.channels.owes_events(&self.base, context.flaw) {

@@ -14,7 +14,7 @@ use crate::config::Flaw;
 use crate::context::read_queue::{push_twin, room_for};
 use crate::context::{Context, Origin};
 use crate::entry::Forwarded;
-use crate::replica::apply::tell_answer;
+use crate::replica::apply::{NextOperation, tell_answer};
 use crate::replica::forwarding::LARGE_ANSWER;
 use crate::replica::{Outbox, Replica, Waiter};
 use crate::resp::{Proto, Reply};
@@ -55,15 +55,19 @@ impl Twin {
     #[inline(never)]
     pub(super) fn prepare(
         &mut self,
-        (op, write): (&[u8], &Queued<'_>),
-        (store, applying): (&Store, Applying<'_>),
+        operation: NextOperation<'_>,
+        write: &Queued<'_>,
+        store: &Store,
         receivers: Receivers<'_>,
         outbox: &mut Outbox,
         context: &Context<'_>,
     ) {
-        if !context.sessions.room.is_limited() || Flaw::WriteReplyNeverWaits.active(context.flaw) {
+        let may_wait = context.sessions.room.is_limited();
+        let may_wait = may_wait && !Flaw::WriteReplyNeverWaits.active(context.flaw);
+        if !may_wait {
             return;
         }
+        let NextOperation { bytes: op, applying, .. } = operation;
         let origin = receivers.origin(outbox, context);
         let most = context.config.limits.result_bytes;
         let room = room_for(origin, context).max(LEAST_BYTES + OPERATION_COPIES * op.len());
@@ -81,7 +85,8 @@ impl Twin {
     pub(super) fn prepare_script(
         &mut self,
         op: &[u8],
-        (applying, stamp): (Applying<'_>, Stamp),
+        applying: Applying<'_>,
+        stamp: Stamp,
         originals: Originals,
         reply: &Reply<'_>,
         store: &Store,
@@ -108,7 +113,8 @@ pub(super) fn originals_for(
     context: &Context<'_>,
 ) -> Option<Box<Originals>> {
     let room = &context.sessions.room;
-    let may_wait = room.is_limited() && !Flaw::WriteReplyNeverWaits.active(context.flaw);
+    let may_wait = room.is_limited();
+    let may_wait = may_wait && !Flaw::WriteReplyNeverWaits.active(context.flaw);
     (may_wait && origin != Origin::None && room_for(origin, context) <= room.small())
         .then(|| Originals::new(op, store).into())
 }
@@ -119,7 +125,8 @@ impl Replica {
     pub(super) fn answer_large_write(
         &mut self,
         receivers: Receivers<'_>,
-        (answer, twin): (&[u8], Option<Box<LongCommand>>),
+        answer: &[u8],
+        twin: Option<Box<LongCommand>>,
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {

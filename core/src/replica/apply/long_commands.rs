@@ -170,7 +170,8 @@ impl Replica {
     /// Lets another thread run a write. The log goes on at `next` after that.
     pub(super) fn write_apart(
         &mut self,
-        (command, version): (LongCommand, Version),
+        command: LongCommand,
+        version: Version,
         Receivers { waiter: &waiter, forwarded: &forwarded }: Receivers<'_>,
         next: Place,
         context: &mut Context<'_>,
@@ -186,7 +187,8 @@ impl Replica {
     pub(super) fn finish_apart(
         &mut self,
         mut piece: Box<LongPiece>,
-        (waiter, next): (Waiter, Place),
+        waiter: Waiter,
+        next: Place,
         context: &mut Context<'_>,
     ) {
         assert!(self.long_commands.running.is_none(), "nothing is applied while a write runs");
@@ -237,7 +239,7 @@ impl Replica {
         let (answer, batch) = result.rejoin(&mut self.base.store);
         self.applying.resume(batch, running.next);
         let receivers = Receivers { waiter: &running.waiter, forwarded: &running.forwarded };
-        self.answer_large_write(receivers, (&answer, running.twin), outbox, context);
+        self.answer_large_write(receivers, &answer, running.twin, outbox, context);
     }
 
     /// Tells other nodes now and then that their commands run, so that they do not send them again.

@@ -42,6 +42,33 @@ pub(super) struct Place {
     start: usize,
 }
 
+/// The committed entry with which a batch is applied.
+#[derive(Clone, Copy, Debug)]
+struct Committed {
+    index: Index,
+    term: Term,
+    stamp: Stamp,
+}
+
+/// The operation that is applied next.
+#[derive(Clone, Copy)]
+struct NextOperation<'a> {
+    bytes: &'a [u8],
+    applying: command::Applying<'a>,
+    /// Whether this replica has put it into the log.
+    proposed: bool,
+}
+
+/// An operation that takes longer than a turn may.
+struct LongOperation {
+    /// All operations of its batch.
+    batch: Vec<u8>,
+    /// Its own bytes among those.
+    range: Range<usize>,
+    /// The protocol of its reply.
+    proto: Proto,
+}
+
 /// The progress within an entry, or within a batch of several entries.
 #[derive(Debug, Default)]
 pub(super) struct Applying {
@@ -115,6 +142,17 @@ impl Applying {
     }
 }
 
+impl Waiter {
+    /// Whether this entry has its command. Another leader may have put another entry at the same
+    /// index, so only index and term together name an entry (Raft, section 5.3).
+    #[inline(always)]
+    fn waits_for(&self, entry: Committed, bug: Bug) -> bool {
+        let is_same_term = self.term == entry.term;
+        let is_same_term = planted!(is_same_term, bug, WaiterByIndex => true);
+        self.index == entry.index && is_same_term
+    }
+}
+
 impl Replica {
     /// Applies committed entries, and answers the commands that waited for them. It stops where a
     /// write runs outside of turns, or where the turn has no time left, and goes on there later.
@@ -138,9 +176,10 @@ impl Replica {
                 if kind == Kind::Rest {
                     context.visited.update(|visited| visited + command::items_for(body.len()));
                 }
-                if kind == Kind::Rest
-                    || kind == Kind::Batch && self.base.raft.log.shared(index).is_none()
-                {
+                // A long entry is shared with the log, and needs no copy.
+                let is_short_batch =
+                    kind == Kind::Batch && self.base.raft.log.shared(index).is_none();
+                if kind == Kind::Rest || is_short_batch {
                     self.applying.parts.extend_from_slice(body);
                 }
                 assert!(
@@ -152,38 +191,40 @@ impl Replica {
             }
             // A batch of several entries is read once all of it is here. If that fails, it fails on
             // every replica.
-            let whole = kind == Kind::Rest
-                && (place.is_some() || verify_batch(&self.applying.parts).is_ok());
-            if kind == Kind::Batch || whole {
-                let shared = self.base.raft.log.shared(index).filter(|_| !whole).cloned();
-                let at = (index, term, stamp);
-                self.apply_batch(
-                    at,
-                    shared.as_deref().map(|it| &it[entry::HEADER..]),
-                    place.unwrap_or_default(),
-                    outbox,
-                    context,
-                );
+            let is_readable = || place.is_some() || verify_batch(&self.applying.parts).is_ok();
+            let ends_parts = kind == Kind::Rest && is_readable();
+            if kind == Kind::Batch || ends_parts {
+                let shared = self.base.raft.log.shared(index).filter(|_| !ends_parts).cloned();
+                let shared = shared.as_deref().map(|it| &it[entry::HEADER..]);
+                let committed = Committed { index, term, stamp };
+                self.apply_batch(committed, shared, place.unwrap_or_default(), outbox, context);
                 if self.is_within_entry() {
                     return;
                 }
                 self.scrub.note_change(index);
             }
-            if kind != Kind::Part {
-                self.applying.drop_parts();
-                if self.applying.parts.capacity() > PARTS_KEPT {
-                    context.pool.offer(&mut core::mem::take(&mut self.applying.parts));
-                }
-            }
-            self.base.applied = index;
-            self.look_up(Position::after(index), context);
-            if kind == Kind::Check {
-                self.scrub.note_digest(&self.base, &self.snapshot, index, context);
-            }
+            self.end_entry(index, kind, context);
             if place.is_some() {
                 // The next entry may take long as well, and snapshots begin only between entries.
                 self.continue_snapshot(context);
             }
+        }
+    }
+
+    /// All of the entry at `index` is applied. The reads that have waited for it look at the store
+    /// before the next entry changes that.
+    #[inline(always)]
+    fn end_entry(&mut self, index: Index, kind: Kind, context: &mut Context<'_>) {
+        if kind != Kind::Part {
+            self.applying.drop_parts();
+            if self.applying.parts.capacity() > PARTS_KEPT {
+                context.pool.offer(&mut core::mem::take(&mut self.applying.parts));
+            }
+        }
+        self.base.applied = index;
+        self.look_up(Position::after(index), context);
+        if kind == Kind::Check {
+            self.scrub.note_digest(&self.base, &self.snapshot, index, context);
         }
     }
 
@@ -217,28 +258,31 @@ impl Replica {
     /// leader counts the keys that go.
     fn apply_batch(
         &mut self,
-        (index, term, stamp): (Index, Term, Stamp),
+        committed: Committed,
         shared: Option<&[u8]>,
         mut place: Place,
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
+        let Committed { index, term, stamp } = committed;
         let mut parts = core::mem::take(&mut self.applying.parts);
         let bug = context.config.bug;
         let steps = context.config.limits.write_steps;
-        let now = planted!(stamp.wall(), bug, ExpireByOwnClock => context.now.wall);
+        // The stamp is the only time that all replicas agree on, so keys expire by it.
+        let now = stamp.wall();
+        let now = planted!(now, bug, ExpireByOwnClock => context.now.wall);
         let leads = u64::from(self.base.raft.leads());
-        let by_index = planted!(WaiterByIndex, bug);
         // A write takes longer if it has to copy pages that it shares with a snapshot.
         let weight = if self.base.store.snapshot_in_progress() { 2 } else { 1 };
         let mut answer = core::mem::take(context.scratch);
-        let from = (place, context.visited.get());
+        let first_place = place;
+        let visited_before = context.visited.get();
         while !self.long_commands.has_write() {
             let body = shared.unwrap_or(&parts);
             let position = Position { index, place: place.number };
             self.backlog.reach(position, context);
             prefetch(place.number, &body[place.start..], &self.base.store);
-            if !self.look_up_beside(&mut answer, position, (&body[place.start..], now), context) {
+            if !self.look_up_beside(&mut answer, position, &body[place.start..], now, context) {
                 self.applying.place = Some(place);
                 break;
             }
@@ -246,10 +290,9 @@ impl Replica {
             let operation = entry::take_operation(&mut reader).expect(READABLE);
             let Some(Operation { forwarded, bytes }) = operation else { break };
             let next = Place { number: place.number + 1, start: body.len() - reader.len() };
-            let mine =
-                |waiter: &mut Waiter| waiter.index == index && (waiter.term == term || by_index);
-            let known = self.waiters.pop_front_if(mine);
+            let known = self.waiters.pop_front_if(|waiter| waiter.waits_for(committed, bug));
             let waiter = known.unwrap_or(Waiter { index, term, ..NOBODY });
+            // A node may send a write again, so the log may hold it twice.
             if let Some(forwarded) = forwarded
                 && let verdict = self.answers.judge(forwarded.node, forwarded.sequence)
                 && !is_applied(verdict, bytes, bug)
@@ -264,50 +307,54 @@ impl Replica {
             let before = context.visited.get();
             let applying = command::Applying { now, version, steps, visited: context.visited, bug };
             let receivers = Receivers { waiter: &waiter, forwarded: &forwarded };
-            let how = (applying, known.is_some());
-            match self.apply_operation(bytes, how, (&mut reply, receivers), outbox, context) {
+            let operation = NextOperation { bytes, applying, proposed: known.is_some() };
+            match self.apply_operation(operation, &mut reply, receivers, outbox, context) {
                 Applied::Whole(expired) => {
                     self.count_items(before, weight, context);
                     context.counts.expired += u64::from(expired) * leads;
                     self.authors.name_author(&self.base, waiter.origin, version, context);
-                    self.answer_write(receivers, (&answer, version), outbox, context);
+                    self.answer_write(receivers, &answer, version, outbox, context);
                 }
                 Applied::Evicted(keys) => context.counts.evicted += u64::from(keys) * leads,
                 Applied::Later | Applied::Script => {
                     known.inspect(|waiter| self.waiters.push_front(*waiter));
-                    self.applying.place = Some(planted!(place, bug, PutOffWriteSkipped => next));
+                    let resume_at = place;
+                    let resume_at = planted!(resume_at, bug, PutOffWriteSkipped => next);
+                    self.applying.place = Some(resume_at);
                     break;
                 }
                 Applied::Long => {
                     let range = next.start - bytes.len()..next.start;
                     let proto = reply.proto();
                     let batch = shared.map_or_else(|| core::mem::take(&mut parts), <[u8]>::to_vec);
-                    self.apply_apart((batch, range, proto), applying, receivers, next, context);
+                    let operation = LongOperation { batch, range, proto };
+                    self.apply_apart(operation, applying, receivers, next, context);
                 }
             }
             place = next;
         }
         *context.scratch = answer;
         self.applying.parts = parts;
-        self.end_batch(from, place, context);
+        self.end_batch(first_place, place, visited_before, context);
     }
 
     /// Lets another thread apply the operation in a range of a batch.
     #[cold]
     fn apply_apart(
         &mut self,
-        (batch, range, proto): (Vec<u8>, Range<usize>, Proto),
+        operation: LongOperation,
         applying: command::Applying<'_>,
         receivers: Receivers<'_>,
         next: Place,
         context: &mut Context<'_>,
     ) {
+        let LongOperation { batch, range, proto } = operation;
         if Step::take(&batch[range.clone()]).is_ok() {
             let piece = LongPiece::new(batch, range, applying, &self.base.store);
-            self.finish_apart(piece.into(), (*receivers.waiter, next), context);
+            self.finish_apart(piece.into(), *receivers.waiter, next, context);
         } else {
             let command = LongCommand::write(batch, range, proto, applying, &self.base.store);
-            self.write_apart((command, applying.version), receivers, next, context);
+            self.write_apart(command, applying.version, receivers, next, context);
         }
     }
 
@@ -349,13 +396,14 @@ impl Replica {
         context.visited.set(before + items * weight);
     }
 
-    /// Operations are applied up to `place`. `from`: their first place, and the items before them.
+    /// The operations between two places are applied. The turn had visited `visited_before` items
+    /// before them.
     #[inline]
-    fn end_batch(&mut self, from: (Place, usize), place: Place, context: &Context<'_>) {
-        self.applying.note_sizes(place);
+    fn end_batch(&mut self, from: Place, to: Place, visited_before: usize, context: &Context<'_>) {
+        self.applying.note_sizes(to);
         self.applying.twin = Twin::default();
-        let bytes = place.start - from.0.start;
-        let items = context.visited.get() - from.1;
+        let bytes = to.start - from.start;
+        let items = context.visited.get() - visited_before;
         self.snapshot.replay_items += items.saturating_sub(bytes / ITEM_BYTES) as u64;
     }
 
@@ -366,25 +414,26 @@ impl Replica {
         self.backlog.note_visited(items);
     }
 
-    /// Applies one operation. `proposed`: this replica has put it into the log.
+    /// Applies one operation.
     #[inline(always)]
     fn apply_operation(
         &mut self,
-        op: &[u8],
-        (applying, proposed): (command::Applying<'_>, bool),
-        (reply, receivers): (&mut Bounded<'_>, Receivers<'_>),
+        operation: NextOperation<'_>,
+        reply: &mut Bounded<'_>,
+        receivers: Receivers<'_>,
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) -> Applied {
+        let NextOperation { bytes: op, applying, .. } = operation;
         let Applying { arguments, twin, .. } = &mut self.applying;
         let before_return: BeforeReturn<'_> = &mut |write, store| {
-            twin.prepare((op, write), (store, applying), receivers, outbox, context);
+            twin.prepare(operation, write, store, receivers, outbox, context);
         };
         let state = (&mut self.base.store, arguments);
         match command::apply_within(op, applying, state, reply, before_return).expect(READABLE) {
             Applied::Script => {
                 let origin = receivers.origin(outbox, context);
-                self.apply_script(op, applying, proposed, (reply, origin), context)
+                self.apply_script(operation, reply, origin, context)
             }
             applied => applied,
         }
@@ -397,7 +446,8 @@ impl Replica {
         &mut self,
         answer: &mut Vec<u8>,
         position: Position,
-        (rest, now): (&[u8], WallTime),
+        rest: &[u8],
+        now: WallTime,
         context: &mut Context<'_>,
     ) -> bool {
         if !self.reads.is_empty() {
@@ -417,13 +467,14 @@ impl Replica {
     fn answer_write(
         &mut self,
         receivers: Receivers<'_>,
-        (answer, version): (&[u8], Version),
+        answer: &[u8],
+        version: Version,
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
         if answer.len() > LARGE_ANSWER {
             let twin = self.applying.twin.take(version);
-            return self.answer_large_write(receivers, (answer, twin), outbox, context);
+            return self.answer_large_write(receivers, answer, twin, outbox, context);
         }
         let waiter = *receivers.waiter;
         let forwarded = *receivers.forwarded;
@@ -539,9 +590,12 @@ fn reply_for<'a>(
 /// Whether a forwarded operation is applied: only the first time.
 #[inline]
 fn is_applied(verdict: Verdict, operation: &[u8], bug: Bug) -> bool {
-    let forgets = planted!(RetryNotDeduplicated, bug)
-        || planted!(TransactionRepeated, bug) && command::is_transaction(operation);
-    verdict == Verdict::Fresh || forgets && verdict == Verdict::Repeated
+    let is_fresh = verdict == Verdict::Fresh;
+    let forgets_transaction =
+        planted!(TransactionRepeated, bug) && command::is_transaction(operation);
+    let forgets = planted!(RetryNotDeduplicated, bug) || forgets_transaction;
+    let is_forgotten = forgets && verdict == Verdict::Repeated;
+    is_fresh || is_forgotten
 }
 
 /// At every few operations of a batch, begins to load the keys of the next ones.

@@ -28,7 +28,8 @@ impl Retention {
     /// The size that the leader has to propose now, if the log has another.
     pub(in crate::replica) fn news(
         &mut self,
-        (id, term): (PartitionId, Term),
+        id: PartitionId,
+        term: Term,
         replicas: u64,
         store: &Store,
         Context { ring, peers, books, .. }: &Context<'_>,

@@ -15,13 +15,14 @@ use core::hint::cold_path;
 
 use crate::budget::Holder;
 use crate::command::{
-    self, Applied, Applying, CommandId, Effects, ITEMS_OF_CALLS, LongCall, Micros, NOT_BUSY,
-    Outcome, Queued, Reading, ScriptRead, ScriptWrite, UNKILLABLE,
+    self, Applied, CommandId, Effects, ITEMS_OF_CALLS, LongCall, Micros, NOT_BUSY, Outcome, Queued,
+    Reading, ScriptRead, ScriptWrite, UNKILLABLE,
 };
 use crate::config::{Flaw, Size, planted};
 use crate::context::{Context, Origin, Request};
 use crate::ids::Index;
 use crate::replica::Replica;
+use crate::replica::apply::NextOperation;
 use crate::replica::apply::large_replies::originals_for;
 use crate::replica::base::Base;
 use crate::replica::pubsub::audience::LoggedAudience;
@@ -102,17 +103,17 @@ impl Replica {
         }
     }
 
-    /// Gives an operation with scripts the steps of this turn. Only the replica that has `proposed`
+    /// Gives an operation with scripts the steps of this turn. Only the replica that has proposed
     /// it publishes its messages and reports its calls, so that happens once.
     #[inline(never)]
     pub(super) fn apply_script(
         &mut self,
-        op: &[u8],
-        applying: Applying<'_>,
-        proposed: bool,
-        (reply, origin): (&mut Bounded<'_>, Origin),
+        operation: NextOperation<'_>,
+        reply: &mut Bounded<'_>,
+        origin: Origin,
         context: &mut Context<'_>,
     ) -> Applied {
+        let NextOperation { bytes: op, applying, proposed } = operation;
         let was_paused = self.scripts.has_write();
         let before = applying.visited.get();
         if !admits_script(&self.base, was_paused, context) {
@@ -125,8 +126,8 @@ impl Replica {
         self.eviction.ask_for_accesses(context);
         let state = (&mut self.base.store, &mut *context.interpreter);
         let buffer = &mut self.applying.arguments;
-        let stays = Flaw::LongCallStays.active(context.flaw);
-        let steps = if stays { usize::MAX } else { context.config.limits.steps };
+        let steps = context.config.limits.steps;
+        let steps = if Flaw::LongCallStays.active(context.flaw) { usize::MAX } else { steps };
         let when = (applying, self.base.applied_stamp);
         let effects = self.scripts.write.resume(op, when, steps, state, buffer, reply);
         context.interpreter.calls.is_muted = false;
@@ -143,7 +144,8 @@ impl Replica {
         if let Some(originals) = originals {
             self.applying.twin.prepare_script(
                 op,
-                (applying, self.base.applied_stamp),
+                applying,
+                self.base.applied_stamp,
                 *originals,
                 reply,
                 &self.base.store,
@@ -201,24 +203,11 @@ impl Replica {
     pub(in crate::replica) fn resume_script_read(&mut self, context: &mut Context<'_>) {
         let Some(&number) = self.scripts.reads.front() else { return };
         cold_path();
-        if self.base.store.has_open_journal()
-            || self.long_commands.holds_scripts()
-            || (self.is_behind() && self.base.applied < self.scripts.held_up)
-            || !admits_script(&self.base, self.scripts.holds_store(), context)
-        {
+        if !self.may_resume_script_read(context) {
             return;
         }
-        let mut run = self.scripts.running.take().unwrap_or_else(|| {
-            let log = self.base.applied_at();
-            let clock = self.base.clock(context);
-            let found = &Cell::default();
-            let chance = context.chance.bits();
-            let bug = context.config.bug;
-            ScriptRead::new(
-                Reading { log, clock, chance, found, steps: 0, bug },
-                self.scripts.earliest,
-            )
-        });
+        let mut run =
+            self.scripts.running.take().unwrap_or_else(|| self.begin_script_read(context));
         self.eviction.ask_for_accesses(context);
         // The replica may have lost its leadership since, and returned its reads.
         if let Some(read) = self.reads.numbered(number) {
@@ -248,6 +237,35 @@ impl Replica {
         if context.sessions.room.is_limited() {
             self.scripts.held_up = self.base.raft.commit();
         }
+    }
+
+    /// Whether the oldest read that runs a script may take steps in this turn.
+    fn may_resume_script_read(&self, context: &mut Context<'_>) -> bool {
+        // The read would see a script of the log half done.
+        if self.base.store.has_open_journal() {
+            return false;
+        }
+        if self.long_commands.holds_scripts() {
+            return false;
+        }
+        // The entries that the last read has held up come first, so that reads cannot starve them.
+        if self.is_behind() && self.base.applied < self.scripts.held_up {
+            return false;
+        }
+        admits_script(&self.base, self.scripts.holds_store(), context)
+    }
+
+    /// Begins the script of a read, at the present time of the log.
+    fn begin_script_read(&self, context: &mut Context<'_>) -> ScriptRead {
+        let reading = Reading {
+            log: self.base.applied_at(),
+            clock: self.base.clock(context),
+            chance: context.chance.bits(),
+            found: &Cell::default(),
+            steps: 0,
+            bug: context.config.bug,
+        };
+        ScriptRead::new(reading, self.scripts.earliest)
     }
 
     /// Notes the heap that a script keeps until the next turn.

@@ -45,8 +45,16 @@ pub(crate) struct Eviction {
     last: Index,
     /// The report that has caused that entry.
     cause: Option<Occupancy>,
-    /// The node whose demand it last served, the memory that this node had reported, and when.
-    served: Option<(NodeId, u64, Instant)>,
+    served: Option<Served>,
+}
+
+/// The demand that a leader has served last.
+#[derive(Clone, Copy, Debug)]
+struct Served {
+    node: NodeId,
+    /// The memory that this node had reported.
+    used: u64,
+    at: Instant,
 }
 
 /// What a node asks of one partition.
@@ -86,7 +94,7 @@ impl Eviction {
 
     /// Whether the last operation has met only a part of the demand of this node.
     fn goes_on_for(&self, node: NodeId) -> bool {
-        self.round.goes_on() && self.served.is_some_and(|(served, ..)| served == node)
+        self.round.goes_on() && self.served.is_some_and(|served| served.node == node)
     }
 
     /// Follows the policies of the nodes with a replica. Returns the largest of their demands.
@@ -95,9 +103,9 @@ impl Eviction {
         let leads = base.raft.leads();
         let context = &*context;
         self.untold = (!leads && leader_wants_accesses(base, context)).then(Vec::new);
-        if !(leads || planted!(ReplicaEvictsAlone, context.config.bug))
-            || !context.partitioning.has(base.id)
-        {
+        let may_evict = planted!(leads, context.config.bug, ReplicaEvictsAlone => true);
+        // A new partition of a resharding has to mirror the old ones.
+        if !may_evict || !context.partitioning.has(base.id) {
             self.victims.follow(core::iter::empty(), &base.store, context);
             self.round = Round::default();
             return None;
@@ -116,11 +124,12 @@ impl Eviction {
             context.peers.rooms.is_fresh(node, context.now.mono, &context.config.timing)
                 || context.level_of(node) < Some(Level::RELEASE_0_5)
         };
+        let is_up_to_date = |node| self.goes_on_for(node) || self.has_evicted(base, node, context);
         let counts = |&Demand { bytes, node, .. }: &Demand| {
             bytes > 0
                 && is_fresh(node)
                 && base.raft.follower(node).is_none_or(|follower| !follower.is_spared())
-                && (self.goes_on_for(node) || self.has_evicted(base, node, context))
+                && is_up_to_date(node)
         };
         let demand = demands.filter(counts).max_by_key(|demand| demand.bytes);
         if demand.is_none() {
@@ -149,7 +158,7 @@ impl Eviction {
     ) -> bool {
         let now = context.now.mono;
         let config = context.config;
-        let is_same_report = self.served.is_some_and(|(node, used, at)| {
+        let is_same_report = self.served.is_some_and(|Served { node, used, at }| {
             (node, used) == (demand.node, demand.room.used.memory)
                 && now.since(at) < config.timing.resend_every
         });
@@ -160,7 +169,10 @@ impl Eviction {
         let last = self.last.min(base.raft.log.last());
         let may_propose = base.serves() && base.batch.has_place() && !holds.is_active();
         let goes_on = self.goes_on_for(demand.node);
-        if !may_propose || !goes_on && (is_same_report || last > base.applied) {
+        // A report that does not show the last round yet would evict twice for the same excess.
+        let is_effect_unknown = is_same_report || last > base.applied;
+        let has_cause = goes_on || !is_effect_unknown;
+        if !may_propose || !has_cause {
             return false;
         }
         if !goes_on {
@@ -176,7 +188,7 @@ impl Eviction {
         if let Some(locked) = participant.locks() {
             victims.retain(|victim| !locked.covers(victim.key.name));
         }
-        self.served = Some((demand.node, demand.room.used.memory, now));
+        self.served = Some(Served { node: demand.node, used: demand.room.used.memory, at: now });
         if victims.is_empty() {
             return false;
         }
@@ -295,8 +307,8 @@ impl Eviction {
         context: &mut Context<'_>,
     ) {
         let Request { spec, keyspace, ref args, proto, .. } = *request;
-        let warms =
-            command::counts_as_access(spec) && !Flaw::ReadsLeaveKeysCold.active(context.flaw);
+        let warms = command::counts_as_access(spec);
+        let warms = warms && !Flaw::ReadsLeaveKeysCold.active(context.flaw);
         if warms && !spec.is_plain {
             self.note_accesses(base, request, context);
         } else if warms && hits > 0 {
@@ -304,7 +316,9 @@ impl Eviction {
             self.note_keys(base, context, |_, note| note(Key { keyspace, name: args.at(1) }));
         }
         let Some(accesses) = &self.victims.accesses else { return };
-        if hits == 0 || spec.id != IDLETIME && !(spec.id == FREQ && accesses.by_frequency) {
+        let asks_frequency = spec.id == FREQ && accesses.by_frequency;
+        let asks_heat = spec.id == IDLETIME || asks_frequency;
+        if hits == 0 || !asks_heat {
             return;
         }
         let key = command::keys_of(spec, args, keyspace).next().expect("the read has found it");

@@ -12,8 +12,8 @@
 //!   key is *overdue*. The read may not return it, because its time is over. Nor may the read call
 //!   it missing, because a later leader with a slower clock could still find it alive. So the
 //!   leader appends an entry, and the read waits until that entry is applied.
-//! * **A follower** removes nothing on its own account. It applies the entries of its leader, and
-//!   cannot append the entry that an overdue key needs.
+//! * **A follower** removes nothing on its own account: it applies the entries of its leader. With
+//!   READONLY it reads by the same two times, but leaves the read of an overdue key to the leader.
 //! * **The removal** frees the memory of a key that no command finds any more. When its clock
 //!   reaches the earliest deadline, the leader proposes operations that remove expired keys: see
 //!   [`Replica::expire_if_due`]. Each replica removes the same keys when it applies them.

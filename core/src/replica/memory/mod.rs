@@ -57,9 +57,9 @@ impl Memory {
         if participant.locks().is_some() {
             return;
         }
-        let leader = (base.id, base.raft.term());
+        let term = base.raft.term();
         let replicas = self.portion.replicas;
-        if let Some(bytes) = self.retention.news(leader, replicas, &base.store, context) {
+        if let Some(bytes) = self.retention.news(base.id, term, replicas, &base.store, context) {
             base.push_operation(|entry| command::encode_retention(bytes, entry));
         }
     }
@@ -153,8 +153,8 @@ impl Replica {
 
     /// The limits for the draft of a transaction across partitions.
     pub(crate) fn draft_limits(&self, context: &Context<'_>) -> DraftLimits {
-        let free = free_memory(&self.base, context)
-            .filter(|_| !Flaw::DraftWithoutQuota.active(context.flaw));
+        let free = free_memory(&self.base, context);
+        let free = free.filter(|_| !Flaw::DraftWithoutQuota.active(context.flaw));
         let [own, shared] = free.map_or([u64::MAX; 2], |free| {
             [self.memory.part_of(&self.base, &self.participant, free), free]
         });
@@ -181,15 +181,18 @@ impl Replica {
         let predicts = built.last > 0
             && self.base.applied.0 <= index_of(built.version).0 + PREDICTS_ENTRIES
             && self.base.clock(context).0 <= built.at.0 + PREDICTS_MS;
-        predicts
-            && free_memory(&self.base, context).is_some_and(|free| {
-                let senders = context.ring.row(self.base.id).nodes().count() as u64;
-                let open =
-                    outbox.commands().open_writes() + self.waiters.len() + self.base.batch.len();
-                open > 0
-                    && (open as u64 + 1) * built.last * senders
-                        > free / self.memory.portion.replicas
-            })
+        if !predicts {
+            return false;
+        }
+        let Some(free) = free_memory(&self.base, context) else { return false };
+        let senders = context.ring.row(self.base.id).nodes().count() as u64;
+        let open = outbox.commands().open_writes() + self.waiters.len() + self.base.batch.len();
+        // Without an open write, there is nothing to wait for.
+        if open == 0 {
+            return false;
+        }
+        let expected = (open as u64 + 1) * built.last * senders;
+        expected > free / self.memory.portion.replicas
     }
 }
 

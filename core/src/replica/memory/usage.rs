@@ -57,10 +57,12 @@ impl Replica {
         let uncounted = Usage { data, largest: data, evictable, ..Usage::default() };
         let counted = Usage { memory: data, pending: unapplied + gained, ..uncounted };
         let is_copy = context.ring.reshard().is_some_and(|reshard| reshard.to.has(self.base.id));
-        if is_copy && !Flaw::EvictsForSecondCopy.active(context.flaw) {
+        let is_copy = is_copy && !Flaw::EvictsForSecondCopy.active(context.flaw);
+        let counts_in_full = self.catch_up.is_done || !serves;
+        let counts_in_full = counts_in_full || Flaw::EvictsForStaleKeys.active(context.flaw);
+        if is_copy {
             (uncounted, beside + data + gained)
-        } else if self.catch_up.is_done || !serves || Flaw::EvictsForStaleKeys.active(context.flaw)
-        {
+        } else if counts_in_full {
             (counted, beside)
         } else if Flaw::EvictsForUnappliedEntries.active(context.flaw) {
             (Usage { memory: data + unapplied, ..uncounted }, beside)

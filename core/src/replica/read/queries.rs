@@ -51,7 +51,7 @@ enum AwaitedPiece {
 
 impl WaitingQuery {
     /// Whether it asks for changes from a place that its feed has left, so no answer would count.
-    fn is_behind(&self, (from, query): (NodeId, &Query<'_>), place: Option<u64>) -> bool {
+    fn is_behind(&self, from: NodeId, query: &Query<'_>, place: Option<u64>) -> bool {
         (self.from, self.query.engine, self.query.life) == (from, query.engine, query.life)
             && matches!(self.query.question, Question::Changes { after, .. } if after < place)
     }
@@ -63,6 +63,7 @@ impl Base {
     pub(crate) fn kept(&self, term: Term, index: Index) -> Option<Index> {
         let log = &self.raft.log;
         let commit = self.raft.commit();
+        // Terms never fall along a log, so no entry of `term` follows one of a later term.
         let is_decided = commit >= index || log.term(commit) > Some(term);
         is_decided.then(|| log.last_of(term).unwrap_or_default().min(commit))
     }
@@ -86,8 +87,10 @@ impl Queries {
         let is_repeated =
             matches!(query.question, Question::Changes { .. } | Question::Users { .. });
         let is_alike = |other: &&WaitingQuery| {
-            discriminant(&other.query.question) == discriminant(&query.question)
-                && (!is_repeated || (other.from, other.query.engine) == (from, query.engine))
+            let is_same_kind = discriminant(&other.query.question) == discriminant(&query.question);
+            let is_same_engine = (other.from, other.query.engine) == (from, query.engine);
+            let counts_together = !is_repeated || is_same_engine;
+            is_same_kind && counts_together
         };
         self.waiting.len() < most || self.waiting.iter().filter(is_alike).count() < most
     }
@@ -145,15 +148,16 @@ impl Replica {
             let asker = Asker::new(from, query);
             return participant.take(base, holds, submissions, asker, order, context);
         }
-        let within =
-            planted!(self.is_within_entry(), context.config.bug, UsersReadWithinEntry => false);
-        if self.answers_as_follower(&question) && !self.base.is_corrupt() && !within {
+        // Within an entry, the users would have a wrong place in the log.
+        let is_within = self.is_within_entry();
+        let is_within = planted!(is_within, context.config.bug, UsersReadWithinEntry => false);
+        if self.answers_as_follower(&question) && !self.base.is_corrupt() && !is_within {
             return list_users(&self.base, from, query, context);
         }
         if let Question::Changes { after, .. } = question
             && !Flaw::OutdatedQuestionStays.active(context.flaw)
         {
-            self.queries.waiting.retain(|waiting| !waiting.is_behind((from, query), after));
+            self.queries.waiting.retain(|waiting| !waiting.is_behind(from, query, after));
         }
         let waits = !matches!(question, Question::Elements { .. } | Question::Received { .. });
         let full =
@@ -188,16 +192,27 @@ impl Replica {
                 (Question::Changes { asked, after, wants_authors }, CHANGES_HOLD)
             }
         };
-        let query = Query { question, ..*query };
-        let lease = context.config.reads == Reads::Lease
+        self.keep_query(from, Query { question, ..*query }, hold, context);
+    }
+
+    /// Lets a query wait, for `hold` at most, until the leadership is confirmed and the present log
+    /// is applied.
+    fn keep_query(
+        &mut self,
+        from: NodeId,
+        query: Query<'static>,
+        hold: Span,
+        context: &Context<'_>,
+    ) {
+        let has_lease = context.config.reads == Reads::Lease
             && self.base.raft.lease_holds(context.now.mono, context.config, context.flaw);
-        let round = if lease { 0 } else { self.reads.round_of_turn(&mut self.base) };
+        let round = if has_lease { 0 } else { self.reads.round_of_turn(&mut self.base) };
         let index = self.base.raft.log.last();
         let until = context.now.mono.plus(hold);
-        let may_lack_piece = self.participant.locks().is_some()
-            || self.base.batch.synced && self.base.store.has_locks();
-        let piece = (may_lack_piece && matches!(question, Question::Replicas { .. }))
-            .then_some(AwaitedPiece::Missing);
+        let may_be_in_batch = self.base.batch.synced && self.base.store.has_locks();
+        let may_lack_piece = self.participant.locks().is_some() || may_be_in_batch;
+        let is_wait = matches!(query.question, Question::Replicas { .. });
+        let piece = (may_lack_piece && is_wait).then_some(AwaitedPiece::Missing);
         self.queries.waiting.push(WaitingQuery { from, query, index, round, until, piece });
     }
 
@@ -228,8 +243,9 @@ fn serve_query(
     let finding = match question {
         Question::Replicas { ticket, wanted, .. } => {
             let bug = context.config.bug;
-            let all = wanted == Question::ALL_VOTERS
-                && planted!(base.raft.all_have(waiting.index), bug, AllIsMajority => true);
+            let all_have = || base.raft.all_have(waiting.index);
+            let all_have = || planted!(all_have(), bug, AllIsMajority => true);
+            let all = wanted == Question::ALL_VOTERS && all_have();
             let reached = if all { wanted } else { replicas_with(base, waiting.index, context) };
             if reached < wanted && !over {
                 return false;
@@ -238,9 +254,10 @@ fn serve_query(
         }
         _ if !applied => return false,
         Question::Kept { term, index } => {
+            let kept = base.kept(term, index);
             let doubts =
                 Flaw::KeptLocalWriteDoubted.active(context.flaw) && term < base.raft.term();
-            let kept = base.kept(term, index).filter(|_| !doubts).unwrap_or_default();
+            let kept = kept.filter(|_| !doubts).unwrap_or_default();
             Finding::Kept { term, index, kept }
         }
         // Its place in the log would be wrong.
@@ -281,8 +298,8 @@ fn replicas_with(base: &Base, index: Index, context: &Context<'_>) -> i64 {
     let has = |&&(node, matched): &&_| {
         let has = matched >= index;
         let bug = context.config.bug;
-        base.raft.config().is_voter(node)
-            && planted!(has, bug, WaitCountsConnected => has || context.peers.connected(node))
+        let has = planted!(has, bug, WaitCountsConnected => has || context.peers.connected(node));
+        base.raft.config().is_voter(node) && has
     };
     leading.matched.iter().filter(has).fold(0, |count, _| count + 1)
 }

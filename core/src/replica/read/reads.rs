@@ -390,12 +390,12 @@ impl Replica {
         }
 
         let needed = self.needed_by(request.spec, &request.args, context);
-        let has_earlier_writes = needed <= Position::after(self.base.applied);
+        let has_needed_writes = needed <= Position::after(self.base.applied);
         let is_next =
             self.reads.is_empty() || !self.reads.unfinished.has_any(request.origin, request.spec);
         let is_next = is_next || Flaw::PassedReadRepeated.active(context.flaw);
         // Even without a lease, the read looks at the store now. Only its answer has to wait.
-        match has_earlier_writes.then(|| self.look(request, None, context)) {
+        match has_needed_writes.then(|| self.look(request, None, context)) {
             Some(Found::Answer(bytes, lookups)) if has_lease && is_next => {
                 context.answer_read(self.base.id, request.origin, &bytes, lookups);
                 *context.scratch = bytes;
@@ -514,7 +514,7 @@ impl Replica {
 
     /// Proposes an entry whose stamp lets the overdue keys expire. Returns the position after it.
     fn catch_up(&mut self, context: &mut Context<'_>) -> Position {
-        // After `TimeoutNow`, the successor campaigns with the log as it is, so that must not grow.
+        // A successor obeys `TimeoutNow` only if its log still ends where that order says.
         let may_append = self.base.raft.leading().is_some_and(|leading| !leading.has_ordered())
             && !self.base.is_corrupt();
         let entry = if may_append { self.push_expiry(context) } else { self.base.raft.log.last() };

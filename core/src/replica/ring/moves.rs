@@ -31,9 +31,14 @@ impl Base {
     /// goes may not, nor one that stays only for a backup.
     pub(crate) fn learns_leader(&self, context: &Context<'_>) -> bool {
         let Context { ring, config, .. } = context;
-        let is_held =
-            || planted!(ring.holds(config.node, self.id), config.bug, LeftoverAsked => true);
-        self.raft.leader().is_some() || !ring.row(self.id).is_moving() && is_held()
+        if self.raft.leader().is_some() {
+            return true;
+        }
+        if ring.row(self.id).is_moving() {
+            return false;
+        }
+        let is_held = ring.holds(config.node, self.id);
+        planted!(is_held, config.bug, LeftoverAsked => true)
     }
 
     /// Whether the ring leaves this replica out, and is not older than its configuration.
@@ -43,14 +48,16 @@ impl Base {
         let ring = context.ring;
         let me = context.config.node;
         let bug = context.config.bug;
-        let named = planted!(ring.holds(me, self.id), bug, DeletedByTarget => {
+        let named = ring.holds(me, self.id);
+        let named = planted!(named, bug, DeletedByTarget => {
             ring.row(self.id).target.contains(&me)
         });
         let config = self.raft.config();
         let named =
             planted!(named, bug, DeletedByOwnLog => named && config.members().contains(&me));
         let current = ring.epoch() > Epoch(0) && ring.epoch() >= config.epoch;
-        !named && planted!(current, bug, DeletedByOldRing => true)
+        let current = planted!(current, bug, DeletedByOldRing => true);
+        !named && current
     }
 }
 
@@ -92,7 +99,9 @@ impl Replica {
             self.reads.is_empty() && self.channels.len() == 0 && self.base.batch.is_empty();
         let applied = self.base.applied == self.base.raft.commit();
         let bug = context.config.bug;
-        let is_read = planted!(self.base.store.has_shadows(), bug, DeletedUnderBackup => false);
+        // A backup may still read its keys.
+        let is_read = self.base.store.has_shadows();
+        let is_read = planted!(is_read, bug, DeletedUnderBackup => false);
         !self.base.raft.leads()
             && answered
             && applied

@@ -49,7 +49,7 @@ impl Base {
     pub(in crate::replica) fn expect_import(&mut self, args: &Args<'_>, context: &Context<'_>) {
         if let Some(stamp) = Import::decode(args.at(2)).ok().and_then(|import| import.sealed_at) {
             self.batch.synced = true;
-            if planted!(true, context.config.bug, NewLogTimeBehind => false) {
+            if !planted!(NewLogTimeBehind, context.config.bug) {
                 self.log_clock.catch_up(stamp, context.now.mono);
             }
         }
@@ -68,13 +68,17 @@ impl Replica {
         };
         cold_path();
         let proposal = (self.base.raft.term(), epoch);
-        if self.seal_proposed == proposal
-            || epoch <= self.base.store.seal().0
-            || !self.base.accepts()
-            || self.base.batch.is_cut()
-            || sealed && self.has_held_commands()
-            || self.participant.locks().is_some() && !Flaw::SealIgnoresLocks.active(context.flaw)
-        {
+        let is_known = self.seal_proposed == proposal || epoch <= self.base.store.seal().0;
+        if is_known || !self.base.accepts() || self.base.batch.is_cut() {
+            return;
+        }
+        if sealed && self.has_held_commands() {
+            return;
+        }
+        // A transaction across partitions that has locked keys here ends first.
+        let is_locked = self.participant.locks().is_some();
+        let is_locked = is_locked && !Flaw::SealIgnoresLocks.active(context.flaw);
+        if is_locked {
             return;
         }
         self.propose_barrier(|entry| command::encode_seal(epoch, sealed, entry), context);
@@ -105,5 +109,6 @@ impl Replica {
 /// write of level `local` after its OK.
 pub(in crate::replica) fn is_surely_unsealed(base: &Base, touched: &Touched, bug: Bug) -> bool {
     let inherited = base.raft.leading().map_or(base.applied, |leading| leading.inherited);
-    touched.last_write_of_all().max(inherited) <= base.applied || planted!(LocalBehindSeal, bug)
+    let has_applied_all = touched.last_write_of_all().max(inherited) <= base.applied;
+    has_applied_all || planted!(LocalBehindSeal, bug)
 }

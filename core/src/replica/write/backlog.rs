@@ -71,8 +71,8 @@ impl Backlog {
 
     #[inline(never)]
     fn has_room_for_one(&self, node: NodeId, context: &Context<'_>) -> bool {
-        self.expected.get(&node).is_none_or(|expected| *expected < BUDGET)
-            || Flaw::CostlyWritesFillTheLog.active(context.flaw)
+        let has_room = self.expected.get(&node).is_none_or(|expected| *expected < BUDGET);
+        has_room || Flaw::CostlyWritesFillTheLog.active(context.flaw)
     }
 
     /// A write has joined the log.

@@ -217,7 +217,8 @@ impl Replica {
         is_next: bool,
         context: &mut Context<'_>,
     ) -> bool {
-        (self.may_hold() || !self.held.is_idle()) && self.hold(request, is_next, context)
+        let may_have_to_wait = self.may_hold() || !self.held.is_idle();
+        may_have_to_wait && self.hold(request, is_next, context)
     }
 
     /// Whether it has taken commands that have yet to run or to enter the log.
@@ -241,8 +242,9 @@ impl Replica {
         let again = self.held.welcome(sender);
         let since = again.unwrap_or(now);
         let is_first = self.held.commands.is_empty() && !self.held.awaits_returned();
-        let waits = self.held.senders.contains_key(&sender)
-            || (is_next && self.must_wait(request, since, is_first, context));
+        let follows_held = self.held.senders.contains_key(&sender);
+        let meets_obstacle = || is_next && self.must_wait(request, since, is_first, context);
+        let waits = follows_held || meets_obstacle();
         if waits {
             context.sessions.room.take(request.args.encoded_len());
             context.sessions.tally.across.lock_waits += u64::from(self.participant.is_active);
@@ -270,13 +272,15 @@ impl Replica {
         let sender = Sender::Node(node);
         let ahead = held.commands.iter().take_while(|it| it.spec.waits_for_element()).count();
         let Some(at) = held.first_write(sender, ahead) else {
-            let waits = held.first_write(sender, 0).is_some()
-                || is_next && self.participant.delays(request, context);
+            let follows_held = held.first_write(sender, 0).is_some();
+            let meets_lock = || is_next && self.participant.delays(request, context);
+            let waits = follows_held || meets_lock();
             if waits {
                 held.insert(ahead, StoredRequest::new(request, context.now.mono));
             }
             return waits;
         };
+        // The write may not pass an earlier one of its node, so that node has to reorder them.
         if self.blocked.claims.awaits(node) {
             if let Some(first) = self.held.return_from(at, request.origin) {
                 self.receivers.get_mut(&node).expect("it has taken these commands").refuse();
@@ -289,6 +293,7 @@ impl Replica {
                 );
                 return true;
             }
+            // The node would keep its order, so its claims could only hold other commands up.
             self.blocked.claims.cancel(|waiter| waiter.node == node);
         }
         self.held.add(StoredRequest::new(request, context.now.mono), false);
@@ -304,11 +309,11 @@ impl Replica {
         is_first: bool,
         context: &Context<'_>,
     ) -> bool {
-        let waits = context.now.mono.since(since) < MOST_HELD
+        let meets_claim = context.now.mono.since(since) < MOST_HELD
             && !request.spec.waits_for_element()
             && self.blocked.meets_claim(&self.base, request, is_first, context);
-        planted!(waits, context.config.bug, WaiterOvertaken => false)
-            || self.participant.delays(request, context)
+        let meets_claim = planted!(meets_claim, context.config.bug, WaiterOvertaken => false);
+        meets_claim || self.participant.delays(request, context)
     }
 
     /// Takes the commands that have to wait no longer, in order.
@@ -369,6 +374,7 @@ impl Replica {
         true
     }
 
+    /// Whether this leader can take a write now.
     fn may_release(&self) -> bool {
         self.base.accepts() && !self.base.is_proposing() && !self.holds.is_active()
     }

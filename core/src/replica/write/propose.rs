@@ -48,14 +48,23 @@ pub(crate) struct Batch {
     entry: Vec<u8>,
     /// The operations behind `entry` that are not copied yet: see [`shared`].
     shared: Rope,
-    /// See [`Waiter`].
-    waiters: Vec<(Origin, Proto, bool)>,
+    /// One for each operation, in their order.
+    waiters: Vec<BatchWaiter>,
     /// The progress, if it is proposed in parts.
     cut: Option<Cut>,
     /// A read waits until all of the batch is applied, so no later write may join it.
     pub(in crate::replica) awaited: bool,
     /// See [`entry::demand_sync`].
     pub(in crate::replica) synced: bool,
+}
+
+/// The receiver of the reply to an operation. It becomes a [`Waiter`] once the batch has an index.
+#[derive(Clone, Copy, Debug)]
+struct BatchWaiter {
+    origin: Origin,
+    proto: Proto,
+    /// See [`Request::local`].
+    local: bool,
 }
 
 /// How far a large batch has been proposed.
@@ -88,12 +97,12 @@ impl Batch {
 
     /// The receivers of their replies.
     pub(in crate::replica) fn origins(&self) -> impl DoubleEndedIterator<Item = (Origin, Proto)> {
-        self.waiters.iter().map(|&(origin, proto, _)| (origin, proto))
+        self.waiters.iter().map(|waiter| (waiter.origin, waiter.proto))
     }
 
     /// None of its writes is answered early, whatever its ack level is.
     pub(super) fn reply_after_commit(&mut self) {
-        self.waiters.iter_mut().for_each(|(.., local)| *local = false);
+        self.waiters.iter_mut().for_each(|waiter| waiter.local = false);
     }
 
     /// Whether one more operation fits into it.
@@ -114,7 +123,7 @@ impl Batch {
         let start = entry::begin_operation(&mut self.entry, forwarded);
         encode(&mut self.entry);
         entry::finish_operation(&mut self.entry, start);
-        self.waiters.push((origin, proto, false));
+        self.waiters.push(BatchWaiter { origin, proto, local: false });
     }
 
     /// Empties it, and frees memory that only a large batch needs.
@@ -204,6 +213,7 @@ impl Base {
         index
     }
 
+    /// The stamp of the next entry. It is later than all stamps before it in the log.
     fn next_stamp(&mut self, context: &Context<'_>) -> Stamp {
         let stamp = self.log_clock.stamp(self.log_time(context), context.now.mono);
         planted!(stamp, context.config.bug, StampGoesBack => Stamp::at(context.now.wall))
@@ -233,18 +243,16 @@ impl Replica {
         if self.base.id == PartitionId::RING && self.submissions.takes(request, context) {
             return;
         }
-        let Request { spec, keyspace, args, .. } = request;
-        if self.base.batch.waiters.len() >= MOST.within(&context.config.limits)
-            || self.base.batch.awaited
-            || self.base.fills_entry(args, context.config)
-        {
+        let Request { origin, spec, proto, ref args, .. } = *request;
+        let is_full = self.base.batch.len() >= MOST.within(&context.config.limits);
+        if is_full || self.base.batch.awaited || self.base.fills_entry(args, context.config) {
             self.propose_whole(context);
         }
         // The node that forwarded a write has checked it.
         if request.forwarded.is_none()
             && let Err(refusal) = command::check(spec, args)
         {
-            context.answer(self.base.id, request.origin, request.proto, |reply| refusal.put(reply));
+            context.answer(self.base.id, origin, proto, |reply| refusal.put(reply));
             return;
         }
         if Retention::concerns(spec) {
@@ -253,6 +261,17 @@ impl Replica {
             self.memory.update_retention(&mut self.base, &self.participant, context);
             self.update_audience(request, context);
         }
+        self.put_write(request, context);
+        self.note_write(request, context);
+        let local = request.local && self.may_answer_early(request, context);
+        self.base.batch.waiters.push(BatchWaiter { origin, proto, local });
+    }
+
+    /// Encodes a write into the batch. All that depends on this leader is decided here, so that
+    /// every replica applies the same: the Unix times in the write, and its quota.
+    #[inline(always)]
+    fn put_write(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
+        let Request { spec, keyspace, args, .. } = request;
         let is_dated = command::may_name_moment(spec, args);
         let translated =
             if is_dated { self.noting.translate(&self.base, request, context) } else { None };
@@ -278,6 +297,12 @@ impl Replica {
         }
         command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.base.store);
         entry::finish_operation(entry, start);
+    }
+
+    /// Tells the other parts of a write that has joined the batch.
+    #[inline(always)]
+    fn note_write(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
+        let Request { spec, args, .. } = request;
         self.note_touched(spec, args, context.config.bug);
         if spec.rereads {
             let position =
@@ -291,11 +316,16 @@ impl Replica {
         if spec.id == command::RING_IMPORT {
             self.base.expect_import(args, context);
         }
-        let local = request.local
-            && !self.participant.bars(request)
+    }
+
+    /// Whether a write of the ack level `local` may get its OK before it is applied. No lock, seal
+    /// or closed keyspace may refuse it afterwards.
+    #[inline(always)]
+    fn may_answer_early(&self, request: &Request<'_>, context: &Context<'_>) -> bool {
+        let Request { spec, keyspace, args, .. } = request;
+        !self.participant.bars(request)
             && is_surely_unsealed(&self.base, &self.touched, context.config.bug)
-            && !command::meets_closed(spec, *keyspace, args, &self.base.store);
-        self.base.batch.waiters.push((request.origin, request.proto, local));
+            && !command::meets_closed(spec, *keyspace, args, &self.base.store)
     }
 
     /// Remembers that the next entry may change the keys of a write.
@@ -319,7 +349,9 @@ impl Replica {
                 return;
             };
             self.touched.note(name, index);
-            if planted!(true, bug, RenameWakesNobody => spec.name != "rename") {
+            let may_wake = true;
+            let may_wake = planted!(may_wake, bug, RenameWakesNobody => spec.name != "rename");
+            if may_wake {
                 self.blocked.note(index, name, takes);
             }
         });
@@ -371,7 +403,8 @@ impl Replica {
         }
     }
 
-    /// Proposes the first entry of a term, before any command of the term.
+    /// Proposes the first entry of a term, before any command of the term. Only an entry of its own
+    /// term lets a leader commit those that it has inherited (Raft, sections 5.4.2 and 8).
     #[inline]
     pub(crate) fn open_term(&mut self, context: &mut Context<'_>) {
         if self.base.raft.leading().is_some_and(|leading| leading.opening) {
@@ -391,12 +424,12 @@ impl Replica {
         }
         // A log begins with its voters. From then on the log decides what a majority is, not
         // the settings. It also holds the length of leases.
-        let first = self.base.raft.log.last() == Index(0);
+        let is_new_log = self.base.raft.log.last() == Index(0);
         let lease =
             Raft::lease_bound(self.lease.wanted_length(&self.base, context), context.config);
-        let known = self.base.raft.config().lease == lease;
+        let is_lease_logged = self.base.raft.config().lease == lease;
         let members = self.base.raft.members_after_loss();
-        if first || !known || members.is_some() {
+        if is_new_log || !is_lease_logged || members.is_some() {
             let config = Config { lease, ..members.unwrap_or(self.base.raft.config()).clone() };
             self.base.propose_entry(Kind::Config, |entry| config.put(entry), context);
         } else {
@@ -411,9 +444,9 @@ impl Replica {
             return;
         }
         let most = context.config.limits.entry_bytes;
-        let long = self.base.batch.bytes() > most;
-        let parts = planted!(long, context.config.bug, EntryUncut => false);
-        if parts && self.base.raft.leads() {
+        let needs_parts = self.base.batch.bytes() > most;
+        let needs_parts = planted!(needs_parts, context.config.bug, EntryUncut => false);
+        if needs_parts && self.base.raft.leads() {
             let waits = !self.base.batch.is_cut()
                 && self.base.batch.entry.len() > ENOUGH.within(&context.config.limits);
             self.cut_batch(most);
@@ -453,6 +486,7 @@ impl Replica {
         self.backlog.move_writes(first, index);
     }
 
+    /// Proposes the next `most` bytes of a batch that is cut.
     fn propose_part(&mut self, most: usize, context: &mut Context<'_>) {
         self.base.batch.copy_shared(most);
         let length = self.base.batch.bytes();
@@ -493,9 +527,9 @@ impl Replica {
             }
             // An earlier read of its client may have to be repeated, and must not see the write
             // then. The client gets its replies in order, so waiting delays nothing.
-            if self.reads.has_unfinished(waiter.origin)
-                && !Flaw::LocalWritePassesRead.active(context.flaw)
-            {
+            let follows_read = self.reads.has_unfinished(waiter.origin);
+            let follows_read = follows_read && !Flaw::LocalWritePassesRead.active(context.flaw);
+            if follows_read {
                 self.has_local_writes = true;
                 continue;
             }
@@ -509,7 +543,7 @@ impl Replica {
         self.base.batch.copy_shared(usize::MAX);
         if !self.base.raft.leads() {
             step_down::copy_writes(self, context);
-            for (origin, ..) in core::mem::take(&mut self.base.batch.waiters) {
+            for BatchWaiter { origin, .. } in core::mem::take(&mut self.base.batch.waiters) {
                 step_down::overwritten(self, origin, context);
             }
             self.base.batch.clear(&self.memory.portion);
@@ -522,8 +556,7 @@ impl Replica {
         }
         let index = self.base.raft.propose_buffer(&mut self.base.batch.entry, &mut context.raft());
         let term = self.base.raft.term();
-        for (origin, proto, local) in self.base.batch.waiters.drain(..) {
-            let mut origin = origin;
+        for BatchWaiter { mut origin, proto, local } in self.base.batch.waiters.drain(..) {
             if planted!(ReplyBeforeCommit, context.config.bug) {
                 context.answer(self.base.id, origin, proto, |reply| reply.simple("OK"));
                 origin = Origin::None;
@@ -546,11 +579,13 @@ pub(in crate::replica) fn encode_write(
 ) {
     let ring = context.ring;
     // The sender of new options has seen the level rise, which may not be known here yet.
-    let has_risen = spec.has_new_options(args, ring.level())
-        && context.may_rise_to(Level::RELEASE_0_3)
-        || ring.level() < Level::RELEASE_0_3 && command::claims_idle(args);
+    let shows_new_options =
+        spec.has_new_options(args, ring.level()) && context.may_rise_to(Level::RELEASE_0_3);
+    let claims_idle = || ring.level() < Level::RELEASE_0_3 && command::claims_idle(args);
+    let has_risen = shows_new_options || claims_idle();
     let spec = if has_risen { spec } else { spec.at(ring.level()) };
-    if ring.level() >= Level::BOUNDED || command::multiplies(spec, args) && ring.is_fixed() {
+    let multiplies_on_fixed_ring = || command::multiplies(spec, args) && ring.is_fixed();
+    if ring.level() >= Level::BOUNDED || multiplies_on_fixed_ring() {
         command::encode_bounded(spec, keyspace, args, context.config.limits.result_bytes, op);
     } else {
         command::encode(spec, keyspace, args, op);

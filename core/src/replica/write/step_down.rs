@@ -112,9 +112,9 @@ impl Recalled {
         request: &Request<'_>,
         context: &mut Context<'_>,
     ) -> bool {
-        request.origin.client().is_some_and(|client| self.has(client))
-            && !Flaw::RecalledWritePassed.active(context.flaw)
-            && self.add(request, context)
+        let has_earlier = request.origin.client().is_some_and(|client| self.has(client));
+        let has_earlier = has_earlier && !Flaw::RecalledWritePassed.active(context.flaw);
+        has_earlier && self.add(request, context)
     }
 
     /// Gives the outbox the commands of the clients that have no write in the log. They fail if
@@ -153,10 +153,12 @@ impl Recalled {
         command
     }
 
-    /// Copies the last operations of a batch, one for each of these waiters.
+    /// Copies the last operations of a batch, one for each of these waiters. They count as
+    /// waiting `since` then.
     fn copy(
         &mut self,
-        (batch, since): (&[u8], Instant),
+        batch: &[u8],
+        since: Instant,
         waiters: impl DoubleEndedIterator<Item = (Origin, Proto)>,
         context: &mut Context<'_>,
     ) {
@@ -210,12 +212,12 @@ pub(in crate::replica) fn all(
     context: &mut Context<'_>,
 ) {
     let Replica { base, recalled, reads, channels, held, commands, .. } = &*replica;
-    let raft = &base.raft;
-    if (!raft.leads() || replica.base.is_corrupt())
-        && (recalled.copied_at != *commands
-            || recalled.has_new
-            || reads.len() + channels.len() + held.len() > 0)
-    {
+    let is_working_leader = base.raft.leads() && !base.is_corrupt();
+    if is_working_leader {
+        return;
+    }
+    let has_uncopied_writes = recalled.copied_at != *commands;
+    if has_uncopied_writes || recalled.has_new || reads.len() + channels.len() + held.len() > 0 {
         take_back(replica, outbox, context);
     }
 }
@@ -251,11 +253,11 @@ pub(in crate::replica) fn copy_writes(replica: &mut Replica, context: &mut Conte
             // The process may have been paused for long before it noticed anything.
             let age = log_clock.read(context.now).wall().0.saturating_sub(stamp.wall().0);
             let since = Instant(context.now.mono.0.saturating_sub(Span::millis(age).0));
-            recalled.copy((&body, since), same.iter().map(|it| (it.origin, it.proto)), context);
+            recalled.copy(&body, since, same.iter().map(|it| (it.origin, it.proto)), context);
         }
     }
     batch.copy_shared(usize::MAX);
-    recalled.copy((batch.operations(), context.now.mono), batch.origins(), context);
+    recalled.copy(batch.operations(), context.now.mono, batch.origins(), context);
 }
 
 /// The operations and the stamp of the batch that ends with an entry, unless that was replaced.
@@ -274,7 +276,8 @@ pub(in crate::replica) fn overwritten(
     context: &mut Context<'_>,
 ) {
     let Replica { base: Base { id, raft, .. }, recalled, .. } = replica;
-    let place = place_of(write).filter(|_| !Flaw::DeposedLeaderRefuses.active(context.flaw));
+    let place = place_of(write);
+    let place = place.filter(|_| !Flaw::DeposedLeaderRefuses.active(context.flaw));
     if let Some((place, write)) = place.and_then(|place| recalled.logged.remove_entry(&place)) {
         recalled.unsent.insert(place, write);
         recalled.is_due = true;

@@ -3,7 +3,7 @@
 //!
 //! **Invariant: no other operation joins a batch that has uncopied bytes**, because it is cut.
 
-use super::{Batch, ENOUGH};
+use super::{Batch, BatchWaiter, ENOUGH};
 use crate::config::EngineConfig;
 use crate::context::Origin;
 use crate::entry::{self, Forwarded, Kind};
@@ -26,7 +26,7 @@ impl Batch {
         }
         entry::begin_operation(self.shared.tail(), forwarded);
         self.shared.fill(operation);
-        self.waiters.push((origin, proto, false));
+        self.waiters.push(BatchWaiter { origin, proto, local: false });
     }
 
     /// Copies `most` further bytes into the entry, or all that are left.
