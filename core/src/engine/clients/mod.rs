@@ -1,4 +1,17 @@
 //! The clients of an engine, and their commands on the way in.
+//!
+//! * `admit`: the checks that a command passes before it runs.
+//! * `route`: the way of an admitted command to its partitions.
+//! * `parked`: commands that wait at the engine, with one owner for each reason.
+//! * `multi`: MULTI, EXEC and WATCH.
+//! * `scripts`: the texts of scripts, on their way to a partition.
+//! * `pubsub`: subscriptions. `tracking`: invalidations for CLIENT TRACKING.
+//! * `users`: the engine's copy of the users, and logins.
+//! * `memory`: keeps what clients hold within `maxmemory-clients`.
+//! * `server`: commands that concern a connection or the node, but no key.
+//! * `topology`: the cluster as CLUSTER, SENTINEL and ROLE show it.
+//! * `backup`: reads all keys as they were at one moment.
+//! * `reshard`: changes the number of partitions while clients work.
 
 pub(super) mod admit;
 mod backup;
@@ -24,8 +37,7 @@ use crate::command::{self, Collected, CommandId, Counting, KEYRANGE, Scope, Spec
 use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
-use crate::engine::clients::admit::read_window;
-use crate::engine::clients::admit::{Checks, Judges, Offered, Stop};
+use crate::engine::clients::admit::{Checks, Judges, Offered, Stop, read_window};
 use crate::engine::clients::backup::Backups;
 use crate::engine::clients::memory::idle::Idle;
 use crate::engine::clients::memory::report;
@@ -33,10 +45,8 @@ use crate::engine::clients::parked::login::Looked;
 use crate::engine::clients::parked::{ParkedCommands, across, blocking, census, spanning};
 use crate::engine::clients::pubsub::audience;
 use crate::engine::clients::reshard::Resharding;
-use crate::engine::clients::route::cluster_mode;
-use crate::engine::clients::route::departed;
-use crate::engine::clients::route::guards;
 use crate::engine::clients::route::router::Router;
+use crate::engine::clients::route::{cluster_mode, departed, guards};
 use crate::engine::clients::scripts::Scripts;
 use crate::engine::clients::server::flushes;
 use crate::engine::clients::server::monitors::Monitors;
