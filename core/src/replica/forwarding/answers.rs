@@ -1,6 +1,11 @@
 //! The answers to forwarded writes, so that a repeated write is applied once. They are replicated
 //! state, and part of snapshots. A replica that is short of memory keeps `UNKNOWN` in place of
 //! large answers, which changes no decision.
+//!
+//! These are the client sessions of Ongaro's thesis (section 6.3), with a life of a node as the
+//! client. The node numbers its writes, and each write says up to which number they are *settled*:
+//! the node will not send those again. Every replica judges the same writes in the order of the
+//! log, so all reach the same [`Verdict`].
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -49,17 +54,23 @@ impl Answers {
     /// settled.
     pub(crate) fn judge(&mut self, node: NodeId, sequence: Sequence) -> Verdict {
         let stream = self.streams.entry(node).or_default();
+        // Only the latest life is remembered, so a write of an earlier one might be a repetition.
         if sequence.life < stream.life {
             return Verdict::Outlived(stream.life);
         }
+        // A restarted node counts from the beginning, and has no client that waits for old answers.
         if sequence.life > stream.life {
             *stream = Stream { life: sequence.life, ..Stream::default() };
         }
         stream.settle(sequence.settled);
+        // Writes are applied in order, so one number stands for all earlier ones.
         if sequence.number <= stream.last {
             return Verdict::Repeated;
         }
-        if sequence.number > stream.last.max(sequence.settled) + 1 {
+        // A write must not pass an earlier one that its sender may still repeat. That one would
+        // then count as applied.
+        let expected = stream.last.max(sequence.settled) + 1;
+        if sequence.number > expected {
             return Verdict::Refused;
         }
         Verdict::Fresh
@@ -82,8 +93,7 @@ impl Answers {
     /// The answer to a write that was applied before, if it is not settled.
     pub(crate) fn answer(&self, node: NodeId, sequence: Sequence) -> Option<Vec<u8>> {
         let stream = self.streams.get(&node).filter(|stream| stream.life == sequence.life)?;
-        let first = stream.last + 1 - stream.lengths.len() as u64;
-        let at = sequence.number.checked_sub(first)? as usize;
+        let at = sequence.number.checked_sub(stream.first_kept())? as usize;
         let length = *stream.lengths.get(at)? as usize;
         let start: usize = stream.lengths.iter().take(at).map(|length| *length as usize).sum();
         Some(stream.bytes.range(start..start + length).copied().collect())
@@ -112,25 +122,15 @@ impl Answers {
     /// half as many are left.
     pub(crate) fn shed(&mut self, most: usize) {
         let mut excess = if self.bytes() > most { self.bytes() - most / 2 } else { 0 };
-        for Stream { lengths, bytes, .. } in self.streams.values_mut() {
-            if excess > 0 && lengths.iter().any(|length| *length as usize > LARGE_ANSWER) {
-                let old = Vec::from(core::mem::take(bytes));
-                let mut rest = &old[..];
-                for length in lengths {
-                    let answer = rest.split_off(..*length as usize).expect("the lengths add up");
-                    if excess > 0 && answer.len() > LARGE_ANSWER {
-                        excess = excess.saturating_sub(answer.len());
-                        *length = LOST.len() as u32;
-                        bytes.extend(LOST);
-                    } else {
-                        bytes.extend(answer);
-                    }
-                }
+        for stream in self.streams.values_mut() {
+            if excess > 0 && stream.has_large_answer() {
+                excess = stream.give_up_large_answers(excess);
             }
-            bytes.shrink_to(2 * bytes.len() + 4 * LARGE_ANSWER);
+            stream.bytes.shrink_to(2 * stream.bytes.len() + 4 * LARGE_ANSWER);
         }
     }
 
+    /// Encodes the answers for the header of a snapshot.
     pub(crate) fn put(&self, buffer: &mut Vec<u8>) {
         put_u32(buffer, self.streams.len() as u32);
         for (node, stream) in &self.streams {
@@ -146,6 +146,7 @@ impl Answers {
         }
     }
 
+    /// Decodes what [`Self::put`] has written.
     pub(crate) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let mut streams = BTreeMap::new();
         for _ in 0..reader.u32()? {
@@ -167,13 +168,42 @@ impl Answers {
 }
 
 impl Stream {
+    /// The number of the write with the oldest answer that is kept.
+    #[inline]
+    fn first_kept(&self) -> u64 {
+        self.last + 1 - self.lengths.len() as u64
+    }
+
+    /// Forgets the answers up to this number, for which the sender will not ask again.
     fn settle(&mut self, settled: u64) {
-        while self.last + 1 - (self.lengths.len() as u64) <= settled {
+        while self.first_kept() <= settled {
             let Some(length) = self.lengths.pop_front() else {
                 return;
             };
             self.bytes.drain(..length as usize);
         }
+    }
+
+    fn has_large_answer(&self) -> bool {
+        self.lengths.iter().any(|length| *length as usize > LARGE_ANSWER)
+    }
+
+    /// Replaces large answers by an error, the oldest first, until `excess` bytes are gone. Returns
+    /// the rest of the excess.
+    fn give_up_large_answers(&mut self, mut excess: usize) -> usize {
+        let old = Vec::from(core::mem::take(&mut self.bytes));
+        let mut rest = &old[..];
+        for length in &mut self.lengths {
+            let answer = rest.split_off(..*length as usize).expect("the lengths add up");
+            if excess > 0 && answer.len() > LARGE_ANSWER {
+                excess = excess.saturating_sub(answer.len());
+                *length = LOST.len() as u32;
+                self.bytes.extend(LOST);
+            } else {
+                self.bytes.extend(answer);
+            }
+        }
+        excess
     }
 }
 

@@ -19,5 +19,8 @@ pub(super) fn advances(replica: &Replica, context: &Context<'_>) -> bool {
     let raft = &replica.base.raft;
     let now = context.now.mono;
     let patience = context.config.timing.patience;
-    raft.commits(now, patience) && (raft.leads() || raft.commit_age(now) < patience)
+    if !raft.commits(now, patience) {
+        return false;
+    }
+    raft.leads() || raft.commit_age(now) < patience
 }

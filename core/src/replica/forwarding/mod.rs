@@ -17,6 +17,22 @@
 //! A connection that stands loses nothing. So the outbox sends a command again only if the leader
 //! changes, refuses it, or is silent for too long. It also does after the connection was reset. An
 //! answer to a later command says nothing about earlier ones.
+//!
+//! This file has the two entrances: [`dispatch`] for a command of this node's client, and
+//! [`receive`] for one that another node has forwarded. The sender's side is in:
+//!
+//! * `outbox`: chooses the node to ask, sends attempts, and takes their answers.
+//! * `queue`: the commands of an outbox, and the numbers of its writes.
+//! * `early`: replies that have overtaken the reply to an earlier read.
+//! * `no_leader`: the errors for a command that has found no leader.
+//! * `large_write`: keeps commands patient while a large write advances.
+//! * `stranded`: commands whose partition a resharding has replaced.
+//!
+//! The side of the replicas is in:
+//!
+//! * `answers`: the replicated answers by which a repeated write is applied once.
+//! * `former`: what deleted replicas have taken of each attempt.
+//! * `write_order`: lets nodes take turns while the log is short of room.
 
 mod answers;
 mod early;
@@ -70,22 +86,24 @@ pub(crate) fn dispatch(
     if !replica.recalled.is_empty() && replica.recalled.holds(request, context) {
         return;
     }
-    let reads = !write && replica.base.raft.leads();
-    let accepts = replica.base.serves();
-    let accepts = planted!(accepts, context.config.bug, ReadsAfterOrder => accepts || reads);
-    // Commands in the outbox came before this one.
-    let is_next = accepts
+    let reads_at_leader = !write && replica.base.raft.leads();
+    let serves = replica.base.serves();
+    let serves = planted!(serves, context.config.bug, ReadsAfterOrder => serves || reads_at_leader);
+    // A command may skip the outbox only if no command there has to come before it.
+    let is_next = serves
         && outbox.may_be_passed()
-        && !(write && (replica.base.is_proposing() || replica.holds.is_active()))
+        && !(write && pauses_writes(replica))
         && !context.is_early_watch(request.spec)
         && replica.backlog.has_room(context.config.node, request.spec, context);
-    if write
-        && moves_element(request.origin, request.spec)
-        && !Flaw::PopWithoutNumber.active(context.flaw)
-    {
+
+    // Only the outbox gives numbers, so such a write passes through it even at the leader.
+    let needs_number = write && moves_element(request.origin, request.spec);
+    let needs_number = needs_number && !Flaw::PopWithoutNumber.active(context.flaw);
+    if needs_number {
         cold_path();
         outbox.push_unordered(request, context);
         if is_next {
+            // The outbox has counted the write as forwarded, but it stays on this node.
             context.counts.forwarded -= 1;
             outbox.flush_into(replica, context);
         }
@@ -103,6 +121,12 @@ pub(crate) fn dispatch(
     }
 }
 
+/// Whether a leader takes no write now: it is still proposing an earlier one, or a backup holds
+/// writes back.
+#[inline]
+fn pauses_writes(replica: &Replica) -> bool {
+    replica.base.is_proposing() || replica.holds.is_active()
+}
 /// Whether a write takes an element for a waiting client, or puts one back. Only its reply has the
 /// element. So it gets a number even at the leader, whose entry a snapshot may replace.
 #[inline]
@@ -125,21 +149,13 @@ pub(crate) fn receive(
         context.not_taken(partition, origin, Fate::NotLeader, Term(0), None);
         return Ok(false);
     };
-    let fate = if !replica.base.accepts() || replica.base.raft.term() != forward.term {
-        Fate::NotLeader
-    } else if command
-        .as_ref()
-        .is_none_or(|(spec, args)| is_busy(from, spec, args, replica, context))
-    {
-        Fate::Busy
-    } else {
-        Fate::Done
-    };
+    let fate = fate_if_next(from, forward.term, command.as_ref(), replica, context);
     let term = replica.base.raft.term();
     let leader = replica.base.raft.leader();
     let receiver = replica.receivers.entry(from).or_default();
     match receiver.arrive((life, attempt), forward.place, context.config.bug) {
         Arrival::Next if fate == Fate::Done => receiver.take(id),
+        // A refusal ends the attempt, so that no later command of it overtakes this one.
         Arrival::Next if fate == Fate::Busy => {
             receiver.refuse();
             say_busy(origin, replica, context);
@@ -150,17 +166,21 @@ pub(crate) fn receive(
             context.not_taken(partition, origin, fate, term, leader);
             return Ok(false);
         }
+        // An earlier command was lost, so the sender has to begin again with that one.
         Arrival::Gap(first) => {
             let origin = Origin::Peer { node: from, life, attempt, id: first };
             context.not_taken(partition, origin, Fate::Gap, term, leader);
             return Ok(false);
         }
+        // This command may have been taken before, so a refusal might not be true.
         Arrival::Late => return Ok(false),
     }
     let (spec, args) = command.expect("a command without arguments is refused");
     let write = forward.write.filter(|_| writes(spec));
-    let local = write.is_some_and(|write| receiver.is_unbroken(write)) && forward.local;
-    let local = local && context.forwards_local_writes();
+    // The ack level `local` answers before the write is applied. That is right only if no earlier
+    // write of its node is missing, because the replicas would refuse it then.
+    let is_unbroken = write.is_some_and(|write| receiver.is_unbroken(write));
+    let local = is_unbroken && forward.local && context.forwards_local_writes();
     replica.demand.note_forwarded(from);
     let forwarded = forward.write.map(|sequence| Forwarded { node: from, sequence, proto });
     let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
@@ -176,6 +196,24 @@ pub(crate) fn receive(
     Ok(true)
 }
 
+/// What becomes of a command if it is the next one of its attempt. [`Fate::Done`] means that this
+/// replica takes it.
+#[inline]
+fn fate_if_next(
+    from: NodeId,
+    term: Term,
+    command: Option<&(&'static Spec, Args<'_>)>,
+    replica: &Replica,
+    context: &Context<'_>,
+) -> Fate {
+    // An attempt is for the leader of one term. Another term may lack its earlier commands.
+    if !replica.base.accepts() || replica.base.raft.term() != term {
+        return Fate::NotLeader;
+    }
+    // The engine had no room for the arguments.
+    let Some((spec, args)) = command else { return Fate::Busy };
+    if is_busy(from, spec, args, replica, context) { Fate::Busy } else { Fate::Done }
+}
 /// Returns a command to its node, with those of that node that are held before it.
 #[cold]
 fn say_busy(origin: Origin, replica: &mut Replica, context: &mut Context<'_>) {
@@ -206,7 +244,9 @@ fn open<'a>(
     }
     let args = buffer.decode(forward.args)?;
     let spec = command::resolve_sent(&args).map_err(|_| Malformed)?;
-    if writes(spec) && forward.write.is_none() || spec.id == command::RING_APPLY {
+    // A write without a number could be applied twice.
+    let lacks_number = writes(spec) && forward.write.is_none();
+    if lacks_number || spec.id == command::RING_APPLY {
         return Err(Malformed);
     }
     Ok(Some((spec, args)))
@@ -221,19 +261,27 @@ fn is_busy(
     replica: &Replica,
     context: &Context<'_>,
 ) -> bool {
-    // Its node has waited for a level, and this one has not heard of it yet.
-    let is_early = || {
-        context.is_early_watch(spec)
-            || command::may_multiply(spec)
-                && writes(spec)
-                && context.may_rise_to(Level::BOUNDED)
-                && command::multiplies(spec, args)
-    };
-    (replica.holds_too_much_for(args, context) || replica.busy(from, writes(spec), context))
-        && !replica.awaits(from, spec)
-        || !replica.backlog.has_room(from, spec, context)
-        || is_swamped(from, context)
-        || replica.holds.is_active() && writes(spec)
-        || !replica.base.serves()
-        || is_early()
+    let is_full =
+        replica.holds_too_much_for(args, context) || replica.busy(from, writes(spec), context);
+    // The write of a woken client gets in anyway, because other commands wait for it.
+    if is_full && !replica.awaits(from, spec) {
+        return true;
+    }
+    if !replica.backlog.has_room(from, spec, context) || is_swamped(from, context) {
+        return true;
+    }
+    let is_held_by_backup = replica.holds.is_active() && writes(spec);
+    is_held_by_backup || !replica.base.serves() || is_ahead_of_level(spec, args, context)
+}
+
+/// Whether the sender of a command has waited for a level that this node has not heard of yet.
+#[inline]
+fn is_ahead_of_level(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
+    if context.is_early_watch(spec) {
+        return true;
+    }
+    command::may_multiply(spec)
+        && writes(spec)
+        && context.may_rise_to(Level::BOUNDED)
+        && command::multiplies(spec, args)
 }

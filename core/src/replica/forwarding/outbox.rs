@@ -1,4 +1,13 @@
 //! The commands of this node's clients on their way to the leader of one partition.
+//!
+//! At the end of a turn, [`Outbox::flush`] gives up overdue commands and sends the others.
+//! [`Outbox::on_answer`] takes the fate of each. A new attempt begins whenever the receiver
+//! changes, refuses a command, or may have lost one.
+//!
+//! * `replies`: hands the replies to their clients.
+//! * `own_replica`: gives the commands to the replica of this node, if that leads.
+//! * `probe`: asks whether a long command has arrived.
+//! * `turns`: slows costly writes down while the leader has no room for them.
 
 mod own_replica;
 mod probe;
@@ -33,8 +42,9 @@ const FIRST_ANSWERS: usize = 64 << 10;
 pub(crate) struct Outbox {
     queue: Queue,
     early: EarlyReplies,
-    /// The receiver, the number of the attempt, and how many of its commands were sent.
+    /// The receiver and its term. The term is 0 for a node that is not known to lead.
     target: Option<(NodeId, Term)>,
+    /// The number of the present attempt, and how many of its commands were sent.
     attempt: u64,
     place: u64,
     /// When the receiver last changed.
@@ -102,9 +112,10 @@ impl Outbox {
     pub(crate) fn busy(&self, spec: &Spec, config: &EngineConfig) -> bool {
         let limits = &config.limits;
         let queue = &self.queue;
-        queue.len() >= limits.outbox
-            || queue.bytes() >= limits.outbox_bytes
-            || spec.rereads && 2 * queue.costly() >= limits.outbox
+        if queue.len() >= limits.outbox || queue.bytes() >= limits.outbox_bytes {
+            return true;
+        }
+        spec.rereads && 2 * queue.costly() >= limits.outbox
     }
 
     /// Takes a command of a client. A command that every leader would refuse is answered here, so
@@ -191,64 +202,95 @@ impl Outbox {
         asked.is_some_and(|(node, deadline)| context.lines.is_opening(node, deadline))
     }
 
+    /// Finds the receiver, and goes on with the attempt or begins a new one.
     fn send(&mut self, id: PartitionId, replica: Option<&Replica>, context: &mut Context<'_>) {
         self.restart_if_quiet(context);
-        if let Some(leader) = self.unreached.take_if(|it| context.peers.connected(it.0)) {
+        let Some(target @ (node, term)) = self.choose_target(id, replica, context) else { return };
+        // The replica here gets its commands from `flush_into`.
+        if node == context.config.node {
+            return;
+        }
+        self.aim(target, context);
+
+        // That node has refused the earlier commands of this attempt, and ignores the rest.
+        let is_refused = term == Term(0) && self.place > 0 && self.queue.flying() == 0;
+        let is_refused = is_refused && !Flaw::RefusedAttemptGoesOn.active(context.flaw);
+        if is_refused {
+            self.begin_attempt();
+        }
+        if self.resolve_unrepeatable(id, replica, context) {
+            self.send_commands(id, target, context);
+        }
+    }
+
+    /// The node that gets the commands, and its term. `None` if there is none, or during a pause.
+    #[inline]
+    fn choose_target(
+        &mut self,
+        id: PartitionId,
+        replica: Option<&Replica>,
+        context: &mut Context<'_>,
+    ) -> Option<(NodeId, Term)> {
+        if let Some(leader) = self.unreached.take_if(|(node, _)| context.peers.connected(*node)) {
             self.hint = self.hint.or(Some(leader));
             self.pause_until = None;
         }
-        let paused = self.pause_until.is_some_and(|until| context.now.mono < until);
-        let target = match replica.filter(|replica| replica.base.learns_leader(context)) {
-            Some(replica) => replica
-                .base
-                .raft
-                .leader()
-                .map(|leader| (leader, replica.base.raft.term()))
-                .filter(|target| !paused || self.target != Some(*target)),
-            None if paused => None,
+        let is_paused = self.pause_until.is_some_and(|until| context.now.mono < until);
+        match replica.filter(|replica| replica.base.learns_leader(context)) {
+            Some(replica) => {
+                let raft = &replica.base.raft;
+                let leader = (raft.leader()?, raft.term());
+                // A pause spares only the node that has caused it, so a new leader ends it.
+                let is_spared = is_paused && self.target == Some(leader);
+                (!is_spared).then_some(leader)
+            }
+            None if is_paused => None,
             None => self.whom_to_ask(id, context),
-        };
-        let Some(target) = target.filter(|(node, _)| *node != context.config.node) else { return };
-        self.aim(target, context);
-        // That node has refused the earlier commands of this attempt, and ignores the rest.
-        let is_refused = target.1 == Term(0) && self.place > 0 && self.queue.flying() == 0;
-        if is_refused && !Flaw::RefusedAttemptGoesOn.active(context.flaw) {
-            self.begin_attempt();
         }
+    }
+
+    /// Sends the next commands of the attempt, while the link and their answers have room.
+    #[inline]
+    fn send_commands(
+        &mut self,
+        id: PartitionId,
+        target: (NodeId, Term),
+        context: &mut Context<'_>,
+    ) {
+        let (node, term) = target;
         // A node that may not lead gets one command; its refusal names the leader.
-        let most = if target.1 == Term(0) || self.alone { 1 } else { usize::MAX };
-        if !self.resolve_unrepeatable(id, replica, context) {
-            return;
-        }
+        let most = if term == Term(0) || self.alone { 1 } else { usize::MAX };
         let settled = self.queue.settled();
         self.probe(id, target, context);
         while self.queue.unpaced() < most && self.has_room(context) {
             let Some((next, _)) = self.queue.peek() else { return };
             let is_first = self.queue.flying() == 0;
-            if !context.may_forward(target.0, next.args.len(), is_first) {
-                return self.pause_until = Some(context.now.mono.plus(Span::millis(1)));
+            if !context.may_forward(node, next.args.len(), is_first) {
+                self.pause_until = Some(context.now.mono.plus(Span::millis(1)));
+                return;
             }
             if is_first {
                 self.quiet_since = context.now.mono;
             }
-            let (number, item) = self.queue.send_next(self.attempt).expect("it was just seen");
+            let (command, item) = self.queue.send_next(self.attempt).expect("it was just seen");
+            // A write names itself. A repeated read names the write that it must not see.
             let named = item.number.or(item.before);
             let forward = Forward {
                 partition: id,
-                term: target.1,
+                term,
                 life: context.life,
                 attempt: self.attempt,
                 place: self.place,
-                id: number,
+                id: command,
                 write: named.map(|number| Sequence { life: context.life, number, settled }),
                 local: item.local && context.forwards_local_writes(),
                 proto: item.proto,
                 keyspace: item.keyspace,
                 args: &item.args,
             };
-            context.forward(target.0, forward, is_first);
-            self.sent_to = Some(target.0);
-            self.place = self.place + 1;
+            context.forward(node, forward, is_first);
+            self.sent_to = Some(node);
+            self.place += 1;
             self.probes.note_sent(context.now.mono);
         }
     }
@@ -260,8 +302,10 @@ impl Outbox {
         let flying = self.queue.unpaced();
         let answers = self.answer_budget;
         let waits = self.queue.awaits_long_write(context) || self.window.holds(&self.queue);
-        (answers.fits(flying, 0, budget) && !waits)
-            || (answers.fits(flying.saturating_sub(1), 0, budget) && self.queue.is_woken_next())
+        if answers.fits(flying, 0, budget) && !waits {
+            return true;
+        }
+        answers.fits(flying.saturating_sub(1), 0, budget) && self.queue.is_woken_next()
     }
 
     /// Refuses commands that were sent and cannot be repeated. Returns false instead while their
@@ -283,7 +327,8 @@ impl Outbox {
         let may_answer =
             receiver.is_some_and(|it| it.alive && is_recent(it.changed_at.max(self.quiet_since)));
         let lags = replica.is_some_and(|it| it.base.raft.log.term(it.base.applied) < Some(term));
-        let may_come = may_answer || lags && is_recent(self.aimed_at);
+        let may_answer_here = lags && is_recent(self.aimed_at);
+        let may_come = may_answer || may_answer_here;
         let may_come = planted!(may_come, *bug, OldLeaderNotAwaited => false);
         let resend = Resend {
             attempt: self.attempt,
@@ -293,6 +338,8 @@ impl Outbox {
         self.refuse_unrepeatable(id, resend, may_come, context)
     }
 
+    /// Answers the commands that `resend` cannot repeat with their errors. Returns false instead if
+    /// it is worth waiting for replies that `may_come`.
     fn refuse_unrepeatable(
         &mut self,
         id: PartitionId,
@@ -351,6 +398,11 @@ impl Outbox {
     fn restart(&mut self) {
         self.queue.rewind();
         self.begin_attempt();
+        self.ask_next_replica();
+    }
+
+    /// Forgets the leader that other nodes have named, and turns to the next replica.
+    fn ask_next_replica(&mut self) {
         self.hint = None;
         self.ask += 1;
     }
@@ -387,14 +439,15 @@ impl Outbox {
         }
         let peers = &*context.peers;
         let bug = context.config.bug;
-        let answers =
-            |node: NodeId| planted!(peers.connected(node), bug, DeafNodeAsked => peers.alive(node));
-        if let Some(hint) = self.hint {
-            if answers(hint.0) {
+        let answers = |node: NodeId| {
+            let hears_this_node = peers.connected(node);
+            planted!(hears_this_node, bug, DeafNodeAsked => peers.alive(node))
+        };
+        if let Some(hint @ (leader, _)) = self.hint {
+            if answers(leader) {
                 return Some(hint);
             }
-            self.hint = None;
-            self.ask += 1;
+            self.ask_next_replica();
         }
         let count = replicas.clone().count();
         for asked in replicas.cycle().skip(self.ask % count).take(count) {
@@ -421,8 +474,7 @@ impl Outbox {
         if newer.is_some() {
             self.hint = newer;
         } else if self.hint.is_none_or(|(node, _)| node == from) {
-            self.hint = None;
-            self.ask += 1;
+            self.ask_next_replica();
         }
         newer.is_some()
     }
@@ -430,13 +482,13 @@ impl Outbox {
     /// Takes the fate of a command or of an attempt. Returns whether anything is to be done.
     pub(crate) fn on_answer(&mut self, answer: &Answer<'_>, context: &mut Context<'_>) -> bool {
         let Answer { id, attempt, fate, .. } = *answer;
+        // Each life counts its commands and attempts anew, so these ids mean other commands.
         if answer.life != context.life {
             return false;
         }
-        // Word of later commands must not hide for ever that the oldest one is lost.
-        if !matches!(fate, Fate::Done | Fate::Early)
-            && (id <= self.queue.first() || !self.queue.is_first_overdue(context.now.mono))
-        {
+        // A reply counts as a sign of life only if it advances the queue: see `complete`.
+        let is_reply = matches!(fate, Fate::Done | Fate::Early);
+        if !is_reply && self.speaks_for_oldest(id, context.now.mono) {
             self.heard(context);
         }
         // Transactions leave the coordinator's queue one batch at a time.
@@ -458,27 +510,43 @@ impl Outbox {
                 *context.outlived = Life(later).max(*context.outlived);
                 return false;
             }
-            Fate::NotLeader | Fate::Busy | Fate::Gap => {
-                if fate == Fate::Busy && answer.bytes == large_write::AT_WORK {
-                    self.stay_patient(context);
-                }
-                let current = attempt == self.attempt;
-                // The receiver ignores the rest of the attempt, even if this command is done.
-                if self.queue.take_back(id, attempt) || current {
-                    self.begin_attempt();
-                }
-                if current && fate == Fate::Busy && self.reorder(context) {
-                    // The leader may take these commands, or even wait for them. So no pause.
-                    return true;
-                }
-                if current && fate != Fate::Gap {
-                    self.pause_or_follow(answer, context);
-                } else if current && self.queue.flying() == 0 {
-                    self.alone = planted!(true, context.config.bug, OvertakenAgain => false);
-                }
-            }
+            Fate::NotLeader | Fate::Busy | Fate::Gap => self.on_refusal(answer, context),
         }
         true
+    }
+
+    /// Whether word of a command lets the oldest one begin to wait again. Word of later commands
+    /// must not hide for ever that the oldest one is lost.
+    fn speaks_for_oldest(&self, id: u64, now: Instant) -> bool {
+        id <= self.queue.first() || !self.queue.is_first_overdue(now)
+    }
+
+    /// An attempt has ended before the command that the answer names. The next one begins there.
+    fn on_refusal(&mut self, answer: &Answer<'_>, context: &Context<'_>) {
+        let Answer { id, attempt, fate, .. } = *answer;
+        if fate == Fate::Busy && answer.bytes == large_write::AT_WORK {
+            self.stay_patient(context);
+        }
+        let is_current = attempt == self.attempt;
+        let has_taken_back = self.queue.take_back(id, attempt);
+        // The receiver ignores the rest of the attempt, even if this command is done.
+        if has_taken_back || is_current {
+            self.begin_attempt();
+        }
+        // The end of an earlier attempt says nothing about the present receiver.
+        if !is_current {
+            return;
+        }
+        if fate == Fate::Busy && self.reorder(context) {
+            // The leader may take these commands, or even wait for them. So no pause.
+            return;
+        }
+        if fate != Fate::Gap {
+            self.pause_or_follow(answer, context);
+        } else if self.queue.flying() == 0 {
+            // The first command was lost or overtaken.
+            self.alone = planted!(true, context.config.bug, OvertakenAgain => false);
+        }
     }
 
     /// The attempt has ended early: goes on with a newer leader, or with the same node after a
@@ -486,18 +554,20 @@ impl Outbox {
     fn pause_or_follow(&mut self, answer: &Answer<'_>, context: &Context<'_>) {
         let leader = answer.leader.filter(|leader| is_reachable(*leader, context));
         let told = leader.map(|leader| (leader, answer.term));
-        let newer = told.filter(|told| {
-            Some(*told) != self.target
-                && (self.hint.is_none_or(|known| told.1 > known.1) || self.hint == self.target)
-        });
-        if answer.fate == Fate::NotLeader && newer.is_some() {
-            self.hint = newer;
-            return;
-        }
-        if answer.fate == Fate::NotLeader && (self.hint.is_none() || self.hint == self.target) {
-            self.unreached = answer.leader.filter(|_| told.is_none()).map(|it| (it, answer.term));
-            self.hint = None;
-            self.ask += 1;
+        if answer.fate == Fate::NotLeader {
+            // A hint that has led to this refusal is no better than none.
+            let lacks_hint = self.hint.is_none() || self.hint == self.target;
+            let is_later = |term| self.hint.is_some_and(|(_, known)| term > known);
+            let is_better = lacks_hint || is_later(answer.term);
+            if told.is_some() && told != self.target && is_better {
+                self.hint = told;
+                return;
+            }
+            if lacks_hint {
+                let unreached = answer.leader.filter(|_| told.is_none());
+                self.unreached = unreached.map(|leader| (leader, answer.term));
+                self.ask_next_replica();
+            }
         }
         self.pause_until = Some(context.now.mono.plus(context.config.timing.retry_pause()));
     }
@@ -550,7 +620,10 @@ impl Outbox {
 
     /// Sends the commands to a node again, because they may be lost.
     pub(crate) fn peer_reset(&mut self, node: NodeId, bug: Bug) {
-        if self.sent_to == Some(node) && !planted!(RefusalOutlivesLife, bug) {
+        // The node may have restarted, and then refuses commands that its last life has taken.
+        let may_have_forgotten = self.sent_to == Some(node);
+        let may_have_forgotten = planted!(may_have_forgotten, bug, RefusalOutlivesLife => false);
+        if may_have_forgotten {
             self.queue.doubt_sent();
         }
         if self.target.is_some_and(|(target, _)| target == node) {
@@ -559,8 +632,7 @@ impl Outbox {
             self.begin_attempt();
         }
         if self.hint.is_some_and(|(leader, _)| leader == node) {
-            self.hint = None;
-            self.ask += 1;
+            self.ask_next_replica();
         }
     }
 
@@ -613,5 +685,6 @@ impl Outbox {
 /// ask another replica instead, and get the same refusal again without a pause. So would a former
 /// leader that is named itself.
 fn is_reachable(leader: NodeId, context: &Context<'_>) -> bool {
-    planted!(context.peers.connected(leader), context.config.bug, UnreachableLeaderFollowed => true)
+    let is_connected = context.peers.connected(leader);
+    planted!(is_connected, context.config.bug, UnreachableLeaderFollowed => true)
 }

@@ -1,5 +1,19 @@
 //! The commands of an outbox, in order, with their state. Positions in the queue move only over
 //! changed commands, so no turn visits all of them.
+//!
+//! Three ids cut the queue into parts:
+//!
+//! | ids | commands |
+//! |---|---|
+//! | from `first` to `next` | are on their way |
+//! | from `next` to `reached` | were sent before, and will be sent again |
+//! | from `reached` on | no leader can have taken, so they may be reordered or withdrawn |
+//!
+//! **Invariant: numbers rise along the queue without a gap, and a write keeps its number once a
+//! leader may have taken it.**
+//!
+//! * `repeat`: decides which commands can be sent again.
+//! * `turns`: reorders the commands that no leader can have taken.
 
 mod repeat;
 mod turns;
@@ -71,6 +85,16 @@ impl Item {
         Request { origin, spec, keyspace, proto, args, forwarded: None, local }
     }
 
+    /// Whether a leader may have taken it, in the last attempt that sent it or in an earlier one.
+    fn may_be_taken(&self) -> bool {
+        self.attempt != 0 || self.in_doubt
+    }
+
+    /// Whether its number, if any, can never go to another write. The replicas would take that
+    /// write for a repetition of this one.
+    fn keeps_number(&self) -> bool {
+        if self.done { self.number.is_some() } else { self.may_be_taken() }
+    }
     /// Whether it is a message in a channel that a leader may have published.
     fn may_be_published(&self) -> bool {
         self.spec.scope == Scope::Publish && !self.done && self.attempt != 0
@@ -250,6 +274,7 @@ impl Queue {
         self.reached = self.reached.max(self.next);
         self.flying += 1;
         let item = &mut self.items[at];
+        // No refusal has come for the last attempt, so its leader may have taken the command.
         item.in_doubt |= item.attempt != 0;
         item.first_attempt = if item.in_doubt { item.first_attempt } else { attempt };
         item.attempt = attempt;
@@ -260,13 +285,15 @@ impl Queue {
         Some((id, item))
     }
 
-    /// The last number before the oldest write that is not done.
+    /// The last number before the oldest write that is not done. No write up to it is sent again,
+    /// so the replicas may forget those answers.
     pub(super) fn settled(&mut self) -> u64 {
         self.seek_unsettled();
         let number = self.item(self.unsettled).and_then(|item| item.number);
         number.map_or(self.numbered, |number| number - 1)
     }
 
+    /// Moves `unsettled` to the oldest write that is not done.
     fn seek_unsettled(&mut self) {
         self.unsettled = self.unsettled.max(self.first);
         while self.item(self.unsettled).is_some_and(|item| item.done || !item.writes) {
@@ -318,11 +345,13 @@ impl Queue {
     pub(super) fn admits(
         &mut self,
         partition: PartitionId,
-        (id, attempt): (u64, u64),
+        id: u64,
+        attempt: u64,
         context: &mut Context<'_>,
     ) -> bool {
         let item = id.checked_sub(self.first).and_then(|at| self.items.get_mut(at as usize));
         let Some(item) = item.filter(|item| !item.done) else { return false };
+        // This answer may show a newer state than a later read of the client has seen.
         if attempt >= item.passed_before {
             context.answer(partition, item.origin, item.proto, |reply| reply.error(PASSED));
             self.finish(id);
@@ -433,17 +462,7 @@ impl Queue {
     /// No leader took the commands that `attempt` has sent from `id` on, so they are sent again.
     /// Writes that no earlier attempt sent lose their numbers. Returns whether there were any.
     pub(super) fn take_back(&mut self, id: u64, attempt: u64) -> bool {
-        let from = id.max(self.first);
-        let mut lowest = None;
-        for id in from..self.reached {
-            let item = &mut self.items[(id - self.first) as usize];
-            if !item.done && item.attempt == attempt {
-                lowest = lowest.or(Some(id));
-            }
-        }
-        let Some(lowest) = lowest else {
-            return false;
-        };
+        let Some(lowest) = self.first_sent_in(attempt, id) else { return false };
         self.rewind_to(lowest, attempt);
         self.refused = self.first + self.items.len() as u64;
         for id in lowest..self.reached {
@@ -457,13 +476,20 @@ impl Queue {
         true
     }
 
+    /// The first command from the id `from` on that is not done, and that `attempt` has sent last.
+    fn first_sent_in(&self, attempt: u64, from: u64) -> Option<u64> {
+        (from.max(self.first)..self.reached).find(|id| {
+            let item = &self.items[(id - self.first) as usize];
+            !item.done && item.attempt == attempt
+        })
+    }
     /// Takes numbers back from the last numbered writes, down to `least`, if no leader can have
     /// taken them.
     fn take_numbers_back(&mut self, least: u64) {
         while self.reached > least {
             let item = &mut self.items[(self.reached - 1 - self.first) as usize];
-            let used = item.done && item.number.is_some();
-            if used || (!item.done && (item.attempt != 0 || item.in_doubt)) {
+            // Numbers have no gaps, so all writes before this command keep theirs too.
+            if item.keeps_number() {
                 return;
             }
             if let Some(number) = item.number.take() {

@@ -29,11 +29,18 @@ const EPOCHS_OF_RETRY: u64 = 4;
 #[derive(Debug, Default)]
 pub(crate) struct Stranded {
     waiting: BTreeMap<PartitionId, Waiting>,
-    /// The answers of its replicas before the last resharding, and whether they are complete.
-    answers: BTreeMap<PartitionId, (Answers, bool)>,
+    /// The answers of its replicas before the last resharding.
+    answers: BTreeMap<PartitionId, FormerAnswers>,
     due: Option<Instant>,
 }
 
+/// The answers of a replica whose partition is gone.
+#[derive(Debug)]
+struct FormerAnswers {
+    answers: Answers,
+    /// Whether the replica has applied the last seal, and so every write of its partition.
+    is_complete: bool,
+}
 /// The commands of one partition, in order. Those in doubt have their names.
 #[derive(Debug, Default)]
 struct Waiting {
@@ -43,8 +50,12 @@ struct Waiting {
     ask_at: Instant,
 }
 
-/// The outcome of a write in doubt: its reply, or `None` if it was not applied.
-type Outcome = Option<Vec<u8>>;
+/// What has become of a write in doubt.
+enum Outcome {
+    /// It was applied, with this reply.
+    Applied(Vec<u8>),
+    NotApplied,
+}
 
 impl Stranded {
     /// When [`Self::go_on`] has work.
@@ -62,14 +73,16 @@ impl Stranded {
     ) {
         let ring = context.ring;
         let seal = before.reshard().filter(|it| it.phase == Phase::Sealing).map(|it| it.since);
-        let is_complete = seal.is_some_and(|since| replica.base.store.seal() == (since, true))
-            && ring.epoch().0 < before.epoch().0 + EPOCHS_OF_RETRY;
+        let has_applied_seal = seal.is_some_and(|since| replica.base.store.seal() == (since, true));
+        // After more changes of the ring, the partition may have taken writes between two seals.
+        let is_complete = has_applied_seal && ring.epoch().0 < before.epoch().0 + EPOCHS_OF_RETRY;
         let mut answers = core::mem::take(&mut replica.answers);
+        // Only a node that has missed the pause will ask, so large answers are of no use otherwise.
         let is_missed = ring.nodes().any(|node| !ring.had_paused(node));
         answers.shed(if is_missed { context.config.limits.forwarded_bytes } else { 0 });
         self.answers.retain(|id, _| before.has(*id));
         if !replica.base.is_corrupt() && !Flaw::RepliesEndWithPartition.active(context.flaw) {
-            self.answers.insert(replica.base.id, (answers, is_complete));
+            self.answers.insert(replica.base.id, FormerAnswers { answers, is_complete });
         }
     }
 
@@ -111,8 +124,11 @@ impl Stranded {
         };
         let origin = Origin::Peer { node, life, attempt: INQUIRY, id };
         match outcome(self.answers.get(&partition), Forwarded { node, sequence, proto }) {
-            Some(Some(reply)) => context.answer_bytes(partition, origin, &reply),
-            Some(None) => context.not_taken(partition, origin, Fate::Overwritten, Term(0), None),
+            Some(Outcome::Applied(reply)) => context.answer_bytes(partition, origin, &reply),
+            Some(Outcome::NotApplied) => {
+                context.not_taken(partition, origin, Fate::Overwritten, Term(0), None);
+            }
+            // The node asks the next former replica after a pause.
             None => {}
         }
         true
@@ -132,7 +148,11 @@ impl Stranded {
             && matches!(answer.fate, Fate::Done | Fate::Overwritten)
             && name_of(write.as_ref()).is_some_and(|name| name.sequence.life == answer.life)
         {
-            let outcome = (answer.fate == Fate::Done).then(|| bytes.to_vec());
+            let outcome = if answer.fate == Fate::Done {
+                Outcome::Applied(bytes.to_vec())
+            } else {
+                Outcome::NotApplied
+            };
             settle(answer.partition, write, outcome, context);
             self.due = Some(context.now.mono);
         }
@@ -149,6 +169,7 @@ impl Stranded {
                 waiting.ask_at = again;
                 waiting.ask(*id, self.answers.get(id), context);
             }
+            // One write in doubt holds all commands back, so that they keep their order.
             let stays = context.ring.has(*id)
                 || waiting.commands.iter().any(|it| name_of(it.as_ref()).is_some());
             if !stays {
@@ -166,7 +187,7 @@ impl Waiting {
     fn ask(
         &mut self,
         partition: PartitionId,
-        own: Option<&(Answers, bool)>,
+        own: Option<&FormerAnswers>,
         context: &mut Context<'_>,
     ) {
         self.nodes.iter().for_each(|node| context.need(*node));
@@ -204,17 +225,20 @@ impl Waiting {
     }
 }
 
+/// The name of a write in doubt. Other commands have none.
 fn name_of(command: Option<&StoredRequest>) -> Option<Forwarded> {
     command?.forwarded
 }
 
 /// `None` if these answers do not tell.
-fn outcome(kept: Option<&(Answers, bool)>, write: Forwarded) -> Option<Outcome> {
-    let (answers, is_complete) = kept?;
-    match answers.answer(write.node, write.sequence) {
-        Some(reply) => Some(Some(reply)),
-        None => (*is_complete && !answers.has_applied(write)).then_some(None),
+fn outcome(kept: Option<&FormerAnswers>, write: Forwarded) -> Option<Outcome> {
+    let FormerAnswers { answers, is_complete } = kept?;
+    if let Some(reply) = answers.answer(write.node, write.sequence) {
+        return Some(Outcome::Applied(reply));
     }
+    // A replica without the last seal may lack the write only because it lags.
+    let is_surely_missing = *is_complete && !answers.has_applied(write);
+    is_surely_missing.then_some(Outcome::NotApplied)
 }
 
 /// Answers a write in doubt, or frees it for a new partition.
@@ -225,10 +249,11 @@ fn settle(
     context: &mut Context<'_>,
 ) {
     let mut write = place.take().expect("it was in doubt");
-    if let Some(reply) = outcome {
-        context.answer_bytes(id, write.origin, &reply);
-    } else {
-        write.forwarded = None;
-        *place = Some(write);
+    match outcome {
+        Outcome::Applied(reply) => context.answer_bytes(id, write.origin, &reply),
+        Outcome::NotApplied => {
+            write.forwarded = None;
+            *place = Some(write);
+        }
     }
 }

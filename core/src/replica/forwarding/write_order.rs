@@ -32,9 +32,11 @@ impl WriteOrder {
         has_room: bool,
         context: &Context<'_>,
     ) -> bool {
-        (has_room && self.0.borrow().is_empty()) || self.has_turn(node, has_room, context)
+        let is_uncontested = has_room && self.0.borrow().is_empty();
+        is_uncontested || self.has_turn(node, has_room, context)
     }
 
+    /// Decides on a write while room is short or nodes wait. A refused node keeps its place.
     #[cold]
     fn has_turn(&self, node: NodeId, has_room: bool, context: &Context<'_>) -> bool {
         let now = context.now.mono;

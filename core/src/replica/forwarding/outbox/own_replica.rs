@@ -15,7 +15,7 @@ use crate::entry::Forwarded;
 use crate::ids::PartitionId;
 use crate::message::Sequence;
 use crate::replica::Replica;
-use crate::replica::forwarding::{Outbox, moves_element};
+use crate::replica::forwarding::{Outbox, moves_element, pauses_writes};
 use crate::resp::ArgsBuffer;
 use crate::time::Instant;
 
@@ -28,18 +28,14 @@ impl Outbox {
             self.target = None;
         }
         self.awaits_own_log = !self.queue.is_empty() && replica.base.store.is_sealed();
-        if self.queue.is_empty()
-            || !replica.base.serves()
-            || replica.base.is_proposing()
-            || replica.holds.is_active()
-        {
+        if self.queue.is_empty() || !replica.base.serves() || pauses_writes(replica) {
             return;
         }
         let node = context.config.node;
-        let life = context.life;
         self.aim((node, replica.base.raft.term()), context);
         if !self.resolve_unrepeatable(replica.base.id, Some(replica), context) {
-            return self.awaits_own_log = true;
+            self.awaits_own_log = true;
+            return;
         }
         let settled = self.queue.settled();
         let mut buffer = ArgsBuffer::default();
@@ -55,46 +51,64 @@ impl Outbox {
                 if self.await_backlog(context) {
                     continue;
                 }
-                return self.awaits_own_log = true;
+                self.awaits_own_log = true;
+                return;
             }
-            if writes(next.spec)
-                && next.args.len() > context.config.limits.entry_bytes
-                && !replica.has_log_room()
-            {
-                return self.awaits_own_log = true;
+            let is_long_write =
+                writes(next.spec) && next.args.len() > context.config.limits.entry_bytes;
+            if is_long_write && !replica.has_log_room() {
+                self.awaits_own_log = true;
+                return;
             }
+            // Writes with and without numbers are never in flight together: see the invariant.
             let needs_number = next.number.is_some() || moves_element(next.origin, next.spec);
-            if writes(next.spec)
-                && !needs_number
+            let is_plain_write = writes(next.spec) && !needs_number;
+            if is_plain_write
                 && *has_numbered.get_or_insert_with(|| self.queue.has_numbered_write())
             {
-                return self.awaits_own_log = true;
+                self.awaits_own_log = true;
+                return;
             }
-            let next = self.queue.take_next(self.attempt, needs_number);
-            let (id, item) = next.expect("it was just seen");
-            let sequence =
-                item.number.or(item.before).map(|number| Sequence { life, number, settled });
-            let forwarded =
-                sequence.map(|sequence| Forwarded { node, sequence, proto: item.proto });
-            let request = Request { forwarded, ..item.request(&mut buffer) };
-            if item.number.is_some() {
-                let request = Request { origin: Origin::None, local: false, ..request };
-                replica.accept_write(&request, context);
-                continue;
-            }
-            if writes(item.spec) {
-                replica.accept_write(&request, context);
-            } else {
-                let place = replica.reads.len();
-                replica.accept_read(&request, context);
-                if item.precedes_write && replica.reads.leave_open(place, (id, self.attempt)) {
-                    // The election may have taken most of its patience, but now it has a leader.
-                    self.patient_until = context.now.mono.plus(context.config.timing.patience);
-                    continue;
-                }
-            }
-            self.queue.finish_here(id, self.attempt);
+            self.give_next(replica, needs_number, settled, &mut buffer, context);
         }
+    }
+
+    /// Gives the next command to the leader here. It stays in the queue if another leader may have
+    /// to get it again in its place.
+    #[inline]
+    fn give_next(
+        &mut self,
+        replica: &mut Replica,
+        needs_number: bool,
+        settled: u64,
+        buffer: &mut ArgsBuffer,
+        context: &mut Context<'_>,
+    ) {
+        let node = context.config.node;
+        let life = context.life;
+        let next = self.queue.take_next(self.attempt, needs_number);
+        let (id, item) = next.expect("it was just seen");
+        let sequence = item.number.or(item.before).map(|number| Sequence { life, number, settled });
+        let forwarded = sequence.map(|sequence| Forwarded { node, sequence, proto: item.proto });
+        let request = Request { forwarded, ..item.request(buffer) };
+        if item.number.is_some() {
+            // `finish_write` finds the client by the number, once the write is applied.
+            let request = Request { origin: Origin::None, local: false, ..request };
+            replica.accept_write(&request, context);
+            return;
+        }
+        if writes(item.spec) {
+            replica.accept_write(&request, context);
+        } else {
+            let place = replica.reads.len();
+            replica.accept_read(&request, context);
+            if item.precedes_write && replica.reads.leave_open(place, (id, self.attempt)) {
+                // The election may have taken most of its patience, but now it has a leader.
+                self.patient_until = context.now.mono.plus(context.config.timing.patience);
+                return;
+            }
+        }
+        self.queue.finish_here(id, self.attempt);
     }
 
     /// Lets the replica here answer an open read. Returns false if that has got another reply, or
@@ -107,7 +121,7 @@ impl Outbox {
         context: &mut Context<'_>,
     ) -> bool {
         assert!(attempt <= self.attempt, "the replica has its copy from this outbox");
-        let counts = self.queue.admits(partition, (id, attempt), context);
+        let counts = self.queue.admits(partition, id, attempt, context);
         if counts {
             self.queue.note_answer(id, attempt);
             self.queue.finish(id);
@@ -131,8 +145,13 @@ impl Outbox {
         let Some((item, deadline)) = self.queue.peek() else { return false };
         let since = Instant(deadline.0.saturating_sub(context.config.timing.patience.0));
         let mut buffer = ArgsBuffer::default();
-        replica.must_wait(&item.request(&mut buffer), since, replica.held.is_idle(), context)
-            && (!self.queue.advance_woken() || self.waits_for_claim(replica, context))
+        let request = item.request(&mut buffer);
+        if !replica.must_wait(&request, since, replica.held.is_idle(), context) {
+            return false;
+        }
+        // The write that ends the claim may be further back in this queue.
+        let has_reordered = self.queue.advance_woken();
+        !has_reordered || self.waits_for_claim(replica, context)
     }
 
     /// Offers the commands that no leader can have taken. Those that `take` takes are gone.
@@ -165,7 +184,7 @@ impl Outbox {
         };
         let replies: Option<Vec<_>> = ids.into_iter().map(read).collect();
         for (id, (reply, lookups)) in replies.into_iter().flatten() {
-            if self.queue.admits(replica.base.id, (id, attempt), context)
+            if self.queue.admits(replica.base.id, id, attempt, context)
                 && let Some(origin) = self.complete(id, reply.len(), context)
             {
                 context.answer_read(replica.base.id, origin, &reply, lookups);

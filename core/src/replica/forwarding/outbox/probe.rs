@@ -7,6 +7,7 @@ use crate::message::Forward;
 use crate::resp::Proto;
 
 impl Outbox {
+    /// Sends a probe to the receiver of the attempt, if one is due.
     pub(super) fn probe(
         &mut self,
         id: PartitionId,

@@ -18,6 +18,7 @@ impl Outbox {
         bytes: Vec<u8>,
         context: &mut Context<'_>,
     ) {
+        // As in `on_answer`, the ids of another life mean other commands.
         if answer.life == context.life
             && !self.keeps(answer, &bytes, context)
             && let Some(origin) = self.receiver_of(answer, bytes.len(), context)
@@ -80,7 +81,7 @@ impl Outbox {
         length: usize,
         context: &mut Context<'_>,
     ) -> Option<Origin> {
-        if !self.queue.admits(answer.partition, (answer.id, answer.attempt), context) {
+        if !self.queue.admits(answer.partition, answer.id, answer.attempt, context) {
             return None;
         }
         self.queue.note_answer(answer.id, answer.attempt);

@@ -54,6 +54,7 @@ impl Queue {
         let mut is_awaited = false;
         let mut unsent = self.items.range((self.reached - self.first) as usize..).rev();
         let awaited_from = if unsent.any(|item| !item.done) { self.overdue } else { self.first };
+        // The fate of a read depends on the later commands of its client, so those come first.
         for id in (self.next..self.reached).rev() {
             let item = &mut self.items[(id - self.first) as usize];
             let Some(client) = item.origin.client() else { continue };
@@ -68,6 +69,7 @@ impl Queue {
             } else if item.is_answered {
                 answered.add(item.origin, item.spec);
             } else if !item.done && read_order::reader(item.origin, item.spec).is_some() {
+                // The read must not see a later write of its key, so it names the next write.
                 item.before = written.by(client, item.spec, &args).then(|| next_writes[&client]);
                 item.precedes_write = next_writes.contains_key(&client);
                 is_awaited |= item.before.is_some() && item.attempt != 0;
@@ -85,6 +87,13 @@ impl Queue {
         if self.rewound {
             return None;
         }
+        self.order_repeated_reads(attempt);
+        Some(refused)
+    }
+
+    /// A read that follows a repeated read of its client needs an answer of `attempt` or a later
+    /// one. An older answer could show an older state than the earlier read is about to see.
+    fn order_repeated_reads(&mut self, attempt: u64) {
         let mut repeated = LatestReads::default();
         let again = (self.next - self.first) as usize..(self.reached - self.first) as usize;
         for item in self.items.range_mut(again).filter(|item| !item.done) {
@@ -92,7 +101,6 @@ impl Queue {
                 item.least_attempt = attempt;
             }
         }
-        Some(refused)
     }
 
     /// The last attempt that has sent a write, and the open reads that its client has sent just
