@@ -47,18 +47,24 @@ pub(in crate::replica) fn deadline(
         .then(|| context.now.mono.plus(pause))
 }
 
+/// Whether the disk or the applier needs a rest from further entries.
 #[inline]
 fn holds_back(base: &Base, memory: &Memory, scrub: &Scrub, context: &Context<'_>) -> bool {
-    (context.wal.has_snapshot_under_way() && spares_disk(&base.raft, context))
-        || (base.raft.trails() && has_much_to_apply(base, memory, scrub, context))
+    let waits_for_disk = context.wal.has_snapshot_under_way() && spares_disk(&base.raft, context);
+    if waits_for_disk {
+        return true;
+    }
+    base.raft.trails() && has_much_to_apply(base, memory, scrub, context)
 }
 
 /// Whether further entries would fill the disk before a snapshot has made room. A partition that
 /// takes a copy cannot compact, so its old entries may keep the log of all others.
 fn spares_disk(raft: &Raft, context: &Context<'_>) -> bool {
-    has_long_log(context.config.node, context)
-        && (raft.trails() || context.wal.awaits_leader())
-        && !is_needed(raft, context)
+    if !has_long_log(context.config.node, context) {
+        return false;
+    }
+    let is_catching_up = raft.trails() || context.wal.awaits_leader();
+    is_catching_up && !is_needed(raft, context)
 }
 
 /// Whether the other voters cannot commit by themselves: too few run, or they seem to hold back
@@ -70,10 +76,12 @@ fn is_needed(raft: &Raft, context: &Context<'_>) -> bool {
     !raft.config().quorum(Bug::None, helps)
 }
 
+/// Whether a node has reported a log beyond its limit.
 fn has_long_log(node: NodeId, context: &Context<'_>) -> bool {
     context.peers.rooms.of(node).is_some_and(|room| room.used.log > room.log_limit())
 }
 
+/// Whether the committed entries that wait to be applied exceed their share of memory.
 fn has_much_to_apply(base: &Base, memory: &Memory, scrub: &Scrub, context: &Context<'_>) -> bool {
     let log = &base.raft.log;
     let most = memory.portion.open_log;

@@ -1,5 +1,10 @@
 //! Sends a follower all keys, chunk by chunk.
 //!
+//! This is the leader's side of `InstallSnapshot` (Raft, section 7 and figure 13). Chunks have
+//! numbers instead of offsets, and a window of them is in flight. Each reply names the chunk that
+//! the follower waits for, and so acknowledges all earlier ones. After a silence, the leader goes
+//! back to that chunk. The follower's side is in `snapshot/take.rs`.
+//!
 //! **Invariant: a copy holds each chunk until the follower has taken it.** So it goes on there
 //! after any silence.
 
@@ -106,6 +111,7 @@ impl Copy {
             && !self.awaits_header(context)
             && flow.admits(node, self.in_flight, context)
         {
+            // All chunks so far are sent, so the source has to supply another one.
             if self.next == self.source.count {
                 if self.file().is_some() {
                     return self.source.wanted(partition, context.wal);
@@ -129,17 +135,22 @@ impl Copy {
 
     /// Takes the number of the chunk that the follower waits for.
     pub(super) fn on_reply(&mut self, reply: &InstallSnapshotReply, flow: &mut Flow, now: Instant) {
+        // The chunks of another copy have the same numbers, but other contents.
         if (reply.term, reply.run) != (self.term, self.run) {
             return;
         }
-        // It has a newer snapshot itself, or has lost the earlier chunks.
-        self.is_refused |= reply.refused || (reply.wanted == 0 && self.taken > 0);
+        // A follower refuses if it has a newer snapshot itself. Chunks that it has taken and lost
+        // are gone here too, so this copy cannot go on either.
+        let has_lost_chunks = reply.wanted == 0 && self.taken > 0;
+        self.is_refused |= reply.refused || has_lost_chunks;
         self.unanswered = 0;
         while self.taken < reply.wanted.min(self.source.count) {
             let bytes = self.chunk(self.taken).len() as u64;
+            // After going back, a late reply may acknowledge chunks that count as unsent.
             if self.taken < self.next {
                 self.in_flight -= bytes;
             }
+            // The last chunk that was taken stays, for `repeat_if_due`.
             if self.taken > 0 {
                 self.chunks.pop_front();
             }
@@ -151,6 +162,7 @@ impl Copy {
         self.next = self.next.max(self.taken);
     }
 
+    /// Takes a block of the snapshot file.
     pub(super) fn on_read(
         &mut self,
         block: &Block<'_>,
@@ -167,26 +179,31 @@ impl Copy {
         context: &Context<'_>,
     ) -> Option<End> {
         let id = self.to.partition;
-        let index = self.index();
         let wal = &*context.wal;
-        let needs_one = follower.state == State::Snapshot;
-        let is_taken = if self.is_repair {
-            self.source.is_done && self.taken == self.source.count
-        } else {
-            // An empty snapshot is of use to a follower that must replace its state.
-            !needs_one || (index > Index(0) && follower.matched >= index)
-        };
-        let lacks_log = !self.is_repair && term_at(id, raft, index, wal).is_none();
-        if is_taken {
-            Some(End::Taken)
-        } else if self.source.is_removed(id, wal) || (lacks_log && wal.reads.are_on) {
-            Some(End::Removed)
-        } else {
-            // A repair brings only keys, and now the follower also lacks entries.
-            let is_too_little = self.is_repair && needs_one;
-            let is_ignored = self.is_refused || self.unanswered >= MOST_UNANSWERED;
-            (is_too_little || is_ignored).then_some(End::GivenUp)
+        if self.is_taken(follower) {
+            return Some(End::Taken);
         }
+        // Without the entries behind it, a copy leaves the follower in need of another one.
+        let lacks_log = !self.is_repair && term_at(id, raft, self.index(), wal).is_none();
+        let has_lost_log = lacks_log && wal.reads.are_on;
+        if self.source.is_removed(id, wal) || has_lost_log {
+            return Some(End::Removed);
+        }
+        // A repair brings only keys, and now the follower also lacks entries.
+        let is_too_little = self.is_repair && follower.state == State::Snapshot;
+        let is_ignored = self.is_refused || self.unanswered >= MOST_UNANSWERED;
+        (is_too_little || is_ignored).then_some(End::GivenUp)
+    }
+
+    /// Whether the follower has this copy, or needs it no longer.
+    fn is_taken(&self, follower: &Progress) -> bool {
+        // A repair leaves the follower's log as it is, so only the replies to chunks show its end.
+        if self.is_repair {
+            return self.source.is_done && self.taken == self.source.count;
+        }
+        // An empty snapshot is of use to a follower that must replace its state.
+        let has_entries = self.index() > Index(0) && follower.matched >= self.index();
+        follower.state != State::Snapshot || has_entries
     }
 
     /// Frees what it holds in the store.
@@ -223,12 +240,8 @@ impl Copy {
     /// long. More bytes on their way take longer.
     fn repeat_if_due(&mut self, raft: &Raft, flow: &mut Flow, context: &mut Context<'_>) {
         let node = self.to.node;
-        let config = context.config;
         let now = context.now.mono;
-        let queued = if self.awaits_header(context) { context.lines.unsent(node) } else { 0 };
-        let way = config.way_of(self.in_flight + (queued + context.peers.unsent(node)) as u64);
-        let periods = if self.next == self.taken { IDLE_PERIODS } else { 1 };
-        let due = self.waits_since.plus(Span(periods * config.timing.resend_every.0)).plus(way);
+        let due = self.repetition_due(context);
         if self.next == 0 || !context.peers.connected(node) {
             return;
         }
@@ -236,6 +249,7 @@ impl Copy {
             return flow.wake_at(due);
         }
         self.waits_since = now;
+        // The silence of a follower whose disk hangs is no refusal.
         self.unanswered += u32::from(context.peers.fit(node));
         if self.next == self.taken {
             self.send(self.taken - 1, raft, context);
@@ -244,19 +258,30 @@ impl Copy {
         self.in_flight = 0;
     }
 
-    /// Returns the length of the chunk.
+    /// When the follower has been silent for too long.
+    fn repetition_due(&self, context: &Context<'_>) -> Instant {
+        let node = self.to.node;
+        let config = context.config;
+        let queued = if self.awaits_header(context) { context.lines.unsent(node) } else { 0 };
+        let way = config.way_of(self.in_flight + (queued + context.peers.unsent(node)) as u64);
+        let periods = if self.next == self.taken { IDLE_PERIODS } else { 1 };
+        self.waits_since.plus(Span(periods * config.timing.resend_every.0)).plus(way)
+    }
+
+    /// Sends the chunk with this number. Returns its length.
     fn send(&self, number: u32, raft: &Raft, context: &mut Context<'_>) -> usize {
         if number == 0 && !self.is_repair && !Flaw::TermStartsNotSent.active(context.flaw) {
             raft.send_term_starts(self.to.node, &mut context.raft());
         }
-        let right = self.source.index_term;
-        let bug = context.config.bug;
+        // The follower checks the next append against this term (Raft, section 7).
+        let index_term = self.source.index_term;
+        let index_term = planted!(index_term, context.config.bug, SnapshotWrongTerm => self.term);
         let chunk = InstallSnapshot {
             partition: self.to.partition,
             term: self.term,
             run: self.run,
             index: self.source.index,
-            index_term: planted!(right, bug, SnapshotWrongTerm => self.term),
+            index_term,
             number,
             done: self.source.is_done && number + 1 == self.source.count,
             force: self.is_repair,
@@ -279,9 +304,10 @@ impl Copy {
 
     /// Whether such a chunk is on its way. The next ones would overtake it, and be dropped.
     fn awaits_header(&self, context: &Context<'_>) -> bool {
-        (self.taken, self.next) == (0, 1) && self.has_long_header(context)
+        self.taken == 0 && self.next == 1 && self.has_long_header(context)
     }
 
+    /// Whether all chunks are in flight or taken.
     fn is_sent(&self) -> bool {
         self.source.is_done && self.next == self.source.count
     }

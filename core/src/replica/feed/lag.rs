@@ -77,7 +77,8 @@ impl Lag {
     /// Whether writes that came to depend on this replica would wait no longer than in a failover.
     pub(crate) fn is_close(&self, now: Instant) -> bool {
         let has_all = self.newest.is_some() && self.chased.is_none();
-        (has_all || now < self.close_until) && now >= self.unsure_until
+        let has_enough = has_all || now < self.close_until;
+        has_enough && now >= self.unsure_until
     }
 }
 

@@ -49,6 +49,7 @@ impl LogFeed {
         while let Some(taken) = self.in_flight.pop_front_if(|it| it.last <= follower.matched) {
             flow.note_taken(taken.bytes, context.now.mono);
         }
+        // If `nextIndex` has gone back, these blocks have to be read again.
         while let Some(lost) = self.in_flight.pop_back_if(|it| it.last >= follower.next) {
             self.cursor = lost.from;
         }
@@ -74,6 +75,7 @@ impl LogFeed {
         if !waits || !context.wal.spot_of(partition, from).is_some_and(|spot| block.has(spot)) {
             return Ok(());
         }
+        // Later entries are in memory, and consensus sends them itself.
         let last = raft.log.before();
         let flaw = context.flaw;
         let entries = context.wal.take_entries(block, partition, &mut self.cursor, last, flaw)?;

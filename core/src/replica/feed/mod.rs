@@ -22,7 +22,7 @@ use crate::raft::{Disk, Progress, Raft, State};
 use crate::replica::snapshot::{Contents, has_room_on_disk};
 use crate::store::Store;
 use crate::time::{Instant, Span};
-use crate::wal::{Block, Follower, Needs, Spot, Unreadable, Wal};
+use crate::wal::{Block, Follower, Needs, Spot, StoredSnapshot, Unreadable, Wal};
 
 use copy::{Copy, End};
 use flow::Flow;
@@ -110,11 +110,8 @@ impl Feeds {
         self.begin_term(leader.raft, leader.contents.store, context);
         let nodes: Vec<_> = leader.raft.stragglers(context.peers).map(|it| it.node).collect();
         for node in nodes {
-            self.open(
-                Follower { partition: leader.contents.partition, node },
-                leader.raft,
-                context,
-            );
+            let to = Follower { partition: leader.contents.partition, node };
+            self.open(to, leader.raft, context);
         }
         self.list.retain_mut(|feed| {
             let goes_on = feed.advance(leader, &mut self.runs, context);
@@ -135,13 +132,12 @@ impl Feeds {
     ) {
         self.begin_term(raft, store, context);
         let feed = self.open(to, raft, context);
-        feed.needs_repair |= !feed.copy.as_ref().is_some_and(|copy| copy.is_repair());
+        feed.needs_repair |= !feed.sends_repair();
     }
 
     /// Whether a follower gets a copy because its keys are wrong, now or soon.
     pub(super) fn repairs(&self, node: NodeId) -> bool {
-        let has_copy = |feed: &Feed| feed.copy.as_ref().is_some_and(|copy| copy.is_repair());
-        self.of(node).is_some_and(|feed| feed.needs_repair || has_copy(feed))
+        self.of(node).is_some_and(|feed| feed.needs_repair || feed.sends_repair())
     }
 
     /// Takes the number of the chunk that a follower waits for.
@@ -171,8 +167,9 @@ impl Feeds {
         if read == Err(Unreadable) {
             let Spot { file, offset } = block.spot;
             context.extra.events.push(ExtraEvent::ReadFailed { file, offset });
-            feed.uses_files &=
-                feed.bad.replace(BadFile { file, last: raft.log.before() }).is_none();
+            let earlier = feed.bad.replace(BadFile { file, last: raft.log.before() });
+            // A new snapshot gets around one bad file. After a second one, only memory is trusted.
+            feed.uses_files &= earlier.is_none();
         }
         read.is_ok()
     }
@@ -185,10 +182,10 @@ impl Feeds {
         needs: &mut Needs,
         context: &Context<'_>,
     ) {
-        let Some(leading) = raft.leading().filter(|_| !Flaw::NoFileKept.active(context.flaw))
-        else {
+        let Some(leading) = raft.leading() else { return };
+        if Flaw::NoFileKept.active(context.flaw) {
             return;
-        };
+        }
         for follower in &leading.progress {
             let feed = self.of(follower.node).filter(|_| self.term == raft.term());
             let is_active =
@@ -212,10 +209,12 @@ impl Feeds {
     #[inline]
     pub(super) fn log_to_hold(&self, most: u64, store: &Store, context: &Context<'_>) -> u64 {
         let waits = |feed: &Feed| {
+            let has_copied = feed.has_copied;
             let has_copied =
-                planted!(feed.has_copied, context.config.bug, LogDroppedAfterSnapshot => false);
+                planted!(has_copied, context.config.bug, LogDroppedAfterSnapshot => false);
             let is_copying = feed.copy.is_some() && feed.flow.taken_bytes() > 0;
-            !feed.uses_files && (has_copied || is_copying) && feed.is_present(context.peers)
+            let needs_log = has_copied || is_copying;
+            !feed.uses_files && needs_log && feed.is_present(context.peers)
         };
         if self.list.iter().any(waits) {
             most.saturating_mul(CHEAP_LOGS).max(store.live_memory() as u64)
@@ -256,6 +255,7 @@ impl Feeds {
         }
     }
 
+    /// The feed of a follower. It begins now if there is none.
     fn open(&mut self, to: Follower, raft: &Raft, context: &Context<'_>) -> &mut Feed {
         let place = self.list.iter().position(|feed| feed.to == to).unwrap_or_else(|| {
             self.list.push(Feed {
@@ -289,7 +289,7 @@ impl Feed {
         runs: &mut u32,
         context: &mut Context<'_>,
     ) -> bool {
-        let Follower { partition, node } = self.to;
+        let node = self.to.node;
         if self.is_present(context.peers) {
             self.present_at = context.now.mono;
         }
@@ -298,7 +298,7 @@ impl Feed {
         self.flow.begin_turn(context);
         if follower.is_spared() {
             // A repair stays due. Otherwise each request for it would verify all keys here again.
-            self.needs_repair |= self.copy.as_ref().is_some_and(|copy| copy.is_repair());
+            self.needs_repair |= self.sends_repair();
             self.log = LogFeed::default();
             self.end(leader.contents.store, context);
             return self.needs_repair;
@@ -309,34 +309,32 @@ impl Feed {
             self.begin_copy(leader, runs, context);
         }
         let follower = *leader.raft.follower(node).expect("it was a follower a moment ago");
-        let for_log = self.log.advance(partition, &follower, &mut self.flow, context);
+        self.send(&follower, leader, context);
+        !has_caught_up(&follower, leader.raft, context.config)
+            || self.copy.is_some()
+            || self.needs_repair
+    }
+
+    /// Sends what the window allows, and asks for the next block of a file.
+    fn send(&mut self, follower: &Progress, leader: &mut Leader<'_>, context: &mut Context<'_>) {
+        let for_log = self.log.advance(self.to.partition, follower, &mut self.flow, context);
         let copy = self.copy.as_mut();
         let for_copy = copy.and_then(|copy| copy.advance(leader, &mut self.flow, context));
         context.wal.reads.want(self.to, for_copy.or(for_log));
         if self.copy.as_ref().is_some_and(|copy| copy.file().is_some()) {
+            // A turn lapses unless it is renewed.
             self.take_turn(context);
         }
-        let is_near = |bytes| bytes <= context.config.limits.log_bytes as u64 / 2;
-        let has_caught_up =
-            follower.state == State::Pipeline && leader.raft.lacks(node).is_some_and(is_near);
-        !has_caught_up || self.copy.is_some() || self.needs_repair
     }
 
     /// Ends the copy if the follower has it, or if it is of no use any more.
     fn review_copy(&mut self, leader: &mut Leader<'_>, context: &mut Context<'_>) {
-        let (Some(copy), Follower { partition, node }) = (&self.copy, self.to) else { return };
+        let Some(copy) = &self.copy else { return };
+        let node = self.to.node;
+        let is_of_use = self.is_of_use(copy, leader, context);
         let raft = &mut *leader.raft;
         let store = &mut *leader.contents.store;
         let follower = raft.follower(node).expect("a feed has a follower");
-        // No newer copy could spare the follower the entries that are not committed.
-        let after = |index| lacks(partition, raft, index, context.wal);
-        let behind = after(copy.index()).saturating_sub(after(raft.commit()));
-        let waits = self.is_present(context.peers)
-            || (copy.memory(store) as u64 <= part_of_share(leader.replicas, context)
-                && !Flaw::PauseRestartsCopy.active(context.flaw));
-        let is_of_use = waits
-            && copy.file().is_none_or(|file| self.trusts(file))
-            && (copy.is_repair() || behind <= 2 * cheap_log(store, context.config));
         let end = copy.end(follower, raft, context).or((!is_of_use).then_some(End::GivenUp));
         let Some(end) = end else { return };
         // A probe tells whether the follower has the copy. Without the log behind it, that is no
@@ -352,6 +350,30 @@ impl Feed {
         self.end(store, context);
     }
 
+    /// Whether it is better to go on with a copy than to begin a new one later.
+    fn is_of_use(&self, copy: &Copy, leader: &Leader<'_>, context: &Context<'_>) -> bool {
+        let raft = &*leader.raft;
+        let store = &*leader.contents.store;
+
+        // A copy from memory keeps old values, so it waits for an absent follower only while these
+        // fit into its share.
+        if !self.is_present(context.peers) {
+            let may_wait = copy.memory(store) as u64 <= part_of_share(leader.replicas, context);
+            let may_wait = may_wait && !Flaw::PauseRestartsCopy.active(context.flaw);
+            if !may_wait {
+                return false;
+            }
+        }
+        if copy.file().is_some_and(|file| !self.trusts(file)) {
+            return false;
+        }
+
+        // A copy is too old once a new one is much cheaper than the log behind it. No newer copy
+        // could spare the follower the entries that are not committed.
+        let after = |index| lacks(self.to.partition, raft, index, context.wal);
+        let behind = after(copy.index()).saturating_sub(after(raft.commit()));
+        copy.is_repair() || behind <= 2 * cheap_log(store, context.config)
+    }
     /// Gives up the log if a copy is cheaper.
     fn review_log(&mut self, leader: &mut Leader<'_>, context: &mut Context<'_>) {
         let Follower { partition, node } = self.to;
@@ -390,6 +412,7 @@ impl Feed {
         context.extra.events.push(ExtraEvent::FeedLacksDisk { partition, to: node, bytes });
     }
 
+    /// Begins a copy if the follower needs one, and a source is ready.
     fn begin_copy(&mut self, leader: &mut Leader<'_>, runs: &mut u32, context: &mut Context<'_>) {
         let follower = *leader.raft.follower(self.to.node).expect("a feed has a follower");
         let source = match follower.state {
@@ -423,7 +446,6 @@ impl Feed {
         context: &mut Context<'_>,
     ) -> Option<Source> {
         let id = self.to.partition;
-        let raft = &*leader.raft;
         let limits = &context.config.limits;
         let data = leader.contents.store.live_memory() as u64;
         let small =
@@ -436,17 +458,12 @@ impl Feed {
             return None;
         }
         let wal = &*context.wal;
-        let fresh = (data / STALE_PART).max(limits.log_bytes as u64);
         let newest = wal.stored_snapshots(id).next().filter(|it| self.trusts(it.file_id()));
-        let usable = newest.filter(|snapshot| {
-            let (index, term) = snapshot.last();
-            let is_fresh = !snapshot.is_complete || lacks(id, raft, index, wal) <= fresh;
-            let has_log = self.trusts_log(index) && term_at(id, raft, index, wal) == Some(term);
-            is_fresh && has_log && index >= follower.next
-        });
+        let usable = newest.filter(|it| self.may_send(it, follower, leader, context));
         if let Some(snapshot) = usable {
             return Some(Source::of_file(&snapshot, data));
         }
+        // A new snapshot helps only if it would contain more entries than the newest one.
         let (settled, _) = leader.contents.settled?;
         let helps = newest.map_or(Index(0), |snapshot| snapshot.last().0) < settled;
         if helps && has_room_on_disk(data, context) {
@@ -456,6 +473,27 @@ impl Feed {
         Source::of_memory(self.to.node, leader)
     }
 
+    /// Whether a snapshot on disk, and the log behind it, bring the follower up to date.
+    fn may_send(
+        &self,
+        snapshot: &StoredSnapshot,
+        follower: &Progress,
+        leader: &Leader<'_>,
+        context: &Context<'_>,
+    ) -> bool {
+        let id = self.to.partition;
+        let raft = &*leader.raft;
+        let wal = &*context.wal;
+        let (index, term) = snapshot.last();
+        let data = leader.contents.store.live_memory() as u64;
+        let most_behind = (data / STALE_PART).max(context.config.limits.log_bytes as u64);
+        // No snapshot is newer than one that is still being written.
+        let is_fresh = !snapshot.is_complete || lacks(id, raft, index, wal) <= most_behind;
+        // The follower goes on with the next entry, so the leader's log must continue the snapshot.
+        let has_log = self.trusts_log(index) && term_at(id, raft, index, wal) == Some(term);
+        let is_news = index >= follower.next;
+        is_fresh && has_log && is_news
+    }
     /// Whether it is among the few feeds of this engine that may copy a file to this follower.
     fn take_turn(&self, context: &mut Context<'_>) -> bool {
         // A feed has a turn in each `resend_every`, unless its replica is deleted.
@@ -463,6 +501,12 @@ impl Feed {
         context.wal.reads.admit_copy(self.to, context.now.mono..until)
     }
 
+    /// Whether a copy is on its way that replaces the follower's wrong keys.
+    fn sends_repair(&self) -> bool {
+        self.copy.as_ref().is_some_and(|copy| copy.is_repair())
+    }
+
+    /// Whether it may read this snapshot file.
     fn trusts(&self, snapshot: FileId) -> bool {
         self.uses_files && self.bad.is_none_or(|bad| bad.file != snapshot)
     }
@@ -473,6 +517,7 @@ impl Feed {
         self.uses_files && self.bad.is_none_or(is_later)
     }
 
+    /// Drops the copy, if any, and the read that the feed waits for.
     fn end(&mut self, store: &mut Store, context: &mut Context<'_>) {
         self.copy.take().inspect(|copy| copy.release(store));
         context.wal.reads.forget(self.to);
@@ -484,6 +529,11 @@ impl Feed {
     }
 }
 
+/// Whether the leader's memory has all that a follower lacks, with room to spare for new entries.
+fn has_caught_up(follower: &Progress, raft: &Raft, config: &EngineConfig) -> bool {
+    let is_near = |bytes| bytes <= config.limits.log_bytes as u64 / 2;
+    follower.state == State::Pipeline && raft.lacks(follower.node).is_some_and(is_near)
+}
 /// The approximate bytes of the entries after `index`, as far as memory or files have them.
 pub(crate) fn lacks(id: PartitionId, raft: &Raft, index: Index, wal: &Wal) -> u64 {
     let in_memory = raft.log.bytes_after(index.max(raft.log.before()));
@@ -517,6 +567,7 @@ fn part_of_share(replicas: u64, context: &Context<'_>) -> u64 {
     context.books.budget().share(Holder::Snapshots) as u64 / replicas
 }
 
+/// How long a silent follower keeps its feed.
 fn patience(config: &EngineConfig) -> Span {
     Span(config.timing.resend_every.0 * PATIENCE)
 }
