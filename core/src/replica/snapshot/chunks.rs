@@ -30,6 +30,7 @@ pub(in crate::replica) struct Chunks {
 }
 
 impl Chunks {
+    /// Fixes the moment of the snapshot, and encodes its [header](super::format).
     pub(in crate::replica) fn begin(
         owner: Owner,
         contents: &mut Contents<'_>,
@@ -56,7 +57,8 @@ impl Chunks {
             out.extend_from_slice(&header);
             return false;
         }
-        let most = planted!(config.limits.chunk_bytes, config.bug, SnapshotUncut => usize::MAX / 2);
+        let most = config.limits.chunk_bytes;
+        let most = planted!(most, config.bug, SnapshotUncut => usize::MAX / 2);
         store.next_chunk(self.owner, out, most)
     }
 
@@ -65,6 +67,7 @@ impl Chunks {
         store.old_values_of(self.owner)
     }
 
+    /// Lets the store stop keeping old values for these chunks.
     pub(in crate::replica) fn abort(&self, store: &mut Store) {
         store.end_snapshots(self.owner);
     }

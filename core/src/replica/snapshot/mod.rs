@@ -1,6 +1,8 @@
 //! The snapshots on a replica's own disk. It [saves](save) one from memory while it goes on, or
 //! [takes one in](take) from a leader. Its [feeds](super::feed) send them to followers.
 //!
+//! * `save`: writes a snapshot of the keys in memory to the disk.
+//! * `take`: the follower's side of `InstallSnapshot`.
 //! * `chunks`: makes the chunks of a snapshot from memory.
 //! * `format`: the content of a snapshot.
 //! * `transfers`: lends the parts of a replica to snapshots and feeds.

@@ -29,9 +29,12 @@ impl Snapshots {
         context: &mut Context<'_>,
     ) {
         let first = if self.rewrites { self.newest.max(Index(1)) } else { self.newest.next() };
-        let is_due = |index: &Index| self.may_begin() && *index >= first.max(least);
-        let Some(index) = contents.settled.map(|(index, _)| index).filter(is_due) else { return };
-        let Some(term) = raft.log.term(index).filter(|_| self.saving.is_none()) else { return };
+        let Some((index, _)) = contents.settled else { return };
+        let is_due = self.may_begin() && index >= first.max(least);
+        if !is_due || self.saving.is_some() {
+            return;
+        }
+        let Some(term) = raft.log.term(index) else { return };
         self.wanted = false;
         self.newest = index;
         self.replay_items = 0;

@@ -1,4 +1,13 @@
-//! Takes in snapshots from a leader.
+//! The follower's side of `InstallSnapshot` (Raft, section 7 and figure 13).
+//!
+//! Each chunk goes into a new store, and into a file. The old keys and the old log stay in use
+//! meanwhile, so entries may still arrive and make the snapshot superfluous. That is checked at the
+//! first chunk, at the last one, and when the file is on disk.
+//!
+//! **Invariant: a snapshot replaces the keys only once it is on disk.**
+//!
+//! A snapshot with `force` is a *repair*. It replaces keys that are wrong, and leaves the log.
+//! The leader's side is in `feed/copy.rs`.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -6,7 +15,7 @@ use alloc::vec::Vec;
 
 use super::Snapshots;
 use crate::bytes::Malformed;
-use crate::config::{EngineConfig, planted};
+use crate::config::{Bug, EngineConfig, planted};
 use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -33,6 +42,7 @@ pub(super) struct Taking {
     run: u32,
     pub(super) index: Index,
     index_term: Term,
+    /// Whether it is a repair.
     pub(super) force: bool,
     /// The number of the next chunk, and the one that the sender has last been asked for.
     next: u32,
@@ -46,9 +56,16 @@ pub(super) struct Taking {
     /// Bytes of the chunks so far, and what the next one has found no room in.
     bytes: u64,
     pub(super) lacks: Option<Resource>,
-    /// Chunks after a gap, by number, and whether each is the last. Without them, every chunk that
-    /// overtakes another would be lost and sent again.
-    ahead: BTreeMap<u32, (Vec<u8>, bool)>,
+    /// Chunks after a gap, by number. Without them, every chunk that overtakes another would be
+    /// lost and sent again.
+    ahead: BTreeMap<u32, EarlyChunk>,
+}
+
+/// A chunk that has overtaken an earlier one.
+#[derive(Debug)]
+struct EarlyChunk {
+    bytes: Vec<u8>,
+    is_last: bool,
 }
 
 /// The time since the last chunk. It counts periods, so that a pause of this process is only one.
@@ -67,6 +84,7 @@ impl Replica {
         chunk: &InstallSnapshot<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
+        // The sender's term is over, and it learns that from the reply (Raft, section 5.1).
         if !self.base.raft.follows(from, chunk.term, &mut context.raft()) {
             self.base.raft.tell_term(from, &mut context.raft());
             return Ok(());
@@ -82,7 +100,8 @@ impl Replica {
         let taking = self.snapshot.taking.as_mut().expect("it has admitted the chunk");
         let lacks_memory = self.memory.portion.lacks_snapshot_room.then_some(Resource::Memory);
         taking.lacks = lacks_memory.or(taking.fills_disk(context).then_some(Resource::Disk));
-        if taking.lacks.is_some() || chunk.done && owes_replies {
+        let would_lose_replies = chunk.done && owes_replies;
+        if taking.lacks.is_some() || would_lose_replies {
             // The leader sends the chunk again, and later a new snapshot, which may be smaller.
             return Ok(());
         }
@@ -92,45 +111,51 @@ impl Replica {
     /// A snapshot is on disk and named in the log. Installs it if it came from a leader.
     pub(crate) fn snapshot_durable(&mut self, index: Index, context: &mut Context<'_>) {
         let ready = self.snapshot.taking.take_if(|taking| taking.complete && taking.index == index);
-        let Some(taking) = ready else {
-            context.out.events.push(Event::SnapshotMade { partition: self.base.id, index });
-            if let Some(loss) = self.loss.take() {
-                // The snapshot holds all remaining data, so the next start finds no damage.
-                context.wal.repaired(self.base.id);
-                self.base.raft.end_salvage(loss.last);
-            }
-            return;
-        };
+        match ready {
+            Some(taking) => self.install_snapshot(*taking, context),
+            None => self.note_snapshot_saved(index, context),
+        }
+    }
+
+    /// A snapshot of the keys here is on disk.
+    fn note_snapshot_saved(&mut self, index: Index, context: &mut Context<'_>) {
+        context.out.events.push(Event::SnapshotMade { partition: self.base.id, index });
+        if let Some(loss) = self.loss.take() {
+            // The snapshot holds all remaining data, so the next start finds no damage.
+            context.wal.repaired(self.base.id);
+            self.base.raft.end_salvage(loss.last);
+        }
+    }
+
+    /// Replaces the state of this replica by a leader's snapshot, if that is still of use.
+    fn install_snapshot(&mut self, taking: Taking, context: &mut Context<'_>) {
+        // This depends on `installing`, so it is read first.
         let overruled = self.base.raft.overruled();
         self.base.raft.installing = false;
-        let Taking { mut snapshot, force, index_term: term, .. } = *taking;
+        let Taking { mut snapshot, force, index, index_term: term, .. } = taking;
         let right = snapshot.has_right_keys();
         let Snapshot { store, answers, config, stamp, .. } = snapshot;
-        if force {
-            if self.base.raft.log.term(index) != Some(term) || index > self.base.raft.commit() {
-                return context.drop_apart(store);
-            }
-            self.lose_waiters(index, context);
+
+        let raft = &mut self.base.raft;
+        let is_of_use = if force {
+            // The log stays, so the new keys must be those after one of its committed entries.
+            raft.log.term(index) == Some(term) && index <= raft.commit()
         } else {
-            if !overruled && !self.base.raft.snapshot_is_news(index, term, context.config.bug) {
-                return context.drop_apart(store);
-            }
-            self.lose_waiters(index, context);
+            overruled || raft.snapshot_is_news(index, term, context.config.bug)
+        };
+        if !is_of_use {
+            return context.drop_apart(store);
+        }
+
+        // The entries in the snapshot are never applied here, so their replies are unknown.
+        self.lose_waiters(index, context);
+        if !force {
             // In an idle partition, no entry follows that would tell the later waiters.
             self.drop_waiters(index, term, context);
             self.base.raft.installed(index, term, config, &context.raft());
         }
         self.snapshot.newest = index;
-        let has_shadows = self.base.store.has_shadows();
-        let is_read = planted!(has_shadows, context.config.bug, SnapshotEndsBackup => false);
-        if is_read && !force {
-            self.snapshot.replaced = self.base.take_shadowed().map(Box::new);
-        }
-        self.base.store.replace(store);
-        self.history.begin(
-            planted!(index, context.config.bug, ChangesJumped => Index(0)),
-            &mut self.base.store,
-        );
+        self.replace_keys(store, index, force, context.config.bug);
         self.answers = answers;
         self.base.applied = index;
         self.freshness = Freshness::default();
@@ -139,6 +164,21 @@ impl Replica {
         self.base.applied_stamp = stamp;
         self.base.log_clock.replace(self.base.last_stamp(), context.now.mono);
         context.out.events.push(Event::SnapshotInstalled { partition: self.base.id, index });
+    }
+
+    /// Takes the keys after the entry at `index`.
+    fn replace_keys(&mut self, store: Store, index: Index, is_repair: bool, bug: Bug) {
+        // A backup goes on with the old keys, unless those are wrong.
+        let is_read = self.base.store.has_shadows();
+        let is_read = planted!(is_read, bug, SnapshotEndsBackup => false);
+        if is_read && !is_repair {
+            self.snapshot.replaced = self.base.take_shadowed().map(Box::new);
+        }
+        self.base.store.replace(store);
+        // A snapshot does not show the changes that have led to it, so the history begins anew.
+        let known_after = index;
+        let known_after = planted!(known_after, bug, ChangesJumped => Index(0));
+        self.history.begin(known_after, &mut self.base.store);
     }
 }
 
@@ -150,7 +190,13 @@ impl Snapshots {
         let superfluous = raft.commit() >= taking.index && !taking.force && !raft.overruled();
         let superfluous = planted!(superfluous, context.config.bug, SnapshotDropsNewer => false);
         let is_over = taking.term != raft.term() || superfluous;
-        if !taking.complete && (is_over || taking.silence.is_too_long(taking.from, context)) {
+        // A complete snapshot only waits for the disk, and needs its sender no longer.
+        let is_given_up = if taking.complete {
+            false
+        } else {
+            is_over || taking.silence.is_too_long(taking.from, context)
+        };
+        if is_given_up {
             self.abort_taking(context);
         } else {
             taking.ask_for_more(context);
@@ -179,6 +225,22 @@ impl Snapshots {
             taking.silence = Silence::begin(context.now.mono);
             return true;
         }
+        let begins = self.may_begin_taking(from, chunk, raft, context);
+        if begins {
+            self.begin_taking(from, chunk, raft, store, context);
+        }
+        begins
+    }
+
+    /// Whether a chunk begins a snapshot that this replica has a use for. Tells the leader if it
+    /// has to begin another one.
+    fn may_begin_taking(
+        &self,
+        from: NodeId,
+        chunk: &InstallSnapshot<'_>,
+        raft: &mut Raft,
+        context: &mut Context<'_>,
+    ) -> bool {
         let InstallSnapshot { partition, term, run, index, index_term, force, .. } = *chunk;
         let anew = InstallSnapshotReply { partition, term, run, wanted: 0, refused: false };
         if chunk.number > 0 {
@@ -195,13 +257,26 @@ impl Snapshots {
             return false;
         }
         let is_news = if force {
+            // A repair leaves the log, so that log has to continue the new keys.
             raft.log.term(index) == Some(index_term)
         } else {
             raft.snapshot_is_news(index, index_term, context.config.bug)
         };
-        if !is_news || self.taking.as_ref().is_some_and(|taking| taking.complete) {
-            return false;
-        }
+        // A complete snapshot is on its way to the disk, and has to arrive there first.
+        let awaits_disk = self.taking.as_ref().is_some_and(|taking| taking.complete);
+        is_news && !awaits_disk
+    }
+
+    /// Begins the snapshot of a first chunk. Any other one ends, because only one is under way.
+    fn begin_taking(
+        &mut self,
+        from: NodeId,
+        chunk: &InstallSnapshot<'_>,
+        raft: &Raft,
+        store: &mut Store,
+        context: &mut Context<'_>,
+    ) {
+        let InstallSnapshot { partition, index, index_term, force, .. } = *chunk;
         self.abort_taking(context);
         if let Some(saving) = self.saving.take() {
             saving.chunks.abort(store);
@@ -211,7 +286,6 @@ impl Snapshots {
         context.wal.begin_snapshot(partition, index, index_term, force);
         context.wal.note_received(partition);
         self.taking = Some(Box::new(Taking::begin(from, chunk, raft, context)));
-        true
     }
 
     /// Takes a chunk of the snapshot on its way in.
@@ -227,8 +301,8 @@ impl Snapshots {
             taking.keep(chunk, context.config.limits.snapshot_bytes);
         } else if chunk.number == taking.next && !taking.complete {
             taking.add(chunk.bytes, chunk.done, context)?;
-            while let Some((bytes, done)) = taking.kept() {
-                taking.add(&bytes, done, context)?;
+            while let Some(EarlyChunk { bytes, is_last }) = taking.kept() {
+                taking.add(&bytes, is_last, context)?;
             }
             if taking.complete && !taking.finish(raft, context) {
                 self.abort_taking(context);
@@ -242,6 +316,7 @@ impl Snapshots {
         Ok(())
     }
 
+    /// Drops the snapshot on its way in, and its file.
     fn abort_taking(&mut self, context: &mut Context<'_>) {
         if let Some(taking) = self.taking.take() {
             context.wal.abort_snapshot(taking.partition, &mut context.out.disk);
@@ -316,9 +391,11 @@ impl Taking {
     fn finish(&self, raft: &mut Raft, context: &mut Context<'_>) -> bool {
         let bug = context.config.bug;
         let is_late = !raft.snapshot_is_news(self.index, self.index_term, bug) && !self.force;
-        if planted!(is_late, bug, SnapshotVoidsNewer => false) {
+        let is_late = planted!(is_late, bug, SnapshotVoidsNewer => false);
+        if is_late {
             return false;
         }
+        // The snapshot ends the old log. The floor lets votes still protect the entries in it.
         if !self.force {
             context.wal.raise_vote_floor(self.partition, raft.next_vote_floor(bug));
         }
@@ -329,32 +406,35 @@ impl Taking {
 
     /// Asks the sender for the next chunk, once the disk has room for it.
     fn ask_for_more(&mut self, context: &mut Context<'_>) {
-        if self.owes && (self.complete || context.wal.snapshot_has_room(self.partition)) {
+        if !self.owes {
+            return;
+        }
+        // The reply moves the leader's window, so holding it back slows the leader to this disk.
+        if self.complete || context.wal.snapshot_has_room(self.partition) {
             self.owes = false;
             self.asked = self.next;
             self.ask(self.next, context);
         }
     }
 
+    /// Names the chunk that this replica waits for, which acknowledges all earlier ones.
     fn ask(&self, wanted: u32, context: &mut Context<'_>) {
         let Self { partition, term, run, .. } = *self;
-        reply(
-            self.from,
-            InstallSnapshotReply { partition, term, run, wanted, refused: false },
-            context,
-        );
+        let request = InstallSnapshotReply { partition, term, run, wanted, refused: false };
+        reply(self.from, request, context);
     }
 
     /// Keeps a chunk that has overtaken others, up to a limit in bytes.
     fn keep(&mut self, chunk: &InstallSnapshot<'_>, most: usize) {
-        let kept: usize = self.ahead.values().map(|(bytes, _)| bytes.len()).sum();
+        let kept: usize = self.ahead.values().map(|early| early.bytes.len()).sum();
         if kept < most {
-            self.ahead.insert(chunk.number, (chunk.bytes.to_vec(), chunk.done));
+            let early = EarlyChunk { bytes: chunk.bytes.to_vec(), is_last: chunk.done };
+            self.ahead.insert(chunk.number, early);
         }
     }
 
     /// The next chunk, if it came too early.
-    fn kept(&mut self) -> Option<(Vec<u8>, bool)> {
+    fn kept(&mut self) -> Option<EarlyChunk> {
         self.ahead.remove(&self.next)
     }
 }
@@ -370,12 +450,13 @@ impl Silence {
         self.since.plus(Span(4 * (config.timing.resend_every.0 + way.0)))
     }
 
+    /// Counts the period if it has ended. Returns whether the snapshot is to be given up.
     fn is_too_long(&mut self, sender: NodeId, context: &Context<'_>) -> bool {
         if self.until(context.config) <= context.now.mono {
             let in_reach = context.peers.connected(sender);
             self.periods_in_reach = if in_reach { self.periods_in_reach + 1 } else { 0 };
             self.since = context.now.mono;
-            self.periods = self.periods + 1;
+            self.periods += 1;
         }
         self.periods >= MOST_PERIODS || self.periods_in_reach >= MOST_PERIODS_IN_REACH
     }

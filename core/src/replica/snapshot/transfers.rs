@@ -1,4 +1,4 @@
-//! Lends the parts of a replica to its [snapshots](crate::replica::snapshot) and its [feeds](crate::replica::feed).
+//! Lends the parts of a replica to its [snapshots](super) and its [feeds](crate::replica::feed).
 
 use crate::config::planted;
 use crate::context::Context;
@@ -6,7 +6,7 @@ use crate::ids::{Index, NodeId};
 use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::feed::Leader;
-use crate::replica::snapshot::Contents;
+use crate::replica::snapshot::{Contents, has_room_on_disk};
 use crate::wal::Block;
 
 impl Replica {
@@ -30,21 +30,24 @@ impl Replica {
     pub(crate) fn on_read(&mut self, node: NodeId, block: &Block<'_>, context: &mut Context<'_>) {
         let is_intact = self.feeds.on_read(node, block, &mut self.base.raft, context);
         // The next start would need the bad file, unless a snapshot replaces it.
-        if !is_intact
-            && crate::replica::has_room_on_disk(self.base.store.live_memory() as u64, context)
-        {
+        if !is_intact && has_room_on_disk(self.base.store.live_memory() as u64, context) {
             self.snapshot.want_again();
         }
     }
 }
 
+/// One turn of the snapshot on its way in, of the feeds, and of the snapshot for the disk here.
 #[cold]
 fn advance(replica: &mut Replica, context: &mut Context<'_>) {
     let bug = context.config.bug;
-    let within = planted!(replica.is_within_entry(), bug, SnapshotWithinEntry => false);
-    let settled = (!within && !replica.scrub.has_dropped_keys()).then(|| replica.settled());
+    // A snapshot stands for the log up to an index, so it needs whole entries and all keys.
+    let is_within_entry = replica.is_within_entry();
+    let is_within_entry = planted!(is_within_entry, bug, SnapshotWithinEntry => false);
+    let settled =
+        (!is_within_entry && !replica.scrub.has_dropped_keys()).then(|| replica.settled());
     // After a loss, the next start needs the entries behind the damage until a snapshot has them.
-    let least = planted!(replica.loss.map(|loss| loss.last), bug, SnapshotEndsLoss => None);
+    let least = replica.loss.map(|loss| loss.last);
+    let least = planted!(least, bug, SnapshotEndsLoss => None);
     let is_corrupt = replica.base.is_corrupt();
     let Replica { base, answers, snapshot, feeds, memory, .. } = replica;
     let Base { id, raft, store, .. } = base;
@@ -57,6 +60,7 @@ fn advance(replica: &mut Replica, context: &mut Context<'_>) {
     if wants_snapshot {
         snapshot.want_again();
     }
+    // Wrong keys must not replace the snapshot and the log on disk.
     if !is_corrupt {
         snapshot.begin_saving(least.unwrap_or(Index(0)), &mut contents, raft, context);
     }
