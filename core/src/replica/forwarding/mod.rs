@@ -127,6 +127,7 @@ pub(crate) fn dispatch(
 fn pauses_writes(replica: &Replica) -> bool {
     replica.base.is_proposing() || replica.holds.is_active()
 }
+
 /// Whether a write takes an element for a waiting client, or puts one back. Only its reply has the
 /// element. So it gets a number even at the leader, whose entry a snapshot may replace.
 #[inline]
@@ -214,6 +215,7 @@ fn fate_if_next(
     let Some((spec, args)) = command else { return Fate::Busy };
     if is_busy(from, spec, args, replica, context) { Fate::Busy } else { Fate::Done }
 }
+
 /// Returns a command to its node, with those of that node that are held before it.
 #[cold]
 fn say_busy(origin: Origin, replica: &mut Replica, context: &mut Context<'_>) {

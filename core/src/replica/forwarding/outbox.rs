@@ -240,9 +240,9 @@ impl Outbox {
             Some(replica) => {
                 let raft = &replica.base.raft;
                 let leader = (raft.leader()?, raft.term());
-                // A pause spares only the node that has caused it, so a new leader ends it.
-                let is_spared = is_paused && self.target == Some(leader);
-                (!is_spared).then_some(leader)
+                // A pause holds only for the node that has caused it, so a new leader ends it.
+                let must_wait = is_paused && self.target == Some(leader);
+                (!must_wait).then_some(leader)
             }
             None if is_paused => None,
             None => self.whom_to_ask(id, context),

@@ -95,6 +95,7 @@ impl Item {
     fn keeps_number(&self) -> bool {
         if self.done { self.number.is_some() } else { self.may_be_taken() }
     }
+
     /// Whether it is a message in a channel that a leader may have published.
     fn may_be_published(&self) -> bool {
         self.spec.scope == Scope::Publish && !self.done && self.attempt != 0
@@ -483,6 +484,7 @@ impl Queue {
             !item.done && item.attempt == attempt
         })
     }
+
     /// Takes numbers back from the last numbered writes, down to `least`, if no leader can have
     /// taken them.
     fn take_numbers_back(&mut self, least: u64) {

@@ -41,6 +41,7 @@ struct FormerAnswers {
     /// Whether the replica has applied the last seal, and so every write of its partition.
     is_complete: bool,
 }
+
 /// The commands of one partition, in order. Those in doubt have their names.
 #[derive(Debug, Default)]
 struct Waiting {

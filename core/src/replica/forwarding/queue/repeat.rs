@@ -7,10 +7,10 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::context::Written;
-use crate::replica::forwarding::queue::{OVERTAKEN, Queue};
+use crate::context::{Caller, Written};
+use crate::replica::forwarding::queue::{Item, OVERTAKEN, Queue};
 use crate::replica::read::read_order::{self, LatestReads, PASSED};
-use crate::resp::{ArgsBuffer, Proto};
+use crate::resp::{Args, ArgsBuffer, Proto};
 
 /// The answer to a message that cannot be repeated, because subscribers may have it.
 pub(super) const PERHAPS_PUBLISHED: &str =
@@ -24,6 +24,24 @@ pub(crate) struct Resend {
     pub(crate) is_same: bool,
     /// Whether that node checks that a read comes before a given write.
     pub(crate) checks_reads: bool,
+}
+
+/// What clients have sent after some command, collected from the end of the queue backwards.
+#[derive(Default)]
+struct LaterCommands {
+    /// The keys of the numbered writes, and the first such write of each client.
+    written: Written,
+    next_writes: BTreeMap<Caller, u64>,
+    /// The reads that have their answers.
+    answered: LatestReads,
+}
+
+impl LaterCommands {
+    fn add_write(&mut self, client: Caller, number: u64, item: &Item, args: &Args<'_>) {
+        self.written.add(client, item.spec, args);
+        self.written.add_consulted(client, item.spec, args);
+        self.next_writes.insert(client, number);
+    }
 }
 
 impl Queue {
@@ -40,17 +58,16 @@ impl Queue {
     /// patience behind it, although they have a leader.
     pub(crate) fn unrepeatable(
         &mut self,
-        Resend { attempt, is_same, checks_reads }: Resend,
+        resend: Resend,
         may_come: bool,
     ) -> Option<Vec<(u64, Proto, &'static str)>> {
-        let mut written = Written::default();
+        let Resend { attempt, is_same, checks_reads } = resend;
         let mut refused = Vec::new();
         if !self.rewound {
             return Some(refused);
         }
         let mut buffer = ArgsBuffer::default();
-        let mut answered = LatestReads::default();
-        let mut next_writes = BTreeMap::new();
+        let mut later = LaterCommands::default();
         let mut is_awaited = false;
         let mut unsent = self.items.range((self.reached - self.first) as usize..).rev();
         let awaited_from = if unsent.any(|item| !item.done) { self.overdue } else { self.first };
@@ -61,21 +78,22 @@ impl Queue {
             let args = buffer.decode(&item.args).expect("it was encoded here");
             let mut error = None;
             if let Some(number) = item.number {
-                written.add(client, item.spec, &args);
-                written.add_consulted(client, item.spec, &args);
-                next_writes.insert(client, number);
+                later.add_write(client, number, item, &args);
             } else if item.may_be_published() {
                 error = Some(PERHAPS_PUBLISHED);
             } else if item.is_answered {
-                answered.add(item.origin, item.spec);
+                later.answered.add(item.origin, item.spec);
             } else if !item.done && read_order::reader(item.origin, item.spec).is_some() {
                 // The read must not see a later write of its key, so it names the next write.
-                item.before = written.by(client, item.spec, &args).then(|| next_writes[&client]);
-                item.precedes_write = next_writes.contains_key(&client);
-                is_awaited |= item.before.is_some() && item.attempt != 0;
-                if item.before.is_some() && !checks_reads {
+                let is_written = later.written.by(client, item.spec, &args);
+                item.before = is_written.then(|| later.next_writes[&client]);
+                item.precedes_write = later.next_writes.contains_key(&client);
+                is_awaited |= is_written && item.attempt != 0;
+                if is_written && !checks_reads {
                     error = Some(OVERTAKEN);
-                } else if answered.has_later(item.origin, item.spec) {
+                } else if later.answered.has_later(item.origin, item.spec) {
+                    // A later read has its answer, and this attempt may show a newer state. Only
+                    // the reply to an earlier attempt can help, if the same node still sends it.
                     item.passed_before = item.passed_before.min(attempt);
                     error = (!is_same).then_some(PASSED);
                 }
