@@ -322,7 +322,7 @@ impl Feed {
         let for_copy = copy.and_then(|copy| copy.advance(leader, &mut self.flow, context));
         context.wal.reads.want(self.to, for_copy.or(for_log));
         if self.copy.as_ref().is_some_and(|copy| copy.file().is_some()) {
-            // A turn lapses unless it is renewed.
+            // Its place among the few copies lapses unless it is renewed.
             self.take_turn(context);
         }
     }
@@ -374,6 +374,7 @@ impl Feed {
         let behind = after(copy.index()).saturating_sub(after(raft.commit()));
         copy.is_repair() || behind <= 2 * cheap_log(store, context.config)
     }
+
     /// Gives up the log if a copy is cheaper.
     fn review_log(&mut self, leader: &mut Leader<'_>, context: &mut Context<'_>) {
         let Follower { partition, node } = self.to;
@@ -494,6 +495,7 @@ impl Feed {
         let is_news = index >= follower.next;
         is_fresh && has_log && is_news
     }
+
     /// Whether it is among the few feeds of this engine that may copy a file to this follower.
     fn take_turn(&self, context: &mut Context<'_>) -> bool {
         // A feed has a turn in each `resend_every`, unless its replica is deleted.
@@ -534,6 +536,7 @@ fn has_caught_up(follower: &Progress, raft: &Raft, config: &EngineConfig) -> boo
     let is_near = |bytes| bytes <= config.limits.log_bytes as u64 / 2;
     follower.state == State::Pipeline && raft.lacks(follower.node).is_some_and(is_near)
 }
+
 /// The approximate bytes of the entries after `index`, as far as memory or files have them.
 pub(crate) fn lacks(id: PartitionId, raft: &Raft, index: Index, wal: &Wal) -> u64 {
     let in_memory = raft.log.bytes_after(index.max(raft.log.before()));

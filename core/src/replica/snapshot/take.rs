@@ -1,8 +1,8 @@
 //! The follower's side of `InstallSnapshot` (Raft, section 7 and figure 13).
 //!
-//! Each chunk goes into a new store, and into a file. The old keys and the old log stay in use
-//! meanwhile, so entries may still arrive and make the snapshot superfluous. That is checked at the
-//! first chunk, at the last one, and when the file is on disk.
+//! Each chunk goes into a new store, and into a file. The old log stays in use meanwhile, so
+//! entries may still arrive and make the snapshot superfluous. That is checked at the first chunk,
+//! at the last one, and when the file is on disk.
 //!
 //! **Invariant: a snapshot replaces the keys only once it is on disk.**
 //!
@@ -251,7 +251,7 @@ impl Snapshots {
         // A repeated snapshot may be older than the last one made here, and the log between them is
         // gone.
         if force && context.wal.snapshot_index(partition).max(self.newest) > index {
-            if planted!(true, context.config.bug, OldKeysRefusedSilently => false) {
+            if !planted!(OldKeysRefusedSilently, context.config.bug) {
                 reply(from, InstallSnapshotReply { refused: true, ..anew }, context);
             }
             return false;
