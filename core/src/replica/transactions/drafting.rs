@@ -52,7 +52,9 @@ impl Drafting {
 
     /// Whether it has got all rounds before the one with this number.
     pub(super) fn may_run(&self, number: u32) -> bool {
-        number < self.rounds || number == self.rounds && !self.is_running()
+        let has_begun = number < self.rounds;
+        let is_next = number == self.rounds && !self.is_running();
+        has_begun || is_next
     }
 
     pub(in crate::replica) fn is_running(&self) -> bool {
@@ -81,7 +83,8 @@ impl Drafting {
     /// Goes on with its round. What takes longer than a turn may goes to another thread.
     pub(in crate::replica) fn run(
         &mut self,
-        (partition, store): (PartitionId, &Store),
+        partition: PartitionId,
+        store: &Store,
         long: &mut LongCommands,
         context: &mut Context<'_>,
     ) {
@@ -94,20 +97,30 @@ impl Drafting {
         let others = &mut context.peers.rooms.long_drafts;
         let room = context.sessions.room.share();
         if matches!(self.last, Ran::Long) && others.admit(partition, draft.most(), room / 2) {
-            draft.prepare(store);
-            let number = long.begin(context);
-            // Beside another borrower, the draft comes back without progress, and tries again.
-            if !long.holds_store() && draft.borrow_table(store) {
-                long.begin_loan(number);
-            }
-            if let Place::Here(mut draft) =
-                core::mem::replace(&mut self.draft, Place::Apart(number))
-            {
-                context.out.work.push(Work::new(move || {
-                    draft.run_apart();
-                    Done::Draft { partition, number, draft }
-                }));
-            }
+            self.move_apart(partition, store, long, context);
+        }
+    }
+
+    /// Lets another thread go on with the draft. [`Self::take_back`] gets it from there.
+    fn move_apart(
+        &mut self,
+        partition: PartitionId,
+        store: &Store,
+        long: &mut LongCommands,
+        context: &mut Context<'_>,
+    ) {
+        let Place::Here(draft) = &mut self.draft else { return };
+        draft.prepare(store);
+        let number = long.begin(context);
+        // Beside another borrower, the draft comes back without progress, and tries again.
+        if !long.holds_store() && draft.borrow_table(store) {
+            long.begin_loan(number);
+        }
+        if let Place::Here(mut draft) = core::mem::replace(&mut self.draft, Place::Apart(number)) {
+            context.out.work.push(Work::new(move || {
+                draft.run_apart();
+                Done::Draft { partition, number, draft }
+            }));
         }
     }
 
@@ -136,6 +149,7 @@ impl Drafting {
         let batch = locks.batch;
         match &self.last {
             Ran::Failed(error) => Report::Failed { batch, error },
+            // A repeated order gets the results again, unless they may still be on their way.
             Ran::Done(_) if number + 1 == self.rounds && self.travel_until <= now => {
                 let results = Payload::Shared(&self.results);
                 self.times_sent += 1;

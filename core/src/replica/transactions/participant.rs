@@ -6,6 +6,10 @@
 //!
 //! **Invariant: whatever has waited for one batch enters the log before the locks of the next**,
 //! as far as the [backlog](crate::replica::write::backlog) has room.
+//!
+//! This is the participant of two-phase commit. [`Participant::take`] only notes the orders of the
+//! coordinator. The end of a turn carries them out in three steps: [`unlock`] logs the piece of the
+//! last batch, [`lock`] logs the locks of the next, and [`serve`] runs a round on applied locks.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -13,7 +17,7 @@ use alloc::vec::Vec;
 use crate::bytes::Reader;
 use crate::command::{self, Draft, Piece, Queued, Step};
 use crate::config::Flaw;
-use crate::context::{Context, Origin, Request};
+use crate::context::{Context, Origin, Request, writes};
 use crate::entry::{self, Kind};
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
 use crate::message::{Fate, Finding, Order, Query, Question, Report};
@@ -72,23 +76,28 @@ struct Round {
 
 /// The engine that gets the reports.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::replica) struct Asker(NodeId, Query<'static>);
+pub(in crate::replica) struct Asker {
+    node: NodeId,
+    query: Query<'static>,
+}
 
 impl Asker {
     const QUESTION: Question<'static> = Question::Transaction(Order::Probe);
 
     pub(in crate::replica) fn new(node: NodeId, query: &Query<'_>) -> Self {
-        Self(node, Query { question: Self::QUESTION, ..*query })
+        Self { node, query: Query { question: Self::QUESTION, ..*query } }
     }
 
+    /// This engine itself.
     fn own(partition: PartitionId, context: &Context<'_>) -> Self {
         let engine = context.config.engine;
         let life = context.life;
-        Self(context.config.node, Query { partition, engine, life, question: Self::QUESTION })
+        let query = Query { partition, engine, life, question: Self::QUESTION };
+        Self { node: context.config.node, query }
     }
 
     fn tell(&self, report: Report<'_>, context: &mut Context<'_>) {
-        context.answer_query(self.0, &self.1.reply(Finding::Transaction(report)));
+        context.answer_query(self.node, &self.query.reply(Finding::Transaction(report)));
     }
 }
 
@@ -114,17 +123,22 @@ impl Participant {
     /// Whether commands still wait for the locks. After the patience, they get their error. For
     /// inherited locks, the patience begins once the new leader has applied them.
     pub(in crate::replica) fn is_patient(&self, context: &Context<'_>) -> bool {
-        let is_planted = Flaw::InheritedLocksAgeEarly.active(context.flaw);
-        let known = self.locked.as_ref().filter(|locked| locked.batch.is_some() || is_planted);
-        let age = known.map(|locked| context.now.mono.since(locked.since));
+        let ages = |locked: &&Locked| {
+            let is_known = locked.batch.is_some();
+            is_known || Flaw::InheritedLocksAgeEarly.active(context.flaw)
+        };
+        let age =
+            self.locked.as_ref().filter(ages).map(|locked| context.now.mono.since(locked.since));
         age < Some(context.config.timing.patience)
     }
 
     /// Whether a command has to wait for the end of the locks.
     pub(in crate::replica) fn delays(&self, request: &Request<'_>, context: &Context<'_>) -> bool {
-        let is_ignored =
-            Flaw::LockedKeyRead.active(context.flaw) && !crate::context::writes(request.spec);
-        self.bars(request) && self.is_patient(context) && !is_ignored
+        let must_wait = self.bars(request) && self.is_patient(context);
+        if Flaw::LockedKeyRead.active(context.flaw) {
+            return must_wait && writes(request.spec);
+        }
+        must_wait
     }
 
     /// Bytes of the results that it keeps for the coordinator.
@@ -150,11 +164,8 @@ impl Participant {
     pub(in crate::replica) fn deadline(&self, base: &Base, now: Instant) -> Option<Instant> {
         let Self { locked, round, has_fewer_locks, .. } = self;
         let has_work = locked.as_ref().map_or(round.is_some(), |locked| locked.piece.is_some());
-        let at = if *has_fewer_locks || has_work && may_propose(base) {
-            now
-        } else {
-            locked.as_ref()?.remind_at
-        };
+        let can_work = has_work && may_propose(base);
+        let at = if *has_fewer_locks || can_work { now } else { locked.as_ref()?.remind_at };
         Some(at.max(Instant(now.0 + 1)))
     }
 
@@ -163,8 +174,10 @@ impl Participant {
         let log = &base.raft.log;
         let mut unapplied =
             (base.applied.0 + 1..=log.last().0).filter_map(|it| log.entry(Index(it)));
-        let is_active = base.id != PartitionId::RING
-            && (base.store.has_locks() || unapplied.any(|(_, bytes)| may_lock(bytes)));
+        // The entries of earlier leaders may still commit, and take locks that the store lacks now.
+        let mut may_be_locked =
+            || base.store.has_locks() || unapplied.any(|(_, bytes)| may_lock(bytes));
+        let is_active = base.id != PartitionId::RING && may_be_locked();
         let locked = is_active.then(|| Locked::new(None, Vec::new(), now));
         *self = Self { locked, is_active, ..Self::default() };
     }
@@ -182,7 +195,9 @@ impl Participant {
         let may_lock = base.serves() && !holds.is_active();
         match order {
             Order::Round { batch, number, locks, calls } if base.id != PartitionId::RING => {
-                if self.round.as_ref().is_some_and(|it| (it.batch, it.number) >= (batch, number)) {
+                // The coordinator has repeated an order, or an old one has come late.
+                let is_known = |it: &Round| (it.batch, it.number) >= (batch, number);
+                if self.round.as_ref().is_some_and(is_known) {
                     let runs = self.drafting().is_some_and(Drafting::is_running);
                     return asker.tell(Report::Working { batch, runs }, context);
                 }
@@ -193,12 +208,12 @@ impl Participant {
             }
             Order::Finish { batch, piece } => {
                 self.round.take_if(|round| round.batch == batch);
-                if let Some(locked) = self.locked.as_mut().filter(|it| it.batch == Some(batch)) {
+                if let Some(locked) = self.locked_by(batch) {
                     locked.piece.get_or_insert_with(|| piece.to_bytes());
                 }
             }
             Order::Continue { batch } => {
-                if let Some(locked) = self.locked.as_mut().filter(|it| it.batch == Some(batch)) {
+                if let Some(locked) = self.locked_by(batch) {
                     locked.since = context.now.mono;
                 }
             }
@@ -215,11 +230,39 @@ impl Participant {
         }
     }
 
+    /// The locks, if they are those of this batch.
+    fn locked_by(&mut self, batch: BatchId) -> Option<&mut Locked> {
+        self.locked.as_mut().filter(|locked| locked.batch == Some(batch))
+    }
+
+    /// Takes the locks from the store if this leader's own view is outdated.
+    fn follow_store(&mut self, base: &Base, has_inherited: bool, now: Instant) {
+        let is_outdated = |locked: &mut Locked| match locked.batch {
+            // A seal before the locks has made them void.
+            Some(batch) => !has_locks_of(base, batch) && base.store.last_batch() >= batch,
+            // The store now shows which locks the earlier leaders have left.
+            None => has_inherited,
+        };
+        if let Some(Locked { since, .. }) = self.locked.take_if(is_outdated) {
+            let applied = base.store.locks();
+            self.locked = applied.map(|it| Locked::new(Some(it.batch), it.keys.0.to_vec(), since));
+            // Only now can it ask for their end, so commands wait a whole patience for that.
+            self.locked.iter_mut().for_each(|locked| locked.since = now);
+            self.has_fewer_locks = true;
+        }
+    }
+
+    /// Drops the next round, if any, and tells the coordinator.
     fn refuse(&mut self, base: &Base, context: &mut Context<'_>) {
         if let Some(Round { asker, batch, .. }) = self.round.take() {
             asker.tell(Report::Refused { batch, last: base.store.last_batch() }, context);
         }
     }
+}
+
+/// Whether the store has applied the locks of this batch, and not yet their end.
+fn has_locks_of(base: &Base, batch: BatchId) -> bool {
+    base.store.locks().is_some_and(|locks| locks.batch == batch)
 }
 
 fn may_propose(base: &Base) -> bool {
@@ -233,8 +276,12 @@ fn may_lock(bytes: &[u8]) -> bool {
     };
     let mut reader = Reader::new(entry.body);
     let mut operations = core::iter::from_fn(|| entry::take_operation(&mut reader).ok()?);
-    entry.kind == Kind::Rest
-        || entry.kind == Kind::Batch && operations.any(|it| Step::take(it.bytes).is_ok())
+    match entry.kind {
+        // This is only the end of a large batch, so its operations cannot be read.
+        Kind::Rest => true,
+        Kind::Batch => operations.any(|it| Step::take(it.bytes).is_ok()),
+        Kind::Open | Kind::Config | Kind::Check | Kind::Part => false,
+    }
 }
 
 /// Before the held commands: proposes the piece, if it has come.
@@ -249,9 +296,15 @@ pub(in crate::replica) fn unlock(replica: &mut Replica, context: &mut Context<'_
     let index = propose(replica, &step, context);
     replica.touched.note_locks(LockSet(&keys), index);
     replica.blocked.end_offers_across(LockSet(&keys), index);
-    let claims =
-        replica.blocked.waiting_clients() > 0 && !Flaw::PieceClaimsNothing.active(context.flaw);
-    command::each_command(Piece(&piece).calls(), |Queued { spec, keyspace, args }| {
+    note_piece(replica, &piece, index, context);
+    replica.queries.note_unlock();
+}
+
+/// Shows the writes of a piece to the clients that wait for elements, as with any other write.
+fn note_piece(replica: &mut Replica, piece: &[u8], index: Index, context: &Context<'_>) {
+    let claims = replica.blocked.waiting_clients() > 0;
+    let claims = claims && !Flaw::PieceClaimsNothing.active(context.flaw);
+    command::each_command(Piece(piece).calls(), |Queued { spec, keyspace, args }| {
         if claims {
             command::uses(spec, *keyspace, args, |one| {
                 replica.blocked.claim_added(&replica.base, one, context);
@@ -262,7 +315,6 @@ pub(in crate::replica) fn unlock(replica: &mut Replica, context: &mut Context<'_
             None => replica.blocked.note_all(index),
         });
     });
-    replica.queries.note_unlock();
 }
 
 /// After the held commands: proposes the locks of the next batch, if it has come.
@@ -276,16 +328,20 @@ pub(in crate::replica) fn lock(
         return;
     };
     let batch = round.batch;
+    // A later round belongs to a draft that this leader does not have.
     let is_first = round.number == 0 && LockSet(&round.locks).is_valid();
+    // Locks take effect only if the partition has seen no later batch, and a batch locks it once.
     let is_new = batch > replica.base.store.last_batch().max(*proposed);
-    if !is_first || !is_new || replica.base.store.is_sealed() || replica.holds.is_active() {
+    let is_closed = replica.base.store.is_sealed() || replica.holds.is_active();
+    if !is_first || !is_new || is_closed {
         return replica.participant.refuse(&replica.base, context);
     }
     if !may_propose(&replica.base) {
         return;
     }
-    // None of these may happen under locks, and there may be no other gap for a long time.
     let keys = round.locks.clone();
+
+    // None of these may happen under locks, and there may be no other gap for a long time.
     replica.release_held(outbox, context);
     replica.follow_reshard(context);
     if replica.has_held_commands() && replica.base.due_seal(context.ring).is_some() {
@@ -309,6 +365,7 @@ fn propose(replica: &mut Replica, step: &Rope, context: &mut Context<'_>) -> Ind
     }
     replica.base.batch.push_shared((Origin::None, Proto::Resp2), None, step);
     replica.settle_shared(context.config);
+    // The coordinator relies on these steps, so a crash must not undo them.
     replica.base.batch.synced |= !Flaw::LocksNotSynced.active(context.flaw);
     replica.base.batch_index()
 }
@@ -317,44 +374,48 @@ fn propose(replica: &mut Replica, step: &Rope, context: &mut Context<'_>) -> Ind
 pub(in crate::replica) fn serve(replica: &mut Replica, context: &mut Context<'_>) {
     let Some(leading) = replica.base.raft.leading() else {
         replica.participant.refuse(&replica.base, context);
-        return replica.participant = Participant::default();
+        replica.participant = Participant::default();
+        return;
     };
-    let now = context.now.mono;
     let is_sound = !replica.base.is_corrupt();
     let has_inherited = replica.base.applied >= leading.inherited;
+    replica.participant.has_fewer_locks = false;
+    if is_sound {
+        replica.participant.follow_store(&replica.base, has_inherited, context.now.mono);
+    }
+    remind_if_due(replica, context);
+
     let own = &mut replica.participant;
-    let applied = replica.base.store.locks();
-    own.has_fewer_locks = false;
-    let is_applied = |batch| applied.is_some_and(|locks| Some(locks.batch) == batch);
-    // A seal before the locks has made them void.
-    let is_outdated = |locked: &mut Locked| match locked.batch {
-        Some(batch) => !is_applied(Some(batch)) && replica.base.store.last_batch() >= batch,
-        None => has_inherited,
-    };
-    if is_sound && let Some(Locked { since, .. }) = own.locked.take_if(is_outdated) {
-        own.locked = applied.map(|it| Locked::new(Some(it.batch), it.keys.0.to_vec(), since));
-        // Only now can it ask for their end, so commands wait a whole patience for that.
-        own.locked.iter_mut().for_each(|locked| locked.since = now);
-        own.has_fewer_locks = true;
-    }
-    if let Some(locked) = own.locked.as_mut().filter(|locked| locked.remind_at <= now) {
-        locked.remind_at = now.plus(REMIND_EVERY);
-        // Otherwise these nodes would take their commands for lost.
-        for origin in replica.held.first_of_nodes() {
-            context.not_taken(replica.base.id, origin, Fate::Running, Term(0), None);
+    if let Some(batch) = own.round.as_ref().map(|round| round.batch) {
+        let is_overtaken = Some(batch) < own.batch();
+        if is_overtaken || !is_sound {
+            own.refuse(&replica.base, context);
+        } else if Some(batch) == own.batch() && has_locks_of(&replica.base, batch) {
+            // The keys stand still only once their locks are applied.
+            run_round(replica, context);
         }
-        if let Some(batch) = locked.batch.filter(|_| !Flaw::LockedForEver.active(context.flaw)) {
-            Asker::own(replica.base.id, context).tell(Report::Overdue { batch }, context);
-        }
-    }
-    match own.round.as_ref().map(|round| round.batch) {
-        None => {}
-        batch if batch < own.batch() || !is_sound => own.refuse(&replica.base, context),
-        batch if batch == own.batch() && is_applied(batch) => run_round(replica, context),
-        Some(_) => {}
     }
     let own = &mut replica.participant;
     own.is_active = own.locked.is_some() || own.round.is_some() || own.has_fewer_locks;
+}
+
+/// A participant cannot end its locks by itself, because the batch may have committed. So it asks
+/// for the outcome again and again.
+fn remind_if_due(replica: &mut Replica, context: &mut Context<'_>) {
+    let now = context.now.mono;
+    let id = replica.base.id;
+    let due = replica.participant.locked.as_mut().filter(|locked| locked.remind_at <= now);
+    let Some(locked) = due else { return };
+    locked.remind_at = now.plus(REMIND_EVERY);
+    // Otherwise these nodes would take their commands for lost.
+    for origin in replica.held.first_of_nodes() {
+        context.not_taken(id, origin, Fate::Running, Term(0), None);
+    }
+    let overdue = locked.batch;
+    let overdue = if Flaw::LockedForEver.active(context.flaw) { None } else { overdue };
+    if let Some(batch) = overdue {
+        Asker::own(id, context).tell(Report::Overdue { batch }, context);
+    }
 }
 
 /// Runs a round whose locks are applied. It stays while the draft needs another thread.
@@ -373,7 +434,7 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
     }
     let calls = core::mem::take(&mut round.calls);
     drafting.begin(number, &calls);
-    drafting.run((replica.base.id, store), &mut replica.long_commands, context);
+    drafting.run(replica.base.id, store, &mut replica.long_commands, context);
     if !drafting.is_running() {
         asker.tell(drafting.report(number, store, context), context);
         replica.participant.round = None;
@@ -384,9 +445,7 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
 impl Replica {
     /// Whether a draft here can stand in for that of the leader.
     pub(crate) fn may_draft(&self, batch: BatchId) -> bool {
-        self.base.store.locks().is_some_and(|locks| locks.batch == batch)
-            && !self.base.is_corrupt()
-            && !self.scrub.has_dropped_keys()
+        has_locks_of(&self.base, batch) && !self.base.is_corrupt() && !self.scrub.has_dropped_keys()
     }
 
     /// Another thread has run calls of a draft.

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use crate::command::{Scope, Step};
 use crate::config::Flaw;
 use crate::context::{Context, Origin, Request, StoredRequest};
+use crate::entry::Forwarded;
 use crate::ids::{BatchId, PartitionId, Term};
 use crate::message::Fate;
 use crate::replica::Replica;
@@ -57,8 +58,10 @@ impl Submissions {
         request: &Request<'_>,
         context: &mut Context<'_>,
     ) -> bool {
-        let takes =
-            request.spec.scope == Scope::Exec || request.forwarded.is_some() && !self.is_empty();
+        let is_transaction = request.spec.scope == Scope::Exec;
+        // A numbered write must not pass one that waits here: see the invariant.
+        let stays_behind = request.forwarded.is_some() && !self.is_empty();
+        let takes = is_transaction || stays_behind;
         if takes {
             self.bytes += request.args.encoded_len();
             context.sessions.room.take(request.args.encoded_len());
@@ -83,17 +86,13 @@ impl Submissions {
         mut take: impl FnMut(&Request<'_>, bool) -> bool,
     ) {
         assert!(is_settled(base), "no numbered write is on its way into the log");
+        // The replicas will judge these writes in this order, so a copy foretells their verdicts.
         let mut answers = answers.without_replies();
         let mut buffer = ArgsBuffer::default();
         self.has_batch = true;
         for command in self.waiting.iter().take_while(|it| it.spec.scope == Scope::Exec) {
-            let is_fresh = command.forwarded.is_none_or(|write| {
-                let is_fresh = answers.judge(write.node, write.sequence) == Verdict::Fresh;
-                if is_fresh {
-                    answers.record(write.node, write.sequence, &[]);
-                }
-                is_fresh
-            });
+            let is_fresh =
+                command.forwarded.is_none_or(|write| foretell_fresh(&mut answers, write));
             let is_fresh = is_fresh || Flaw::ResentTransactionRuns.active(flaw);
             if !take(&command.request(&mut buffer), is_fresh) {
                 break;
@@ -125,6 +124,15 @@ impl Submissions {
     }
 }
 
+/// Whether the replicas will apply a numbered write. If so, it counts as applied in `answers`.
+fn foretell_fresh(answers: &mut Answers, write: Forwarded) -> bool {
+    let is_fresh = answers.judge(write.node, write.sequence) == Verdict::Fresh;
+    if is_fresh {
+        answers.record(write.node, write.sequence, &[]);
+    }
+    is_fresh
+}
+
 /// Whether a leader has applied its whole log, and so knows each decision that can ever commit in
 /// its term or an earlier one.
 pub(crate) fn is_settled(base: &Base) -> bool {
@@ -133,6 +141,7 @@ pub(crate) fn is_settled(base: &Base) -> bool {
 
 /// Proposes the changes of the ring that no transaction is ahead of.
 pub(crate) fn release_others(replica: &mut Replica, context: &mut Context<'_>) {
+    // With the queue in its place, `accept_write` would put these writes back into it.
     let mut own = core::mem::take(&mut replica.submissions);
     let mut buffer = ArgsBuffer::default();
     while own.waiting.front().is_some_and(|first| first.spec.scope != Scope::Exec) {
@@ -150,8 +159,9 @@ pub(crate) fn propose(
 ) {
     assert!(replica.base.accepts(), "only the leader of its term decides a batch");
     replica.propose_whole(context);
-    steps
-        .for_each(|step| replica.base.batch.push_shared((Origin::None, Proto::Resp2), None, &step));
+    for step in steps {
+        replica.base.batch.push_shared((Origin::None, Proto::Resp2), None, &step);
+    }
     replica.submissions.has_batch &= replies.is_empty();
     for reply in replies {
         let StoredRequest { origin, proto, forwarded, .. } = replica.submissions.pop();
