@@ -21,10 +21,18 @@ pub(in crate::replica) struct Claims {
     covered: BTreeMap<Vec<u8>, usize>,
     /// Writes that may add elements, by their entries. Only applying them shows whether they do.
     writes: VecDeque<(Index, Claim)>,
-    /// Elements that were offered to clients, each with its time limit.
-    offers: VecDeque<(Waiter, Instant, Claim)>,
+    /// Elements that were offered to clients, the oldest first.
+    offers: VecDeque<Offer>,
     /// Whether a claim has ended since [`Claims::take_ended`].
     ended: bool,
+}
+
+/// An element that a client may take until a time limit.
+#[derive(Debug)]
+struct Offer {
+    to: Waiter,
+    until: Instant,
+    claim: Claim,
 }
 
 #[derive(Debug)]
@@ -51,17 +59,17 @@ impl Claims {
 
     /// Whether a client is about to take an element of a key.
     pub(super) fn has_offer(&self, name: &[u8]) -> bool {
-        self.covers(name) && self.offers.iter().any(|(.., claim)| claim.name == name)
+        self.covers(name) && self.offers.iter().any(|offer| offer.claim.name == name)
     }
 
     /// Whether an element was offered to this client.
     pub(super) fn has_offer_to(&self, waiter: Waiter) -> bool {
-        self.offers.iter().any(|(to, ..)| *to == waiter)
+        self.offers.iter().any(|offer| offer.to == waiter)
     }
 
     /// Whether a client of a node is about to take an element.
     pub(in crate::replica) fn awaits(&self, node: NodeId) -> bool {
-        self.offers.iter().any(|(waiter, ..)| waiter.node == node)
+        self.offers.iter().any(|offer| offer.to.node == node)
     }
 
     /// The entry at `index` may add elements to a key.
@@ -73,7 +81,7 @@ impl Claims {
     /// An element of a key was offered to a client.
     pub(super) fn add_offer(&mut self, waiter: Waiter, until: Instant, name: &[u8], covers: Names) {
         let claim = self.begin(name, covers);
-        self.offers.push_back((waiter, until, claim));
+        self.offers.push_back(Offer { to: waiter, until, claim });
     }
 
     /// The batch that was to become the entry `from` becomes several, the last at `to`.
@@ -85,8 +93,8 @@ impl Claims {
 
     /// Ends the claims of applied writes and of overdue offers. Returns the keys of those writes.
     pub(in crate::replica) fn advance(&mut self, applied: Index, now: Instant) -> Names {
-        while let Some((.., claim)) = self.offers.pop_front_if(|(_, until, _)| *until <= now) {
-            self.end(claim);
+        while let Some(offer) = self.offers.pop_front_if(|offer| offer.until <= now) {
+            self.end(offer.claim);
         }
         let mut written = Names::new();
         while let Some((_, claim)) = self.writes.pop_front_if(|(index, _)| *index <= applied) {
@@ -99,17 +107,17 @@ impl Claims {
     /// offer of one of its keys ends.
     pub(in crate::replica) fn take(&mut self, node: NodeId, is_its_key: impl Fn(&[u8]) -> bool) {
         let mut offers = self.offers.iter();
-        let at = offers.position(|(to, _, claim)| to.node == node && is_its_key(&claim.name));
-        if let Some((.., claim)) = at.and_then(|at| self.offers.remove(at)) {
-            self.end(claim);
+        let at = offers.position(|offer| offer.to.node == node && is_its_key(&offer.claim.name));
+        if let Some(offer) = at.and_then(|at| self.offers.remove(at)) {
+            self.end(offer.claim);
         }
     }
 
     /// Ends the offers to clients that will not come.
     pub(in crate::replica) fn cancel(&mut self, is_gone: impl Fn(Waiter) -> bool) {
-        while let Some(at) = self.offers.iter().position(|(waiter, ..)| is_gone(*waiter)) {
-            let (.., claim) = self.offers.remove(at).expect("it was just found");
-            self.end(claim);
+        while let Some(at) = self.offers.iter().position(|offer| is_gone(offer.to)) {
+            let offer = self.offers.remove(at).expect("it was just found");
+            self.end(offer.claim);
         }
     }
 

@@ -148,17 +148,15 @@ impl Blocked {
     }
 
     /// Notes that the keys of the consumers at an engine may be gone after the entry at `index`.
-    fn note_consumers(&mut self, index: Index, of: (NodeId, EngineId)) {
+    fn note_consumers(&mut self, index: Index, node: NodeId, engine: EngineId) {
         let consumers = self.waits.iter().filter(|(waiter, wait)| {
             matches!(wait.entries, Some(Awaited::Unread { .. }))
-                && (waiter.node, waiter.engine) == of
+                && waiter.node == node
+                && waiter.engine == engine
         });
         let names: BTreeSet<_> = consumers.flat_map(|(_, wait)| &wait.names).collect();
-        self.writes.extend(names.into_iter().map(|it| Write {
-            index,
-            name: it.clone(),
-            takes: false,
-        }));
+        let names = names.into_iter().cloned();
+        self.writes.extend(names.map(|name| Write { index, name, takes: false }));
     }
 
     /// Notes a key that a script of the entry at `index` has written. Only its run shows its keys.
@@ -266,7 +264,8 @@ impl Blocked {
 
     /// The keys that these clients may change, and those of the clients that they wake in turn.
     fn reach<'a>(&'a self, waits: impl Iterator<Item = &'a Wait>) -> Names {
-        let (mut open, mut names): (Vec<&Wait>, _) = (waits.collect(), Names::new());
+        let mut open: Vec<&Wait> = waits.collect();
+        let mut names = Names::new();
         let mut targets = BTreeSet::new();
         while let Some(wait) = open.pop() {
             names.extend(wait.names.iter().chain(&wait.target).cloned());
@@ -290,7 +289,7 @@ impl Blocked {
         }
         let queue = self.queues.get_mut(key.name).and_then(|queues| queues.get_mut(&key.keyspace));
         let queue = queue.expect("the client waits in it");
-        queue.told = queue.told + 1;
+        queue.told += 1;
         queue.told_until = until;
         self.told.push_back((until, key.name.to_vec()));
         self.remove(waiter);
@@ -312,7 +311,8 @@ impl Blocked {
     /// the question comes late, from an earlier series.
     fn series_of(
         &mut self,
-        (node, engine): (NodeId, EngineId),
+        node: NodeId,
+        engine: EngineId,
         life: Life,
         number: u64,
     ) -> Option<&mut Series> {
@@ -366,9 +366,12 @@ impl Blocked {
         else {
             return;
         };
-        let Some(series) = self.series_of((from, engine), life, series) else { return };
+        let Some(series) = self.series_of(from, engine, life, series) else { return };
         // A question that comes twice must not make up for a lost one.
-        if planted!(place <= series.last, context.config.bug, RepeatedQuestionCounts => false) {
+        let is_repeated = place <= series.last;
+        let is_repeated =
+            planted!(is_repeated, context.config.bug, RepeatedQuestionCounts => false);
+        if is_repeated {
             return;
         }
         series.last = place;
@@ -398,16 +401,14 @@ impl Blocked {
         let kind = awaited_kind(spec);
         // The command refuses a key of another type when it begins. A question that is asked again
         // may be the first one that reaches a leader.
-        let refused = entries.is_none()
-            && earlier.is_none()
-            && planted!(true, context.config.bug, LateQuestionUnchecked => waited == Span(0))
-            && names.iter().any(|name| {
-                live_content(base, Key { keyspace, name }, context)
-                    .is_some_and(|it| it.kind() != kind)
-            });
+        let is_checked = entries.is_none() && earlier.is_none();
+        let bug = context.config.bug;
+        let is_checked =
+            planted!(is_checked, bug, LateQuestionUnchecked => is_checked && waited == Span(0));
+        let is_refused = is_checked && has_other_kind(base, keyspace, &names, kind, context);
         // A locked key may have an element from a transaction that is acknowledged already.
-        let locks = base.store.locks().filter(|_| waited == Span(0));
-        if refused || locks.is_some_and(|it| names.iter().any(|name| it.keys.covers(name))) {
+        let may_have_element = || waited == Span(0) && has_locked_key(base, &names);
+        if is_refused || may_have_element() {
             return self.tell(base.id, waiter, context);
         }
         let rank = earlier
@@ -435,8 +436,8 @@ impl Blocked {
         sent: u64,
     ) -> Finding<'static> {
         // No write names a stream that expires or is evicted.
-        self.note_consumers(base.last_write(), (from, query.engine));
-        let known = self.series_of((from, query.engine), query.life, series);
+        self.note_consumers(base.last_write(), from, query.engine);
+        let known = self.series_of(from, query.engine, query.life, series);
         let (received, answered) = known.map_or((0, 0), |known| (known.received, known.answered));
         Finding::Received { series, sent, received, answered }
     }
@@ -461,6 +462,23 @@ fn blocking_command<'a>(
     let args = buffer.decode(bytes).ok()?;
     let spec = command::resolve(&args).ok()?;
     (spec.waits_for_element() || spec.may_wait_for_entries()).then_some((spec, args))
+}
+
+/// Whether one of these keys has another type than the command waits for.
+fn has_other_kind(
+    base: &Base,
+    keyspace: Keyspace,
+    names: &[Vec<u8>],
+    kind: Kind,
+    context: &Context<'_>,
+) -> bool {
+    let content = |name| live_content(base, Key { keyspace, name }, context);
+    names.iter().any(|name| content(name).is_some_and(|it| it.kind() != kind))
+}
+
+/// Whether a transaction has locked one of these keys.
+fn has_locked_key(base: &Base, names: &[Vec<u8>]) -> bool {
+    base.store.locks().is_some_and(|locks| names.iter().any(|name| locks.keys.covers(name)))
 }
 
 /// Whether the rank of a client counts. It does not if its leader was already deposed.

@@ -27,8 +27,8 @@ impl Blocked {
         command::uses(request.spec, request.keyspace, &request.args, |one| {
             meets |= match one {
                 Use::Adds(key, kind, _) => {
-                    claims.covers(key.name)
-                        && !(may_pass && self.woken(base, key, kind, context).is_some())
+                    let passes = || may_pass && self.woken(base, key, kind, context).is_some();
+                    claims.covers(key.name) && !passes()
                 }
                 Use::MayAdd(key) | Use::Sees(key) => claims.covers(key.name),
                 Use::SeesAll => !claims.is_empty(),
@@ -55,7 +55,7 @@ impl Blocked {
             let node = forwarded.map_or(context.config.node, |forwarded| forwarded.node);
             self.claims.take(node, |name| awaited_keys(spec, args).any(|own| own == name));
         }
-        if planted!(false, context.config.bug, RenameWakesNobody => spec.name == "rename") {
+        if planted!(RenameWakesNobody, context.config.bug) && spec.name == "rename" {
             return;
         }
         command::uses(spec, keyspace, args, |one| match one {
@@ -102,7 +102,8 @@ impl Blocked {
     /// The client that is offered the next element.
     fn next_waiter(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
         let newest = || self.waiting(key).last().map(|(waiter, _)| waiter);
-        planted!(self.first(key, kind), context.config.bug, NewestWaiterFirst => newest())
+        let oldest = self.first(key, kind);
+        planted!(oldest, context.config.bug, NewestWaiterFirst => newest())
     }
 
     /// The client that a push surely wakes: the key has no other type, and cannot get one first.

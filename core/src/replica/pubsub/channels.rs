@@ -28,8 +28,7 @@ use crate::replica::apply::long_commands::LongCommands;
 use crate::replica::base::Base;
 use crate::replica::forwarding::Outbox;
 use crate::replica::pubsub::notifications::lose_events;
-use crate::replica::read::reads::Reads;
-use crate::replica::read::reads::WaitingRead;
+use crate::replica::read::reads::{Reads, WaitingRead};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::session::NAME_BYTES;
 use crate::store::KeyEvent;
@@ -69,6 +68,19 @@ struct Known {
     asked_since: Instant,
     wait_until: Instant,
     ask_at: Instant,
+}
+
+impl Known {
+    /// A connected node that has not answered is slow, not gone. Without its list, its subscribers
+    /// would be closed. So commands wait longer, up to half the `patience` of a client.
+    fn extend_wait(&mut self, now: Instant, patience: Span) {
+        if self.ask_at < self.wait_until && self.ask_at.plus(PATIENCE) <= now {
+            // No command has waited, so a lost request was not repeated in its time.
+            self.asked_since = now;
+        }
+        let latest = self.asked_since.plus(Span(patience.0 / 2));
+        self.wait_until = self.wait_until.max(now.plus(PATIENCE).min(latest));
+    }
 }
 
 impl Channels {
@@ -151,7 +163,8 @@ impl Channels {
     /// Takes all subscribers of a node.
     fn take_sums(
         &mut self,
-        [node, me]: [NodeId; 2],
+        node: NodeId,
+        me: NodeId,
         number: u64,
         sums: &[u8],
     ) -> Result<(), Malformed> {
@@ -189,7 +202,7 @@ impl Channels {
     }
 
     /// Sets the subscribers of a node to one name.
-    fn set(&mut self, kind: ChannelKind, name: &[u8], [node, me]: [NodeId; 2], count: u32) {
+    fn set(&mut self, kind: ChannelKind, name: &[u8], node: NodeId, me: NodeId, count: u32) {
         let bytes = |all: &Subscribers<NodeId>| {
             all.of(kind).get(name).map_or(0, |counts| bytes_for_others(name, counts, me))
         };
@@ -202,7 +215,8 @@ impl Channels {
     /// change is missing, so that the node has to be asked.
     fn take_change(
         &mut self,
-        [node, me]: [NodeId; 2],
+        node: NodeId,
+        me: NodeId,
         kind: ChannelKind,
         args: &Args<'_>,
         now: Instant,
@@ -210,6 +224,7 @@ impl Channels {
         let number =
             args.get(1).and_then(|number| Some(u64::from_le_bytes(number.try_into().ok()?)));
         let (Some(number), Some(known)) = (number, self.nodes.get_mut(&node)) else { return true };
+        // The change was sent again, or the node's list includes it.
         if number <= known.number {
             return true;
         }
@@ -223,7 +238,7 @@ impl Channels {
         }
         for at in (2..args.len().saturating_sub(1)).step_by(2) {
             if let Ok(sum) = args.at(at).try_into() {
-                self.set(kind, args.at(at + 1), [node, me], u32::from_le_bytes(sum));
+                self.set(kind, args.at(at + 1), node, me, u32::from_le_bytes(sum));
             }
         }
         true
@@ -278,22 +293,30 @@ impl Channels {
                 self.publish_events(base, context);
             }
         }
-        if !waiting.is_empty() && (!settled || self.awaits_subscribers(now)) {
+        let is_delayed = || !settled || self.awaits_subscribers(now);
+        if !waiting.is_empty() && is_delayed() {
             long_commands.plan_report(context);
         }
+        self.run_ready(waiting, settled, base, reads, context);
+        None
+    }
+
+    /// Runs the commands for which the subscribers are known and the leadership is confirmed. The
+    /// others go on waiting. `settled`: whether an entry of this term is committed.
+    fn run_ready(
+        &mut self,
+        commands: Vec<WaitingRead>,
+        settled: bool,
+        base: &mut Base,
+        reads: &mut Reads,
+        context: &mut Context<'_>,
+    ) {
+        let now = context.now.mono;
         let lease = context.config.reads == config::Reads::Lease
-            && base.raft.lease_holds(context.now.mono, context.config, context.flaw);
-        for mut command in waiting {
-            if let Origin::Peer { node, .. } = command.origin {
-                // A node that does not hear this one gets no answer. It sends the command again,
-                // unless that is a message. After a cut, those arrive ahead of its next heartbeat.
-                let peers = &*context.peers;
-                let bug = context.config.bug;
-                let stays = peers.connected(node)
-                    || command.spec.scope == Scope::Publish && peers.alive(node);
-                if !planted!(stays, bug, DeafSubscriberWaits => peers.alive(node)) {
-                    continue;
-                }
+            && base.raft.lease_holds(now, context.config, context.flaw);
+        for mut command in commands {
+            if !is_awaited(&command, context) {
+                continue;
             }
             if !settled || self.lacks_subscribers(&command, now) {
                 // The leadership must be confirmed after this.
@@ -304,13 +327,13 @@ impl Channels {
             if !lease && command.round == 0 {
                 command.round = reads.round_of_turn(base);
             }
-            if (!lease && command.round > base.raft.confirmed_round())
-                || !self.run_command(base, &command, context)
-            {
+            // A deposed leader would miss the subscribers of its successor.
+            let is_confirmed = lease || command.round <= base.raft.confirmed_round();
+            let has_run = is_confirmed && self.run_command(base, &command, context);
+            if !has_run {
                 self.waiting.push(command);
             }
         }
-        None
     }
 
     /// The nodes that have subscribers at this leader, or have not said yet whether they do.
@@ -340,6 +363,7 @@ impl Channels {
             }
             let may_answer = peer.alive || peer.is_being_contacted(now);
             let known = self.nodes.get(&peer.node);
+            // The subscribers of a node end with its life.
             if known.is_some_and(|known| !may_answer || known.life != peer.life) {
                 self.forget(peer.node, me);
             }
@@ -356,13 +380,7 @@ impl Channels {
                 ask_at: now,
             });
             if !known.listed && context.peers.seems(peer.node, now, Peers::connected) {
-                if known.ask_at < known.wait_until && known.ask_at.plus(PATIENCE) <= now {
-                    // No command has waited, so a lost request was not repeated in its time.
-                    known.asked_since = now;
-                }
-                // It is slow, not gone. Without its list, its subscribers would be closed.
-                let latest = known.asked_since.plus(Span(context.config.timing.patience.0 / 2));
-                known.wait_until = known.wait_until.max(now.plus(PATIENCE).min(latest));
+                known.extend_wait(now, context.config.timing.patience);
             }
             if !known.listed && known.ask_at <= now {
                 known.ask_at = now.plus(ASK_EVERY);
@@ -371,20 +389,29 @@ impl Channels {
             }
         }
         if self.nodes.get(&me).is_none_or(|known| !known.listed) {
-            let listeners = context.sessions.channels.listeners(partition);
-            listeners.term = term;
-            let mut sums = Vec::new();
-            listeners.engines.put_sums(&mut sums);
-            let life = Life(0);
-            let listed = false;
-            let number = 0;
-            let known =
-                Known { life, listed, number, asked_since: now, wait_until: now, ask_at: now };
-            self.nodes.insert(me, known);
-            let taken =
-                self.take_sums([me, me], listeners.number(context.life, context.flaw), &sums);
-            debug_assert!(taken.is_ok(), "they were just encoded");
+            self.list_own_subscribers(partition, context);
         }
+    }
+
+    /// Takes the subscribers of this node, which needs no message.
+    fn list_own_subscribers(&mut self, partition: PartitionId, context: &mut Context<'_>) {
+        let now = context.now.mono;
+        let me = context.config.node;
+        let listeners = context.sessions.channels.listeners(partition);
+        listeners.term = self.term;
+        let mut sums = Vec::new();
+        listeners.engines.put_sums(&mut sums);
+        let known = Known {
+            life: Life(0),
+            listed: false,
+            number: 0,
+            asked_since: now,
+            wait_until: now,
+            ask_at: now,
+        };
+        self.nodes.insert(me, known);
+        let taken = self.take_sums(me, me, listeners.number(context.life, context.flaw), &sums);
+        debug_assert!(taken.is_ok(), "they were just encoded");
     }
 
     /// A node has answered with its subscribers.
@@ -397,7 +424,7 @@ impl Channels {
     ) -> Result<(), Malformed> {
         context.sessions.room.take(list.sums.len());
         if base.raft.leading_term() == Some(list.term) && self.term == list.term {
-            self.take_sums([from, context.config.node], list.number, list.sums)?;
+            self.take_sums(from, context.config.node, list.number, list.sums)?;
             // The node learns of skipped messages before it has new subscribers to close for them.
             if context.peers.peer(from).is_some_and(|peer| peer.published_told < peer.published) {
                 context.peers.heartbeat_now(from);
@@ -431,9 +458,9 @@ impl Channels {
                 Origin::None | Origin::Client(_) | Origin::Engine(..) => context.config.node,
             };
             context.need(node);
-            let nodes = [node, context.config.node];
+            let me = context.config.node;
             let before = self.for_others;
-            let counted = self.take_change(nodes, kind, &args, context.now.mono);
+            let counted = self.take_change(node, me, kind, &args, context.now.mono);
             context.sessions.room.take(self.for_others.saturating_sub(before));
             if counted {
                 context.answer(base.id, origin, proto, |reply| reply.simple("OK"));
@@ -483,7 +510,7 @@ impl Channels {
         for node in &nodes {
             context.publish(*node, &published);
         }
-        // An unknown node may have subscribers, too.
+        // An unknown node may have subscribers, too. It notices the gap, and closes them.
         for peer in context.peers.peers_mut() {
             let known = self.nodes.get(&peer.node);
             if known.is_none_or(|known| !known.listed) && !nodes.contains(&peer.node) {
@@ -492,6 +519,17 @@ impl Channels {
         }
         reached
     }
+}
+
+/// Whether a command is still worth running. A node that does not hear this one gets no answer. It
+/// sends the command again, unless that is a message. After a cut, those arrive ahead of its next
+/// heartbeat.
+fn is_awaited(command: &WaitingRead, context: &Context<'_>) -> bool {
+    let Origin::Peer { node, .. } = command.origin else { return true };
+    let peers = &*context.peers;
+    let is_live_message = || command.spec.scope == Scope::Publish && peers.alive(node);
+    let is_awaited = peers.connected(node) || is_live_message();
+    planted!(is_awaited, context.config.bug, DeafSubscriberWaits => peers.alive(node))
 }
 
 /// The memory of a name, unless only clients of this node have subscribed: those pay for it.
@@ -513,7 +551,8 @@ pub(in crate::replica) fn repeat_latest_change(
     let args = buffer.decode(change).expect("it was encoded here");
     let latest = context.sessions.channels.listeners(id).number(context.life, context.flaw);
     let is_latest = args.at(1) == latest.to_le_bytes();
-    if planted!(is_latest, context.config.bug, LeavingUnreported => false) {
+    let is_latest = planted!(is_latest, context.config.bug, LeavingUnreported => false);
+    if is_latest {
         let origin = Origin::None;
         let keyspace = Keyspace(0);
         let proto = Proto::Resp2;

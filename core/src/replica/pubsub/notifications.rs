@@ -6,7 +6,7 @@
 //! * All replicas note the events of the entries that they apply. Only the leader publishes them.
 //! * A new leader may apply entries that the old one has applied, and so repeat their events. Each
 //!   event has its place in the log, and nodes pass on only later ones than before.
-//! * The subscribers are those of any channel (see `replica::pubsub::channels`). Each partition knows the
+//! * The subscribers are those of any [channel](super::channels). Each partition knows the
 //!   subscribers of these channels, so events need no other leader.
 //! * If a leader steps down while a long write holds up later entries, no leader publishes their
 //!   events: the next one may have applied these entries as a follower. So all subscribers are
@@ -52,8 +52,9 @@ impl Channels {
             if term < base.raft.term() && entry.stamp.wall().0 < oldest {
                 continue;
             }
-            let place =
-                if Flaw::EventsShareTheirPlace.active(context.flaw) { 0 } else { 2 * event.place };
+            // An event may become two messages, so it takes two places.
+            let place = 2 * event.place;
+            let place = if Flaw::EventsShareTheirPlace.active(context.flaw) { 0 } else { place };
             let place = EventPlace { term, version: event.version.0, place };
             self.events.push((place, event));
         }
@@ -64,12 +65,13 @@ impl Channels {
     pub(in crate::replica) fn owes_events(&self, base: &Base, flaw: Flaw) -> bool {
         let has_subscribers = |kind| !self.subscribers.of(kind).is_empty();
         // A new leader asks for the subscribers only once it has something for them.
-        let may_have_subscribers = || {
-            ChannelKind::ALL.into_iter().any(has_subscribers)
-                || base.store.has_event_setting() && !self.has_asked_in(base.raft.term())
-        };
-        (!self.events.is_empty() || base.applied < base.raft.commit() && may_have_subscribers())
-            && !Flaw::LeaderMovesBeforeEvents.active(flaw)
+        let has_yet_to_ask =
+            || base.store.has_event_setting() && !self.has_asked_in(base.raft.term());
+        let may_have_subscribers =
+            || ChannelKind::ALL.into_iter().any(has_subscribers) || has_yet_to_ask();
+        let may_get_events = || base.applied < base.raft.commit() && may_have_subscribers();
+        let owes = !self.events.is_empty() || may_get_events();
+        owes && !Flaw::LeaderMovesBeforeEvents.active(flaw)
     }
 
     /// This replica no longer leads, or must not because its keys are wrong. The next leader may
