@@ -61,10 +61,12 @@ struct Reading {
     log: Log,
     configs: Configs,
     stamp: Stamp,
+    /// Whether the voters of the settings replace those on disk. Only a planted bug does that.
     by_settings: bool,
 }
 
 impl Reading {
+    /// An empty log that continues a snapshot.
     fn after(index: Index, term: Term, snapshot: &Snapshot, settings: &Config, bug: Bug) -> Self {
         let by_settings = planted!(MajorityBySettings, bug);
         let voters = if by_settings { settings } else { &snapshot.config };
@@ -73,6 +75,7 @@ impl Reading {
         Self { log, configs, stamp: snapshot.stamp, by_settings }
     }
 
+    /// Appends an entry, unless it cannot be read.
     fn add(&mut self, term: Term, bytes: &[u8]) -> Result<(), Malformed> {
         verify(bytes)?;
         self.stamp = self.stamp.max(entry::decode(bytes)?.stamp);
@@ -131,8 +134,9 @@ impl Restore {
     pub(crate) fn new(id: PartitionId, config: &EngineConfig, ring: &Ring) -> Self {
         // An empty log goes by the last known voters. A new target could elect an empty leader.
         let row = ring.row(id);
-        let settings =
-            Config::of(planted!(row.voters(), config.bug, PartitionBeginsTwice => row.target));
+        let voters = row.voters();
+        let voters = planted!(voters, config.bug, PartitionBeginsTwice => row.target);
+        let settings = Config::of(voters);
         let engines = usize::from(config.engines.max(1));
         let beside = (ring.partitioning_of(id).partitions() as usize).div_ceil(engines);
         // A follower keeps as much while it serves, for replicas that lag.
@@ -229,7 +233,7 @@ impl Restore {
                 changes::remember_after(self.snapshot, self.changes_bytes, &mut state.store);
                 state.store.limit_changes(self.spare_bytes.max(changes::LEAST_BYTES));
             }
-            if !replay::advance((state, interpreter), &mut reading.log, committed, config) {
+            if !replay::advance(state, interpreter, &mut reading.log, committed, config) {
                 break;
             }
         }
@@ -251,7 +255,8 @@ impl Restore {
         let has_holes = !found.beyond.is_empty()
             || found.snapshot.as_ref().is_some_and(|(.., chunks)| !chunks.is_empty());
         let is_salvaged = has_holes && !alone && ring.votes_alone(config.node, id);
-        let given_up = damaged && config.accept_loss && (alone || is_salvaged);
+        let has_no_other_copy = alone || is_salvaged;
+        let given_up = damaged && config.accept_loss && has_no_other_copy;
         if given_up {
             loss.entries = reading.add_with_gaps(&found.beyond);
             // A salvaged copy is saved only once it has won an election, and so added an entry.
@@ -266,7 +271,8 @@ impl Restore {
         let vote_floor = found.vote_floor;
         let start = Start { partition: id, me, hard_state, vote_floor, log, configs, damaged, now };
         let mut raft = Raft::new(start);
-        raft.may_be_new = planted!(ring.row(id).is_new(), config.bug, PartitionBeginsTwice => true);
+        let may_be_new = ring.row(id).is_new();
+        raft.may_be_new = planted!(may_be_new, config.bug, PartitionBeginsTwice => true);
         let history = changes::History::new(self.changes_bytes, self.spare_bytes);
         let mut replica = Replica::with(id, raft, state, history, now);
         replica.base.log_clock.replace(replica.base.last_stamp(), now);
@@ -278,10 +284,7 @@ impl Restore {
         replica.touched.note_all(replica.base.raft.log.last());
         replica.scrub.set_corrupt(&mut replica.base, self.corrupt);
         if given_up {
-            // The remaining keys count as correct.
-            replica.scrub.accept_keys(&mut replica.base);
-            replica.loss = Some(loss);
-            replica.snapshot.replace(snapshot);
+            replica.accept_loss(loss, snapshot);
             if is_salvaged {
                 replica.base.raft.begin_salvage(loss.in_entries(snapshot, self.chunks));
             }
@@ -301,7 +304,8 @@ impl Base {
         // The receivers of a move may have nothing yet, and a start drops all behind the damage.
         let is_source = ring.votes_alone(me, self.id) && members.voters == [me];
         let drops_data = is_source && self.raft.has_damaged_files && !config.accept_loss;
-        !new && self.raft.damaged() && (is_alone || drops_data)
+        let has_no_other_copy = is_alone || drops_data;
+        !new && self.raft.damaged() && has_no_other_copy
     }
 }
 
@@ -325,6 +329,14 @@ impl Replica {
             restore.add_entry(LoggedEntry { term, index, committed: Index(0), bytes }, config);
         }
         restore.finish(found, config, ring, now)
+    }
+
+    /// Goes on without the lost data. A new snapshot is to replace the one that ends at `snapshot`.
+    fn accept_loss(&mut self, loss: Loss, snapshot: Index) {
+        // The remaining keys count as correct.
+        self.scrub.accept_keys(&mut self.base);
+        self.loss = Some(loss);
+        self.snapshot.replace(snapshot);
     }
 
     /// The lost data, if this replica goes on without it.

@@ -60,7 +60,7 @@ impl Replay {
             *log = Log::after(index.previous(), term);
         }
         log.append(term, 0, bytes);
-        while replay::advance((state, interpreter), log, index, config) {}
+        while replay::advance(state, interpreter, log, index, config) {}
         Ok(())
     }
 

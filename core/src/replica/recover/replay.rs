@@ -1,6 +1,6 @@
 //! Applies committed entries before the first turn, so that a long log need not fit into memory
-//! beside the keys. Nobody waits for these entries. The result is that of [`crate::replica::apply`], and the
-//! replica begins as if it had a snapshot of it.
+//! beside the keys. No client waits for these entries. The result is that of
+//! [`crate::replica::apply`], and the replica begins as if it had a snapshot of it.
 
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -26,7 +26,8 @@ const READABLE: &str = "entries are read before they enter the log";
 /// Applies the first entry of a log and drops it, or all entries of its first batch. Returns false
 /// if they are not all committed.
 pub(in crate::replica) fn advance(
-    (state, interpreter): (&mut Snapshot, &mut Interpreter),
+    state: &mut Snapshot,
+    interpreter: &mut Interpreter,
     log: &mut Log,
     committed: Index,
     config: &EngineConfig,
@@ -37,12 +38,12 @@ pub(in crate::replica) fn advance(
     let Entry { kind, stamp, body } = read(last);
     state.stamp = stamp;
     match kind {
-        Kind::Batch => apply_batch((state, interpreter), last, body, config),
+        Kind::Batch => apply_batch(state, interpreter, last, body, config),
         Kind::Rest => {
             let parts = (log.before().0 + 1..=last.0).map(|index| read(Index(index)).body);
             let batch = parts.collect::<Vec<_>>().concat();
             if verify_batch(&batch).is_ok() {
-                apply_batch((state, interpreter), last, &batch, config);
+                apply_batch(state, interpreter, last, &batch, config);
             }
         }
         // Parts without their rest have no effect.
@@ -52,8 +53,10 @@ pub(in crate::replica) fn advance(
     true
 }
 
+/// Applies the operations of a batch whose last entry is at `index`.
 fn apply_batch(
-    (state, interpreter): (&mut Snapshot, &mut Interpreter),
+    state: &mut Snapshot,
+    interpreter: &mut Interpreter,
     index: Index,
     batch: &[u8],
     config: &EngineConfig,
@@ -66,6 +69,7 @@ fn apply_batch(
         prefetch(place, &batch[batch.len() - reader.len()..], store);
         let operation = entry::take_operation(&mut reader).expect(READABLE);
         let Some(Operation { forwarded, bytes }) = operation else { break };
+        // The log may hold a forwarded write several times, and only one of them counts.
         if forwarded.is_some_and(|it| answers.judge(it.node, it.sequence) != Verdict::Fresh) {
             continue;
         }
@@ -94,12 +98,14 @@ fn apply_batch(
             assert!(effects.is_some(), "there is no limit of steps");
         }
         if let Some(forwarded) = forwarded {
+            // Its node may still send the write again, and then needs this answer.
             answers.record(forwarded.node, forwarded.sequence, &answer);
             if answer.len() > LARGE_ANSWER {
                 answers.shed((config.limits.result_bytes / 8).max(KEPT_BYTES));
             }
         }
     }
+    // No client has subscribed yet, and no turn has to stay short.
     store.take_events();
     store.free(usize::MAX);
 }

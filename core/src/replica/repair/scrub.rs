@@ -6,8 +6,9 @@
 //! of a majority is right. Without a majority, the leader's digest counts if its own walk finds no
 //! fault.
 //!
-//! Invariant: a replica that knows that it is corrupt answers no command and transfers leadership.
-//! A leader repairs other replicas with a snapshot. Before that it verifies all its own keys again.
+//! **Invariant: a replica that knows that it is corrupt answers no command and transfers
+//! leadership.** A leader repairs other replicas with a snapshot. Before that it verifies all its
+//! own keys again.
 
 use alloc::vec::Vec;
 
@@ -172,6 +173,7 @@ impl Scrub {
             self.found_corrupt(base);
         }
         let wrong = core::mem::take(&mut self.wrong);
+        // A repair copies the keys here, so only a leader with right keys may send one.
         if base.is_corrupt() || !base.raft.leads() {
             return true;
         }
@@ -183,17 +185,28 @@ impl Scrub {
             }
         }
         for node in wrong {
-            let to = Follower { partition: base.id, node };
-            feeds.repair(to, &base.raft, &mut base.store, context);
-            let differs = |(other, digest): &(_, _)| *other == node && *digest != self.digest;
-            if self.others.iter().any(differs) {
-                let index = self.index;
-                context.out.events.push(Event::Diverged { partition: base.id, node, index });
-                context.counts.diverged += 1;
-                self.send_digest(base, node, true, context);
-            }
+            self.repair_follower(base, feeds, node, context);
         }
         true
+    }
+
+    /// Sends a follower the keys here. If its digest differs, it also hears that it is corrupt.
+    fn repair_follower(
+        &self,
+        base: &mut Base,
+        feeds: &mut Feeds,
+        node: NodeId,
+        context: &mut Context<'_>,
+    ) {
+        let to = Follower { partition: base.id, node };
+        feeds.repair(to, &base.raft, &mut base.store, context);
+        let differs = |(other, digest): &(_, _)| *other == node && *digest != self.digest;
+        if self.others.iter().any(differs) {
+            let index = self.index;
+            context.out.events.push(Event::Diverged { partition: base.id, node, index });
+            context.counts.diverged += 1;
+            self.send_digest(base, node, true, context);
+        }
     }
 
     /// Takes the next step against wrong keys.
@@ -208,17 +221,22 @@ impl Scrub {
             let mut budget = VERIFIED_A_TURN.within(&context.config.limits);
             self.verify_keys(base, feeds, &mut budget, context);
         }
-        let sought_at = self.sought_at;
         let pause = context.config.timing.resend_every;
-        if !base.is_corrupt() || sought_at.is_some_and(|at| at.plus(pause) > context.now.mono) {
-            return;
+        let is_paused = || self.sought_at.is_some_and(|at| at.plus(pause) > context.now.mono);
+        if base.is_corrupt() && !is_paused() {
+            self.seek_repair(base, snapshot, context);
         }
-        if sought_at.is_none() {
+    }
+
+    /// The keys here are wrong. A leader hands over, and a follower asks its leader for a repair.
+    fn seek_repair(&mut self, base: &mut Base, snapshot: &Snapshots, context: &mut Context<'_>) {
+        if self.sought_at.is_none() {
             context.out.events.push(Event::Corrupt { partition: base.id });
             context.counts.diverged += 1;
         }
         self.sought_at = Some(context.now.mono);
         let has_keys = !self.has_dropped_keys();
+        // The snapshot for which the keys have made room is still on its way.
         if !has_keys && snapshot.received().is_some() {
             return;
         }
@@ -263,6 +281,7 @@ impl Scrub {
         self.sought_at = Some(now);
     }
 
+    /// The keys here count as right from now on. The next comparison checks the others by them.
     pub(in crate::replica) fn accept_keys(&mut self, base: &mut Base) {
         assert!(!self.has_dropped_keys(), "missing keys never count as the right ones");
         base.store.accept_keys();
@@ -293,9 +312,11 @@ impl Scrub {
         let config = base.raft.config();
         let others = &self.others;
         let majority = |digest: u128| {
-            let says = |node| (node == me && own == digest) || others.contains(&(node, digest));
+            let says_here = |node| node == me && own == digest;
+            let says = |node| says_here(node) || others.contains(&(node, digest));
             config.quorum(context.config.bug, says)
         };
+        // A majority outweighs even the leader.
         if others.iter().any(|(_, digest)| *digest != own && majority(*digest)) {
             return self.found_corrupt(base);
         }
@@ -303,6 +324,7 @@ impl Scrub {
             let told = others.iter().any(|(other, _)| other == node);
             *node != me && !told && context.peers.alive(*node) && !base.raft.is_barred(*node)
         };
+        // The missing digests may yet form a majority against this one.
         if !majority(own) && config.members().iter().any(silent) {
             return;
         }
@@ -315,7 +337,8 @@ impl Scrub {
     fn tell_digest(&self, base: &Base, snapshot: &Snapshots, context: &mut Context<'_>) {
         // The leader would send another repair.
         let repaired = snapshot.has_repair();
-        if planted!(repaired, context.config.bug, RepairedTwice => false) {
+        let repaired = planted!(repaired, context.config.bug, RepairedTwice => false);
+        if repaired {
             return;
         }
         if let Some(leader) = base.raft.leader().filter(|leader| *leader != context.config.node) {

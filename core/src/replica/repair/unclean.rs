@@ -47,6 +47,7 @@ fn is_ring_sure(context: &Context<'_>) -> bool {
         member.role != NodeRole::Gateway && matches!(state, State::In | State::Draining)
     });
     let all_run = stores.all(|(it, _)| it.node == config.node || context.seems_fit(it.node));
+    let all_run = planted!(all_run, config.bug, UncleanByMajority => true);
     let is_newest = context.peers.peers().iter().all(|it| !it.alive || it.epoch <= ring.epoch());
-    planted!(all_run, config.bug, UncleanByMajority => true) && is_newest
+    all_run && is_newest
 }

@@ -38,7 +38,9 @@ impl Sparing {
         let Base { id, raft, store, .. } = base;
         let me = context.config.node;
         let is_out = context.is_out_of_disk(me);
-        self.is_behind = (is_out || self.is_behind) && !lag.is_close(context.now.mono);
+        // After a full disk, a replica stays behind until it is close to its leader again.
+        let was_set_back = is_out || self.is_behind;
+        self.is_behind = was_set_back && !lag.is_close(context.now.mono);
         self.is_active = self.is_behind;
         // A copy on its way in makes the figures void.
         let leader = raft.leader().filter(|_| is_out && snapshot.received().is_none());

@@ -8,8 +8,7 @@ use crate::ids::{Index, NodeId};
 use crate::message::{self, DiskShare, Message};
 use crate::raft::{Disk, Progress, State};
 use crate::replica::base::Base;
-use crate::replica::feed;
-use crate::replica::feed::Feeds;
+use crate::replica::feed::{self, Feeds};
 use crate::replica::read::queries::Queries;
 use crate::replica::sparing::Sparing;
 use crate::room::{Occupancy, Resource};
@@ -24,23 +23,31 @@ const SHARE_PERIODS: u64 = 4;
 /// their patience. Most feeds are shorter.
 const FEED_PERIODS: u64 = 4;
 
-/// The last share of each follower, and when it came.
+/// The last share of each follower.
 #[derive(Debug, Default)]
-pub(super) struct Shares(Vec<(NodeId, DiskShare, Instant)>);
+pub(super) struct Shares(Vec<HeardShare>);
+
+#[derive(Debug)]
+struct HeardShare {
+    from: NodeId,
+    share: DiskShare,
+    at: Instant,
+}
 
 impl Shares {
+    /// The share of a follower, unless it is too old to count.
     fn of(&self, node: NodeId, context: &Context<'_>) -> Option<DiskShare> {
         let most = Span(SHARE_PERIODS * context.config.timing.resend_every.0);
-        let (_, share, at) = self.0.iter().find(|(sender, ..)| *sender == node)?;
-        (context.now.mono.since(*at) < most).then_some(*share)
+        let heard = self.0.iter().find(|heard| heard.from == node)?;
+        (context.now.mono.since(heard.at) < most).then_some(heard.share)
     }
 }
 
 impl Sparing {
     /// Takes the share of a follower.
     pub(in crate::replica) fn on_share(&mut self, from: NodeId, share: DiskShare, now: Instant) {
-        self.shares.0.retain(|(sender, ..)| *sender != from);
-        self.shares.0.push((from, share, now));
+        self.shares.0.retain(|heard| heard.from != from);
+        self.shares.0.push(HeardShare { from, share, at: now });
     }
 
     /// Decides for each follower, and hands over if the disk here is full. Returns whether anything
@@ -56,9 +63,12 @@ impl Sparing {
         let is_full_here = context.is_out_of_disk(context.config.node);
         let Decision { needs_all, mut has_changed } =
             self.spare_followers(base, feeds, queries, context);
-        if needs_all && (is_full_here || self.is_active) {
+        let has_full_disk = is_full_here || self.is_active;
+        let hands_over = is_full_here && !was_transferring;
+        let hands_over = hands_over && !Flaw::FullLeaderStays.active(context.flaw);
+        if needs_all && has_full_disk {
             self.announce_need(base, context);
-        } else if is_full_here && !was_transferring && !Flaw::FullLeaderStays.active(context.flaw) {
+        } else if hands_over {
             has_changed |= base.raft.transfer(&mut context.raft());
         }
         has_changed
@@ -109,9 +119,9 @@ impl Sparing {
                 |node| !context.is_out_of_disk(node) && raft.follower(node).is_none_or(counts);
             raft.config().quorum(Bug::None, helps)
         };
-        if has_majority(&|it| is_sound(it) && !is_fed(it))
-            || Flaw::NeededFollowerSpared.active(context.flaw)
-        {
+        let can_commit = has_majority(&|it| is_sound(it) && !is_fed(it));
+        let can_commit = can_commit || Flaw::NeededFollowerSpared.active(context.flaw);
+        if can_commit {
             self.lacks_majority_since = None;
             return false;
         }
@@ -148,7 +158,7 @@ enum Supply {
     Copy,
 }
 
-/// The outcome of [`spare_followers`].
+/// The outcome of [`Sparing::spare_followers`].
 pub(super) struct Decision {
     /// Whether commits need the full disks.
     needs_all: bool,
@@ -188,10 +198,10 @@ impl<'a, 'c> FullFollower<'a, 'c> {
 
     /// `is_awaited`: whether commits or a write of the ack level `all` wait for it.
     fn supply(&self, is_awaited: bool) -> Supply {
-        if self.finishes_copy()
-            || (is_awaited && self.lacks_little())
-            || Flaw::FullFollowerIsFed.active(self.context.flaw)
-        {
+        let is_cheaply_helped = || is_awaited && self.lacks_little();
+        let needs_no_share = self.finishes_copy() || is_cheaply_helped();
+        let needs_no_share = needs_no_share || Flaw::FullFollowerIsFed.active(self.context.flaw);
+        if needs_no_share {
             return Supply::Usual;
         }
         let Some(share) = self.share else { return Supply::Nothing };
@@ -216,9 +226,12 @@ impl<'a, 'c> FullFollower<'a, 'c> {
         if state != State::Snapshot && fits(commit) {
             return Supply::Usual;
         }
-        // If the rest of the log fits, the share is older than its last copy.
-        let needs_copy = state == State::Snapshot
-            || (state == State::Files && !fits(self.progress.next.previous()));
+        let needs_copy = match state {
+            State::Snapshot => true,
+            // If the rest of the log fits, the share is older than its last copy.
+            State::Files => !fits(self.progress.next.previous()),
+            State::Probe | State::Pipeline => false,
+        };
         if needs_copy && self.data <= free { Supply::Copy } else { Supply::Nothing }
     }
 
@@ -228,6 +241,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
         copy.is_some_and(|(left, _)| left <= self.room.free_disk())
     }
 
+    /// Whether it lacks at most [`FEW_BYTES`] of committed entries.
     fn lacks_little(&self) -> bool {
         let raft = &self.leader.raft;
         let open = raft.log.bytes_after(raft.commit());
@@ -250,9 +264,10 @@ impl<'a, 'c> FullFollower<'a, 'c> {
     /// shrunk like this one. If all of them together fit, that holds for at least one.
     fn regains_room(&self, share: DiskShare) -> bool {
         let expected = u128::from(self.room.used.data) * u128::from(self.data);
-        self.data < share.data
-            && expected < u128::from(self.room.data_limit()) * u128::from(share.data)
-            && !Flaw::DeletesMissFullFollower.active(self.context.flaw)
+        let has_shrunk = self.data < share.data;
+        let regains =
+            has_shrunk && expected < u128::from(self.room.data_limit()) * u128::from(share.data);
+        regains && !Flaw::DeletesMissFullFollower.active(self.context.flaw)
     }
 
     /// Bytes of the entries after `index`, if the leader has them all.
