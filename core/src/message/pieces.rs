@@ -3,13 +3,14 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
+use core::mem::take;
 
 use super::decode::{decode, length_of};
 use super::encode::{finish_before, put};
 use super::{Eventual, Finding, Message, Order, Piece, Query, QueryReply, Question, Report, send};
 use crate::bytes::{BufferPool, Malformed};
 use crate::config::Size;
-use crate::ids::{EngineId, NodeId};
+use crate::ids::{BatchId, EngineId, NodeId};
 use crate::outputs::Buffers;
 use crate::rope::{Bytes, Payload, Rope};
 use crate::time::{Instant, Span};
@@ -42,6 +43,8 @@ struct Leaving {
     payload: Rope,
     /// Whether it is a command of this node.
     is_command: bool,
+    /// The batch of transactions whose results it has.
+    results_of: Option<BatchId>,
 }
 
 /// A frame whose pieces are arriving.
@@ -100,6 +103,13 @@ impl<'a> Message<'a> {
         }
     }
 
+    /// The batch of transactions whose results it has.
+    fn results_of(&self) -> Option<BatchId> {
+        let Self::QueryReply(QueryReply { finding, .. }) = self else { return None };
+        let Finding::Transaction(Report::Results { batch, .. }) = finding else { return None };
+        Some(*batch)
+    }
+
     /// The length of that field, or 0.
     pub(crate) fn payload_len(mut self) -> usize {
         self.payload_mut().map_or(0, |payload| payload.len())
@@ -133,14 +143,19 @@ impl Leaving {
         put(&mut head, &message);
         let is_command =
             matches!(message, Message::Forward(_) | Message::Eventual(_, Eventual::Command(_)));
-        Self { head, is_command, ..Self::default() }
+        Self { head, is_command, results_of: message.results_of(), ..Self::default() }
     }
 
     fn sharing(message: &Message<'_>, payload: Rope) -> Self {
         let mut head = Vec::new();
         put(&mut head, message);
         finish_before(&mut head, &payload);
-        Self { head, payload, is_command: false }
+        Self { head, payload, is_command: false, results_of: message.results_of() }
+    }
+
+    /// The bytes that it holds.
+    fn len(&self) -> usize {
+        self.head.len() + self.payload.len()
     }
 }
 
@@ -175,10 +190,25 @@ impl Arriving {
 
 impl Line {
     fn push(&mut self, frame: Leaving) {
-        let length = frame.head.len() + frame.payload.len();
+        if let Some(batch) = frame.results_of {
+            self.drop_results_before(batch);
+        }
+        let length = frame.len();
         self.unsent += length;
         self.commands += if frame.is_command { length } else { 0 };
         self.frames.push_back(frame);
+    }
+
+    /// Drops the unsent results of earlier batches. A coordinator that gives up a batch begins the
+    /// next one at once, so they could pile up faster than the link carries them.
+    fn drop_results_before(&mut self, batch: BatchId) {
+        let mut has_begun = self.sent > 0;
+        self.frames.retain(|frame| {
+            // The first frame may be on its way.
+            let stays = take(&mut has_begun) || frame.results_of.is_none_or(|it| it >= batch);
+            self.unsent -= if stays { 0 } else { frame.len() };
+            stays
+        });
     }
 
     /// See [`Lines::send`].
@@ -303,7 +333,7 @@ impl Lines {
         let leaving = sending.flat_map(|line| &line.frames);
         let arriving = self.by_node.iter().flat_map(|line| &line.arriving);
         let arriving = arriving.filter(|frame| frame.heard_at >= since).map(Arriving::memory);
-        let all = leaving.map(|frame| frame.head.len() + frame.payload.len()).chain(arriving);
+        let all = leaving.map(Leaving::len).chain(arriving);
         all.filter(|bytes| *bytes > large).sum()
     }
 
@@ -337,8 +367,9 @@ impl Lines {
     }
 
     fn add(&mut self, to: NodeId, frame: Leaving) {
+        self.waiting -= self.line(to).frames.len();
         self.line(to).push(frame);
-        self.waiting += 1;
+        self.waiting += self.line(to).frames.len();
     }
 
     /// Sends pieces of at most `piece` bytes to a node, until `room` bytes are used up. Returns the
@@ -365,7 +396,7 @@ impl Lines {
         piece: &Piece<'_>,
         now: Instant,
     ) -> Option<Vec<u8>> {
-        let mut pool = core::mem::take(&mut self.pool);
+        let mut pool = take(&mut self.pool);
         let frame = self.line(from).arrive(piece, now, &mut pool);
         self.pool = pool;
         frame
@@ -412,7 +443,7 @@ impl Lines {
 
     /// Forgets the frames to a node.
     pub(crate) fn drop_leaving(&mut self, node: NodeId) {
-        let Line { frames, number, arriving, .. } = core::mem::take(self.line(node));
+        let Line { frames, number, arriving, .. } = take(self.line(node));
         self.waiting -= frames.len();
         *self.line(node) = Line { number: number + 1, arriving, ..Line::default() };
     }
@@ -487,6 +518,27 @@ mod tests {
             let rest = Piece { number: 0, from: 20, last: true, bytes: &long[20..] };
             assert_eq!(lines.arrive(node, &rest, Instant(0)).is_some(), survives);
         }
+    }
+
+    #[test]
+    fn results_replace_those_of_earlier_batches_that_have_not_begun() {
+        let node = NodeId(1);
+        let mut lines = Lines::default();
+        let mut sends = Buffers::default();
+        let results = |count| Leaving {
+            head: alloc::vec![0; 100],
+            results_of: Some(BatchId { count, ..BatchId::default() }),
+            ..Leaving::default()
+        };
+        lines.add(node, results(1));
+        lines.send(node, 10, 10, &mut sends);
+        lines.push_frame(node, alloc::vec![0; 7]);
+        for count in [1, 2, 3, 3] {
+            lines.add(node, results(count));
+        }
+        assert_eq!(lines.unsent(node), 90 + 7 + 2 * 100);
+        assert_eq!(lines.send(node, 10, usize::MAX, &mut sends).len(), 4);
+        assert!(!lines.is_busy());
     }
 
     #[test]
