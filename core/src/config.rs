@@ -294,8 +294,11 @@ pub struct Timing {
     pub election_timeout: Span,
     /// The largest random addition to `election_timeout`, drawn for each election.
     pub election_spread: Span,
-    /// The longest leader lease, which each committed entry renews. At most
-    /// `election_timeout`.
+    /// The longest leader lease, which each committed entry renews.
+    ///
+    /// The driver has to ensure that it is at most `election_timeout`; the core does not check
+    /// that. A leadership transfer suspends the lease, and may fail after an election timeout. With
+    /// a longer lease, the old leader could then answer stale reads.
     pub lease: Span,
     /// The greatest drift between two monotonic clocks, in parts per million.
     pub drift_ppm: u64,

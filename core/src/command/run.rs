@@ -344,9 +344,11 @@ impl Keys<'_> {
 /// The circumstances of a read.
 #[derive(Clone, Copy, Debug)]
 pub struct Reading<'a> {
-    /// The time of the log. Keys that end at or before it are gone.
+    /// The applied stamp: the time of the last applied entry. Keys that end at or before it are
+    /// gone.
     pub log: WallTime,
-    /// The clock of the log, at least `log`: some keys have ended by it, but not yet by the log.
+    /// The log clock, which runs on between entries, and is at least `log`. A key that ends between
+    /// the two is overdue.
     pub clock: WallTime,
     /// A random number, if the row of the command [asks for one](Spec::is_random).
     pub chance: u64,

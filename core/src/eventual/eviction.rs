@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::bytes::{Malformed, put_u32};
 use crate::command::accessed_by;
 use crate::config::Flaw;
-use crate::context::victims::{self, Round, Victims};
+use crate::context::eviction_choice::{self, Round, Victims};
 use crate::context::{Context, Request};
 use crate::crdt::Crdt;
 use crate::eventual::EventualReplica;
@@ -87,8 +87,11 @@ impl Eviction {
     pub(super) fn usage(&self, crdt: &Crdt, policy: Policy, now: WallTime) -> Usage {
         let data = crdt.live_memory() as u64;
         let view = crdt.view();
-        let keys =
-            victims::share(data, victims::evictable(view, policy), view.live_memory() as u64);
+        let keys = eviction_choice::share(
+            data,
+            eviction_choice::evictable(view, policy),
+            view.live_memory() as u64,
+        );
         // The size of the garbage is unknown. A token amount lets writes wait for its sweep.
         let evictable = keys.max(if crdt.has_garbage(now) { EVICTION_PAUSED + 1 } else { 0 });
         let memory = data + self.victims.memory() as u64;

@@ -81,9 +81,10 @@ impl Peers {
         self.peer(node).is_some_and(|peer| peer.alive && !lags(peer))
     }
 
-    /// Whether a leader keeps its followers. It decides itself when to give way, except that one of
-    /// an older release tries so only once in a stall.
-    pub(crate) fn may_lead(&self, node: NodeId) -> bool {
+    /// Whether a node is still heard as a leader, and so keeps its followers. A leader with a
+    /// stalled disk decides itself when to give way, except that one of an older release tries so
+    /// only once in a stall.
+    pub(crate) fn is_heard_as_leader(&self, node: NodeId) -> bool {
         let is_old = || self.level(node).is_some_and(|level| level < Level::RELEASE_0_5);
         self.peer(node).is_some_and(|peer| peer.alive && !(peer.stalled && is_old()))
     }

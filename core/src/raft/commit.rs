@@ -9,6 +9,11 @@
 //! The first two are Raft's rule (sections 5.3 and 5.4.2). They make sure that every later leader
 //! has the entry. The third one makes sure that no earlier leader answers a read without it.
 //! Followers count nothing: they take the commit index from the leader's appends.
+//!
+//! An entry is "on disk" once it is synced, but only under
+//! [`Fsync::Always`](crate::config::Fsync::Always). With the other settings it counts as soon as it
+//! is written. Then a loss of power may take a committed entry from a majority, and a later leader
+//! may lack it. A follower that still has the entry gives it up: see [`Raft::is_overruled`].
 
 use crate::config::{Bug, planted};
 use crate::ids::{Index, NodeId};
@@ -56,7 +61,7 @@ impl Raft {
     pub(super) fn reached(&self, node: NodeId, bug: Bug) -> Index {
         if node == self.me {
             // A leader sends entries while its own disk still writes them. So it counts itself only
-            // up to its last sync (Ongaro's thesis, section 10.2.1).
+            // for the entries that are on its disk (Ongaro's thesis, section 10.2.1).
             let own = self.durable;
             return planted!(own, bug, LeaderCountsUndurable => self.log.last());
         }

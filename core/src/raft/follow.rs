@@ -1,4 +1,6 @@
 //! A follower: takes entries, and acknowledges those on its disk (Raft, section 5.3).
+//!
+//! "On disk" does not always mean synced: see [`commit`](super::commit).
 
 use crate::bytes::{Malformed, Reader};
 use crate::config::{Bug, Fsync, planted};

@@ -9,13 +9,14 @@
 //!   passed since its newest entry arrived. So each node measures a span on its own clock, and only
 //!   the rates of the clocks must agree. The two sides are [`Raft::lease_holds`] and
 //!   [`Raft::end_of_earlier_leases`].
-//! * **By a round**, without a clock (`ReadIndex`: Ongaro's thesis, section 6.4). After the read
-//!   has arrived, the leader sends a new number with its appends. A majority that returns the
-//!   number was still in this term, so it had elected no successor when the read arrived. See
-//!   [`Raft::begin_round`] and [`Raft::confirmed_round`].
+//! * **By a round**, without a clock. After the read has arrived, the leader sends a new number
+//!   with its appends. A majority that returns the number was still in this term, so it had elected
+//!   no successor when the read arrived. See [`Raft::begin_round`] and [`Raft::confirmed_round`].
 //!
-//! A round proves only that the replica leads. A new leader may not have applied all committed
-//! entries yet, so the caller must also wait for those that the read depends on.
+//! The round is the heartbeat round of `ReadIndex` (Ongaro's thesis, section 6.4), and no other
+//! part of `ReadIndex` is used. A round proves only that the replica leads, and a new leader may
+//! not have applied all committed entries yet. The thesis records the commit index for that. Here a
+//! read waits for the entries that write its own keys: see [`reads`](crate::replica::read::reads).
 //!
 //! **Invariant: a leader uses no longer lease than any successor waits for.** A successor has the
 //! committed configuration, and may have the newest one. So the shorter of their leases counts.
@@ -42,10 +43,14 @@ impl Raft {
             return leading.has_committed();
         }
 
-        // The winner of a transfer does not wait for this lease.
-        let is_given_up = leading.transferring();
-        let is_given_up = planted!(is_given_up, bug, ReadsAfterOrder => false);
-        if is_given_up {
+        // The winner of a transfer does not wait for this lease, so a transfer suspends it. The
+        // suspension ends if the transfer fails, but `TimeoutNow` may still arrive, or may have
+        // elected a successor unnoticed. A transfer lasts for at least an election timeout after
+        // that order, so the lease from before it has run out by then. That is true only if
+        // `Timing::lease` is at most the election timeout, which the driver has to ensure.
+        let is_suspended = leading.transferring();
+        let is_suspended = planted!(is_suspended, bug, ReadsAfterOrder => false);
+        if is_suspended {
             return false;
         }
 
@@ -56,16 +61,16 @@ impl Raft {
         };
         // This node's setting limits the lease. So does the length in the log, because a successor
         // waits only for that long, and by a clock that may run faster.
-        age < config.timing.lease && Self::lease_bound(age, config) <= self.logged_lease(flaw)
+        age < config.timing.lease && Self::with_drift(age, config) <= self.logged_lease(flaw)
     }
 
     /// When the leases of all earlier leaders are over, for a replica that has just been elected.
     /// It commits nothing before then, because such a leader may still answer reads.
     pub(super) fn end_of_earlier_leases<J>(&self, context: &Context<'_, J>) -> Instant {
-        // A leader gives up its lease before it sends `TimeoutNow`.
-        let is_given_up = self.electing.transferred;
-        let is_given_up = is_given_up && !Flaw::TransferAwaitsLease.active(context.flaw);
-        let are_over = self.config().is_alone() || is_given_up;
+        // A leader suspends its lease before it sends `TimeoutNow`, until that lease has run out.
+        let is_suspended = self.electing.transferred;
+        let is_suspended = is_suspended && !Flaw::TransferAwaitsLease.active(context.flaw);
+        let are_over = self.config().is_alone() || is_suspended;
         let are_over = planted!(are_over, context.config.bug, NoCommitWait => true);
         if are_over {
             return context.now;
@@ -80,7 +85,7 @@ impl Raft {
         let logged = self.configs.longest_lease(self.commit);
         let is_known = logged > Span(0);
         let is_known = planted!(is_known, config.bug, LeaseBySettings => false);
-        if is_known { logged } else { Self::lease_bound(config.timing.lease, config) }
+        if is_known { logged } else { Self::with_drift(config.timing.lease, config) }
     }
 
     /// How long each successor waits, at least.
@@ -95,12 +100,12 @@ impl Raft {
         newest.min(self.config_at(self.commit).lease)
     }
 
-    /// How long a lease of this node may last by the clock of another one.
-    pub(crate) fn lease_bound(lease: Span, config: &EngineConfig) -> Span {
+    /// How long a `span` on the clock of this node may last by the clock of another one.
+    pub(crate) fn with_drift(span: Span, config: &EngineConfig) -> Span {
         // The drift counts twice: this clock may be slow while the other one is fast.
-        let drift = lease.0 / 1_000_000 * config.timing.drift_ppm * 2 + 1;
+        let drift = span.0 / 1_000_000 * config.timing.drift_ppm * 2 + 1;
         let drift = planted!(drift, config.bug, LeaseForgetsDrift => 0);
-        Span(lease.0 + drift)
+        Span(span.0 + drift)
     }
 
     /// The longest time that a commit of this leader has taken since the last call, if there was
@@ -112,7 +117,7 @@ impl Raft {
     /// The configuration that gives leases another length, if it may be proposed now.
     pub(crate) fn with_lease(&self, lease: Span, config: &EngineConfig) -> Option<Config> {
         let present = self.config();
-        let lease = Self::lease_bound(lease, config);
+        let lease = Self::with_drift(lease, config);
         let is_due =
             present.lease != lease && !present.is_joint() && self.may_reconfigure(Bug::None);
         is_due.then(|| Config { lease, ..present.clone() })

@@ -7,7 +7,10 @@
 //!
 //! "Raft" in a citation is the extended version of Ongaro and Ousterhout, *In Search of an
 //! Understandable Consensus Algorithm* (2014). The thesis is *Consensus: Bridging Theory and
-//! Practice* (2014). Begin with the first five rows of this table, which are the main protocol.
+//! Practice* (2014). `LeaseGuard` is Davis, Demirbas and Deng, *`LeaseGuard`: Raft Leases Done
+//! Right* (SIGMOD 2026, arXiv:2512.15659).
+//!
+//! Begin with the first five rows of this table, which are the main protocol.
 //!
 //! | question | files |
 //! |---|---|
@@ -15,20 +18,39 @@
 //! | When is a vote refused? | [`vote`] |
 //! | How do entries reach the followers? | [`lead`], [`progress`], [`resend`], [`follow`] |
 //! | When is an entry committed? | [`commit`] |
-//! | When may a leader answer a read? | [`lease`] |
+//! | When may a leader answer a read? | [`lease`], and [the four conditions of a read][reads] |
 //! | Where are the entries? | [`log`], [`append`] |
-//! | How do the voters or the leader change by plan? | [`membership`], [`transfer`], [`handover`] |
+//! | How do the voters or the leader change by plan? | [`membership`], [`transfer`] |
+//! | Why is a change of leader no outage for health checks? | [`handover_grace`] |
 //! | What if a follower is far behind? | [`stragglers`], [`term_starts`] |
 //! | What if a disk is slow? | [`slow_disks`] |
 //! | What if a disk is damaged, empty or an old copy? | [`repair`], [`bootstrap`], [`sole`] |
 //! | What if most disks are lost? | [`unclean`], [`salvage`] |
+//!
+//! # Differences from the paper
+//!
+//! * A leader sends no periodic empty appends. Heartbeats between nodes decide which nodes are
+//!   alive, for all their partitions. No election timer runs while a leader is heard.
+//! * A new leader commits nothing until the leases of earlier leaders are over: see [`commit`].
+//! * The paper assumes that a disk keeps what it was given. Here a disk may be damaged, or may lose
+//!   entries that were not synced: see [`repair`] and [`commit`].
+//! * A damaged replica does not vote, except in a pair of voters or in an unclean election.
+//! * If the operator accepts a loss, an [`unclean`] election may give up committed entries.
+//!
+//! # How to read planted bugs
+//!
+//! The code has deliberate bugs, which only tests switch on to prove that they would find them.
+//! Read `planted!(x, bug, Name => y)` as `x`. Read `planted!(Name, bug)` and any
+//! `Flaw::Name.active(flaw)` as false.
+//!
+//! [reads]: crate::replica::read::reads
 
 mod append;
 mod bootstrap;
 mod commit;
 mod election;
 mod follow;
-mod handover;
+mod handover_grace;
 mod lead;
 mod lease;
 mod log;
@@ -143,7 +165,7 @@ pub(crate) struct Raft {
     commit: Index,
     configs: Configs,
     /// The disk may have lost votes and acknowledgements. Until a leader has repaired the replica,
-    /// it neither votes nor is counted.
+    /// it is not counted, and it votes only in a pair of voters or in an unclean election.
     damaged: bool,
     /// Whether a leader has repaired it since this process began.
     healed: bool,
@@ -172,7 +194,7 @@ pub(crate) struct Raft {
     foreign_at: Instant,
     /// When it last appended an entry as a leader.
     proposed_at: Instant,
-    handover: Option<handover::Handover>,
+    handover: Option<handover_grace::Handover>,
     following: follow::Following,
     bootstrap: bootstrap::Bootstrap,
     electing: election::Electing,

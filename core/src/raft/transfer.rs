@@ -1,7 +1,8 @@
 //! A leader hands its leadership to a follower (Ongaro's thesis, section 3.10).
 //!
-//! The leader takes no more writes, and gives up its lease. Once the successor has the whole log,
-//! the leader sends it `TimeoutNow`, and the successor stands for election at once.
+//! The leader takes no more writes, and suspends its lease. Once the successor has the whole log,
+//! the leader sends it `TimeoutNow`, and the successor stands for election at once. If the transfer
+//! fails, the leader goes on: [`Raft::lease_holds`] says why its reads stay safe.
 
 use crate::config::planted;
 use crate::ids::NodeId;

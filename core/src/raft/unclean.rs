@@ -56,7 +56,7 @@ pub(crate) struct Unclean {
     missed_move: bool,
     /// Whether the last candidate lacked entries that this replica has given up for a leader. Then
     /// it gets no ordinary vote from here.
-    pub(super) misses_entries: bool,
+    pub(super) candidate_lacks_entries: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -264,9 +264,12 @@ impl Raft {
         self.damaged && self.log.last() == Index(0) && may_hold_keys
     }
 
-    /// Whether this replica would vote in an unclean election. If its own copy is better, it stays
-    /// silent and campaigns itself.
-    pub(super) fn backs_unclean<J: Journal>(
+    /// Returns whether this replica would vote in an unclean election. If its own copy is better,
+    /// it stays silent and campaigns itself.
+    ///
+    /// It also notes whether the candidate lacks entries. If it backs a request for a vote, it
+    /// joins that election and puts off its own.
+    pub(super) fn consider_unclean_request<J: Journal>(
         &mut self,
         request: &RequestVote,
         context: &mut Context<'_, J>,
@@ -277,7 +280,7 @@ impl Raft {
         let is_best = is_up_to_date && !would_lose_remains;
         let is_best = planted!(is_best, context.config.bug, UncleanElectsAnyCopy => true);
         let backs = context.config.accept_loss && is_best && !self.installing;
-        self.unclean.misses_entries = request.last_term < self.vote_floor;
+        self.unclean.candidate_lacks_entries = request.last_term < self.vote_floor;
         if backs && !request.pre {
             // This generation does not begin without this replica: see `doubt_if_passed_over`.
             self.unclean.joined = self.unclean.joined.max(request.term);

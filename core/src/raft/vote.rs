@@ -16,6 +16,13 @@ use crate::message::{self, Message, RequestVote, RequestVoteReply};
 use crate::peers::Peers;
 use crate::raft::{Context, Journal, Raft, Role};
 
+/// What a reply says about a vote or a pre-vote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Decision {
+    Granted,
+    Refused,
+}
+
 impl Raft {
     /// `RequestVote` from a candidate. The rules here come first. Those that differ between
     /// pre-votes and votes follow in [`Self::decide_pre_vote`] and [`Self::decide_vote`].
@@ -30,7 +37,7 @@ impl Raft {
 
         // An unclean election may lose writes. So each voter must accept that loss, and must have
         // no better copy than the candidate.
-        if is_unclean && !self.backs_unclean(request, context) {
+        if is_unclean && !self.consider_unclean_request(request, context) {
             return;
         }
 
@@ -38,8 +45,7 @@ impl Raft {
         // lacks. Two kinds of elections allow for that, because they need every voter: an unclean
         // one, and one between two voters (see `repair`).
         let is_damaged_in_pair = self.damaged && request.pair;
-        let needs_every_voter = is_unclean || is_damaged_in_pair;
-        let may_vote = !self.damaged || needs_every_voter;
+        let may_vote = !self.damaged || is_unclean || is_damaged_in_pair;
         let may_vote = planted!(may_vote, bug, DamagedVotes => true);
         if !may_vote {
             return;
@@ -62,14 +68,15 @@ impl Raft {
             return;
         }
 
-        // `backs_unclean` has compared the copies of an unclean election. In a pair, the intact
-        // voter has every committed entry, whatever the damaged log holds.
-        let is_up_to_date = self.is_candidate_up_to_date(request) || needs_every_voter;
-        let is_up_to_date = planted!(is_up_to_date, bug, NoUpToDateCheck => true);
+        // `consider_unclean_request` has compared the copies of an unclean election. In a pair, the
+        // intact voter has every committed entry, whatever the damaged log holds.
+        let is_exempt_from_log_check = is_unclean || is_damaged_in_pair;
+        let passes_log_check = self.is_candidate_up_to_date(request) || is_exempt_from_log_check;
+        let passes_log_check = planted!(passes_log_check, bug, NoUpToDateCheck => true);
         if request.pre {
-            self.decide_pre_vote(from, request, is_up_to_date, context);
+            self.decide_pre_vote(from, request, passes_log_check, context);
         } else {
-            self.decide_vote(from, request, is_up_to_date, context);
+            self.decide_vote(from, request, passes_log_check, context);
         }
     }
 
@@ -80,7 +87,7 @@ impl Raft {
         if leader == self.me {
             return true;
         }
-        leader != candidate && peers.may_lead(leader)
+        leader != candidate && peers.is_heard_as_leader(leader)
     }
 
     /// Whether a pre-vote would do harm now. These rules serve progress, and safety needs none of
@@ -116,12 +123,13 @@ impl Raft {
     }
 
     /// Says whether this replica would vote in the term of the request (Ongaro's thesis, section
-    /// 9.6). That is no promise, so it needs no disk, and several candidates may get it.
+    /// 9.6). That is no promise, so it needs no disk, and it is safe if several candidates get it.
+    /// Only to avoid split votes does [`Self::withholds_pre_vote`] favour one candidate at a time.
     fn decide_pre_vote<J: Journal>(
         &mut self,
         from: NodeId,
         request: &RequestVote,
-        is_up_to_date: bool,
+        passes_log_check: bool,
         context: &mut Context<'_, J>,
     ) {
         // The candidate asks about a term that has begun already.
@@ -130,9 +138,9 @@ impl Raft {
             return;
         }
 
-        if is_up_to_date {
-            let vote = self.granted_vote(request.term, context.config.bug);
-            send_reply(from, RequestVoteReply { pre: true, ..vote }, context);
+        if passes_log_check {
+            let reply = self.vote_reply(request.term, Decision::Granted, context.config.bug);
+            send_reply(from, RequestVoteReply { pre: true, ..reply }, context);
         } else {
             // The candidate may lack a committed entry.
             self.refuse_vote(from, request, context);
@@ -144,7 +152,7 @@ impl Raft {
         }
         if self.role == Role::PreCandidate {
             self.meet_rival(from, request, context);
-        } else if is_up_to_date {
+        } else if passes_log_check {
             self.note_pre_vote(from, context.now);
         }
     }
@@ -154,7 +162,7 @@ impl Raft {
         &mut self,
         from: NodeId,
         request: &RequestVote,
-        is_up_to_date: bool,
+        passes_log_check: bool,
         context: &mut Context<'_, J>,
     ) {
         let bug = context.config.bug;
@@ -176,7 +184,7 @@ impl Raft {
         }
 
         // The candidate may lack a committed entry.
-        if !is_up_to_date {
+        if !passes_log_check {
             self.refuse_vote(from, request, context);
             return;
         }
@@ -211,23 +219,24 @@ impl Raft {
         self.electing.voted_at = Some(context.now);
         // The sync may have used up the election timeout, so that begins again.
         self.plan_campaign(context.config.timing.election_timeout, context);
-        send_reply(candidate, self.granted_vote(self.term, bug), context);
+        send_reply(candidate, self.vote_reply(self.term, Decision::Granted, bug), context);
     }
 
     /// Refuses a vote or a pre-vote. The reply names the term of this replica.
     fn refuse_vote<J>(&self, to: NodeId, request: &RequestVote, context: &mut Context<'_, J>) {
-        let vote = self.granted_vote(self.term, context.config.bug);
-        send_reply(to, RequestVoteReply { pre: request.pre, granted: false, ..vote }, context);
+        let reply = self.vote_reply(self.term, Decision::Refused, context.config.bug);
+        send_reply(to, RequestVoteReply { pre: request.pre, ..reply }, context);
     }
 
-    /// The reply that grants a vote in `term`.
-    fn granted_vote(&self, term: Term, bug: Bug) -> RequestVoteReply {
+    /// The reply that grants or refuses a vote in `term`. For a pre-vote, the caller sets `pre`.
+    fn vote_reply(&self, term: Term, decision: Decision, bug: Bug) -> RequestVoteReply {
         // An unclean candidate asks who would elect it in an ordinary election. A voter that would
         // refuse it there is of as little use as a damaged one.
-        let would_refuse = term.is_unclean() && self.unclean.misses_entries;
+        let would_refuse = term.is_unclean() && self.unclean.candidate_lacks_entries;
         let damaged = self.damaged || would_refuse;
         let damaged = planted!(damaged, bug, DamagedVotes => false);
-        RequestVoteReply { partition: self.partition, term, pre: false, granted: true, damaged }
+        let granted = decision == Decision::Granted;
+        RequestVoteReply { partition: self.partition, term, pre: false, granted, damaged }
     }
 }
 

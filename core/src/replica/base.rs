@@ -69,7 +69,7 @@ impl Base {
         self.applied
     }
 
-    /// The time of the last entry applied, by which keys expire.
+    /// The applied stamp: the time of the last applied entry, by which keys expire.
     pub(crate) fn applied_at(&self) -> WallTime {
         self.applied_stamp.wall()
     }

@@ -1,22 +1,28 @@
 //! The time of a partition, and how it relates to wall clocks.
 //!
-//! Deadlines count in the time of the log. The leader stamps each entry with that time, and
-//! [`expiry`](super::memory::expiry) says how keys expire by those stamps. This file uses three
-//! more words:
+//! A replica knows two times, and [`expiry`](super::memory::expiry) says how keys expire by them:
 //!
-//! * The *offset* is how far the log is ahead of the wall clock of its leader.
-//! * The *skew* is how far the log is ahead of Unix time, which is the median of all wall clocks.
+//! * The *log clock* ([`Base::clock`]) runs on between entries. Deadlines count by it, and the
+//!   leader stamps each entry with its time.
+//! * The *applied stamp* ([`Base::applied_at`]) is the stamp of the last applied entry. It stands
+//!   still between entries, and is the same on all replicas at the same index.
+//!
+//! This file uses three more words:
+//!
+//! * The *offset* is how far the log clock is ahead of the wall clock of its leader.
+//! * The *skew* is how far the log clock is ahead of Unix time, which is the median of all wall
+//!   clocks.
 //! * A *slew* is a span in which the clock of scripts runs at half speed instead of going back.
 //!
-//! **Invariant: while anything has a deadline, the time of the log runs with monotonic clocks.** So
+//! **Invariant: while anything has a deadline, the log clock runs with monotonic clocks.** So
 //! setting a wall clock moves no deadline. Instead the two times drift apart, with three effects:
 //!
 //! * The leader translates the Unix times in commands and answers, by the median of all clocks.
 //!   Scripts and transactions do so on every replica, so the leader logs that skew before them.
 //! * It notes the offset to its own wall clock in the log. After a restart, only a wall clock can
 //!   tell how much time has passed, and the offset keeps that from undoing the protection.
-//! * Once nothing has a deadline, the log jumps forward to the wall clock, or waits for it. One
-//!   that has had streams or scripts never does.
+//! * Once nothing has a deadline, the log clock jumps forward to the wall clock, or waits for it.
+//!   It never does in a partition that has had streams or scripts.
 
 use alloc::vec::Vec;
 use core::hint::cold_path;
@@ -67,8 +73,8 @@ pub(crate) struct Noting {
 }
 
 impl Base {
-    /// The present time for the keys of this partition. It moves on between entries, while
-    /// [`Self::applied_at`] stands still.
+    /// The log clock: the present time for the keys of this partition. It moves on between entries,
+    /// while [`Self::applied_at`] stands still.
     pub(crate) fn clock(&self, context: &Context<'_>) -> WallTime {
         self.log_time(context).wall()
     }
@@ -88,7 +94,7 @@ impl Base {
     }
 
     /// Sets the clock of a follower by an `append` of its leader, which tells the age of the
-    /// leader's last entry. So the time of the log goes on from there if this replica leads next.
+    /// leader's last entry. So the log clock goes on from there if this replica leads next.
     #[inline]
     pub(super) fn follow_leader_clock(
         &mut self,
@@ -111,7 +117,7 @@ impl Base {
         }
     }
 
-    /// The time of the log, if it may differ from the wall clock.
+    /// The log clock, if it may differ from the wall clock.
     fn time_apart(&self, context: &Context<'_>) -> Stamp {
         let now = context.now;
         if self.may_follow_wall_clock(context) {
@@ -127,7 +133,7 @@ impl Base {
     }
 
     /// Whether the log may jump forward to the wall clock, or wait for it. That is harmless only
-    /// while nothing measures a span in the time of the log.
+    /// while nothing measures a span by the log clock.
     fn may_follow_wall_clock(&self, context: &Context<'_>) -> bool {
         // An entry that is not applied here may set a deadline.
         let has_applied_all = self.raft.leads() && self.applied == self.raft.log.last();
@@ -172,7 +178,7 @@ impl Base {
 }
 
 impl Noting {
-    /// Milliseconds by which the time of the log is ahead of Unix time.
+    /// Milliseconds by which the log clock is ahead of Unix time.
     pub(super) fn skew(&self, base: &Base, context: &Context<'_>) -> i64 {
         let last = self.last.and_then(|offset| offset.median).map(|median| median.skew);
         let skew = context.peers.skew(base.clock(context), context.now, last);
@@ -278,7 +284,7 @@ impl Replica {
         }
     }
 
-    /// A new leader has the time of its log from a message, which may have been delayed. Without an
+    /// A new leader has set its log clock by a message, which may have been delayed. Without an
     /// offset before them, its first writes would pass for older ones in a point-in-time recovery.
     pub(super) fn note_lost_time(&mut self, context: &mut Context<'_>) {
         self.noting.last = self.base.last_offset();
@@ -317,7 +323,7 @@ impl Replica {
 
 /// What to log for a `skew` that follows the `last` offset at `now`.
 ///
-/// Scripts read Unix time as the time of the log less the skew. So a skew that rises would set
+/// Scripts read Unix time as the log clock less the skew. So a skew that rises would set
 /// their clock back. Late heartbeats and failovers raise the skew a little, and a slew hides such a
 /// rise. With a second or more to make up, the clock of scripts does step back.
 fn median_after(last: Option<Offset>, skew: i64, now: WallTime) -> Median {

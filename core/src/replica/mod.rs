@@ -2,7 +2,7 @@
 //! wait for them.
 //!
 //! * `base`: consensus, the store and the batch of a turn, which all parts borrow.
-//! * `clock`: the time of the log, and its offset to wall clocks.
+//! * `clock`: the log clock, and its offset to wall clocks.
 //! * `reactions`: what a replica does when its engine reports an event.
 //! * `write`: proposes writes, holds them back, and returns them after a leadership.
 //! * `apply`: applies committed entries, also long commands and scripts.
@@ -52,7 +52,7 @@ use crate::replica::apply::scripts;
 use crate::replica::feed::lag;
 use crate::replica::memory::{eviction, expiry, usage};
 use crate::replica::pubsub::channels;
-use crate::replica::read::{lease, reads, tracking};
+use crate::replica::read::{lease_length, reads, tracking};
 use crate::replica::repair::scrub;
 use crate::replica::ring::demand;
 use crate::replica::snapshot::backup::Holds;
@@ -106,7 +106,7 @@ pub(crate) struct Replica {
     /// The term whose leadership ends as soon as its events are published.
     retires_in: Option<Term>,
     backlog: backlog::Backlog,
-    lease: lease::Lease,
+    lease: lease_length::Lease,
     /// The commands to answer when their entries are applied, in log order.
     waiters: VecDeque<Waiter>,
     /// Whether some of them wait only for the disk here.
@@ -171,7 +171,7 @@ impl Replica {
             retires_in: None,
             noting: clock::Noting::default(),
             backlog: backlog::Backlog::default(),
-            lease: lease::Lease::default(),
+            lease: lease_length::Lease::default(),
             applying: Applying::default(),
             long_commands: LongCommands::default(),
             scripts: scripts::Scripts::default(),
@@ -325,7 +325,10 @@ impl Replica {
         self.scrub.repair_if_due(&mut self.base, &mut self.feeds, &self.snapshot, context);
     }
 
-    /// Ends a turn of this partition: proposes, commits, applies, answers and sends, each once.
+    /// Ends a turn of this partition: proposes, commits, applies, answers and sends.
+    ///
+    /// The phases run in that order, but each is named only for its main work. Later phases may
+    /// append entries too, and a write is answered as it is applied.
     pub(crate) fn finish(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         self.propose_phase(outbox, context);
         self.commit_phase(context);
@@ -371,7 +374,7 @@ impl Replica {
             self.backlog.note_long(context.now.mono);
         }
         if outbox.awaits_own_log() {
-            // With all entries applied, the time of the log may have jumped.
+            // With all entries applied, the log clock may have jumped.
             self.note_offset(context);
             outbox.flush_into(self, context);
             self.propose_batch(context);

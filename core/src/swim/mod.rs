@@ -337,7 +337,10 @@ impl Swim {
     }
 
     /// Detects that this turn is much later than scheduled, because the process was suspended or
-    /// starved. The missed time must not count against other members (Lifeguard, section 3).
+    /// starved. The missed time must not count against other members.
+    ///
+    /// This is an addition to both papers. It addresses the problem that Lifeguard describes in
+    /// section 3: a slow member suspects healthy ones.
     fn detect_pause(&mut self) {
         let lost = self.wake_at.map_or(Span(0), |at| self.now.since(at));
         if lost <= self.config.timing.probe_timeout {

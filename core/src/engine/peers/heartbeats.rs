@@ -302,7 +302,7 @@ impl Heartbeats {
             partitions.each(context, |partition, context| partition.peer_restarted(from, context));
             context.lines.reset(from);
             self.greet(from, partitions, context);
-        } else if newly_stalled && !context.peers.may_lead(from) {
+        } else if newly_stalled && !context.peers.is_heard_as_leader(from) {
             partitions.each(context, |partition, context| partition.peer_unfit(from, context));
         } else if heartbeat.stalled {
             partitions.each(context, |partition, _| partition.peer_stalled());

@@ -238,7 +238,7 @@ fn finish(raft: &mut Raft, context: &mut Context<'_, Disk>) {
     let opens = raft.leading().is_some_and(|leading| leading.opening);
     let transfers = raft.leading().is_some_and(Leading::transferring);
     if opens || (raft.owes_entry() && !transfers) {
-        let lease = Raft::lease_bound(context.config.timing.lease, context.config);
+        let lease = Raft::with_drift(context.config.timing.lease, context.config);
         let known = raft.log.last() > Index(0) && raft.config().lease == lease;
         let mut bytes = Vec::new();
         entry::begin(&mut bytes, if known { Kind::Open } else { Kind::Config }, Stamp(0));

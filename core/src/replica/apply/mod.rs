@@ -295,7 +295,7 @@ impl Replica {
             // A node may send a write again, so the log may hold it twice.
             if let Some(forwarded) = forwarded
                 && let verdict = self.answers.judge(forwarded.node, forwarded.sequence)
-                && !is_applied(verdict, bytes, bug)
+                && !should_apply(verdict, bytes, bug)
             {
                 self.answer_unapplied(verdict, waiter, forwarded, outbox, context);
                 place = next;
@@ -587,9 +587,9 @@ fn reply_for<'a>(
     }
 }
 
-/// Whether a forwarded operation is applied: only the first time.
+/// Whether to apply a forwarded operation: only the first time that the log has it.
 #[inline]
-fn is_applied(verdict: Verdict, operation: &[u8], bug: Bug) -> bool {
+fn should_apply(verdict: Verdict, operation: &[u8], bug: Bug) -> bool {
     let is_fresh = verdict == Verdict::Fresh;
     let forgets_transaction =
         planted!(TransactionRepeated, bug) && command::is_transaction(operation);

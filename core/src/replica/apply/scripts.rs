@@ -255,7 +255,7 @@ impl Replica {
         admits_script(&self.base, self.scripts.holds_store(), context)
     }
 
-    /// Begins the script of a read, at the present time of the log.
+    /// Begins the script of a read, at the present applied stamp and log clock.
     fn begin_script_read(&self, context: &mut Context<'_>) -> ScriptRead {
         let reading = Reading {
             log: self.base.applied_at(),

@@ -3,7 +3,7 @@
 //! This is the leader's side of `InstallSnapshot` (Raft, section 7 and figure 13). Chunks have
 //! numbers instead of offsets, and a window of them is in flight. Each reply names the chunk that
 //! the follower waits for, and so acknowledges all earlier ones. After a silence, the leader goes
-//! back to that chunk. The follower's side is in `snapshot/take.rs`.
+//! back to that chunk. The follower's side is in `snapshot/install.rs`.
 //!
 //! **Invariant: a copy holds each chunk until the follower has taken it.** So it goes on there
 //! after any silence.

@@ -30,19 +30,19 @@
 //!
 //! The side of the replicas is in:
 //!
-//! * `answers`: the replicated answers by which a repeated write is applied once.
+//! * `applied_once`: the replicated answers by which a repeated write is applied once.
 //! * `former`: what deleted replicas have taken of each attempt.
-//! * `write_order`: lets nodes take turns while the log is short of room.
+//! * `fair_turns`: lets nodes take turns while the log is short of room.
 
-mod answers;
+mod applied_once;
 mod early;
+mod fair_turns;
 mod former;
 mod large_write;
 mod no_leader;
 mod outbox;
 mod queue;
 mod stranded;
-mod write_order;
 
 use core::hint::cold_path;
 
@@ -60,13 +60,13 @@ use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
 use crate::session::Sender;
 
-pub(crate) use answers::{Answers, LARGE_ANSWER, Verdict};
+pub(crate) use applied_once::{Answers, LARGE_ANSWER, Verdict};
+pub(super) use fair_turns::WriteOrder;
 pub(crate) use former::FormerReceivers;
 pub(super) use no_leader::NO_LEADER;
 pub(crate) use outbox::Outbox;
 pub(crate) use queue::OVERTAKEN;
 pub(crate) use stranded::Stranded;
-pub(super) use write_order::WriteOrder;
 
 /// Takes a command of this node's client. If the replica here cannot run it, the outbox sends it to
 /// the leader.

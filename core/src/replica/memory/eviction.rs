@@ -1,5 +1,5 @@
 //! Eviction: while a node with a replica is short of memory, the leader chooses keys by the policy
-//! of that node, and proposes to remove them.
+//! of that node, and proposes to remove them. [`eviction_choice`] says which keys it chooses.
 //!
 //! **Invariant: only an operation of the log evicts, and only the versions that it names.** So
 //! replicas stay equal, and a key that was written after the choice stays.
@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use crate::bytes::{Malformed, put_u32};
 use crate::command::{self, CommandId};
 use crate::config::{Flaw, planted};
-use crate::context::victims::{self, Round, Victims};
+use crate::context::eviction_choice::{self, Round, Victims};
 use crate::context::{Context, Request};
 use crate::ids::{Index, Key, NodeId};
 use crate::message::{self, Message};
@@ -115,7 +115,7 @@ impl Eviction {
         let policies = rooms.clone().map(|(_, room)| room.policy);
         self.victims.follow(policies, &base.store, context);
         let demands = rooms.filter(|(_, room)| room.excess() > 0).map(|(node, room)| Demand {
-            bytes: victims::demanded(&base.store, room),
+            bytes: eviction_choice::demanded(&base.store, room),
             node,
             room: *room,
         });

@@ -6,12 +6,12 @@
 //!
 //! * **A write** runs at the stamp of its entry, on every replica. It treats a key as missing if
 //!   the deadline is at or before that stamp.
-//! * **A read** compares the deadline with two times: the stamp of the last applied entry
-//!   ([`Base::applied_at`]) and the present time of the log ([`Base::clock`]). If the stamp has
-//!   reached the deadline, the key is missing. If neither has, the key is alive. In between, the
-//!   key is *overdue*. The read may not return it, because its time is over. Nor may the read call
-//!   it missing, because a later leader with a slower clock could still find it alive. So the
-//!   leader appends an entry, and the read waits until that entry is applied.
+//! * **A read** compares the deadline with two times: the applied stamp ([`Base::applied_at`]) and
+//!   the log clock ([`Base::clock`]). If the applied stamp has reached the deadline, the key is
+//!   missing. If neither has, the key is alive. In between, the key is *overdue*. The read may not
+//!   return it, because its time is over. Nor may the read call it missing, because a later leader
+//!   with a slower clock could still find it alive. So the leader appends an entry, and the read
+//!   waits until that entry is applied.
 //! * **A follower** removes nothing on its own account: it applies the entries of its leader. With
 //!   READONLY it reads by the same two times, but leaves the read of an overdue key to the leader.
 //! * **The removal** frees the memory of a key that no command finds any more. When its clock
@@ -24,8 +24,9 @@
 //! fits into a turn. Writes wait behind all operations of an entry, so a large backlog must not go
 //! at once. But the next entry waits for a commit, so a fixed number would fall behind the clients.
 //!
-//! **Invariant: however long a commit takes, expiry may remove a key for each command of the same
-//! time, and a batch in each millisecond beyond that.**
+//! **Invariant: expiry may remove a key for each command of the same time, and a batch in each
+//! millisecond beyond that, up to [`MOST_OPERATIONS`] batches for each commit.** So slow commits
+//! lower the pace only once an entry reaches that limit.
 
 use crate::command;
 use crate::config::planted;
@@ -41,7 +42,9 @@ use crate::time::{Instant, Span, WallTime};
 /// The most operations in one entry.
 pub(in crate::replica) const MOST_OPERATIONS: usize = 256;
 
-/// The longest wait for a deadline. The wall clock may jump meanwhile.
+/// The longest wait for a deadline. A far deadline would overflow a [`Span`]. Also, the timer is
+/// monotonic, and the log clock may gain on it: that clock runs a little faster to stay near the
+/// wall clock, and after a restart it follows the wall clock forward until the first new stamp.
 const LONGEST_WAIT_MS: u64 = 10_000;
 
 /// The shortest wait during CLIENT PAUSE, which stops the removal and may end at any time.
@@ -59,14 +62,14 @@ pub(in crate::replica) struct Expiry {
 /// How far a leader has come.
 #[derive(Clone, Copy, Debug, Default)]
 struct Progress {
-    /// The time of its log.
+    /// Its log clock.
     clock: WallTime,
     /// The commands that it has taken.
     commands: u64,
 }
 
 impl Replica {
-    /// Proposes to remove keys, if the clock of the log has reached the earliest deadline.
+    /// Proposes to remove keys, if the log clock has reached the earliest deadline.
     pub(in crate::replica) fn expire_if_due(&mut self, context: &mut Context<'_>) {
         let deadline = next_expiry(&self.base, &self.participant, context);
         let is_due = deadline.is_some_and(|deadline| deadline <= self.base.clock(context));

@@ -5,7 +5,7 @@
 //! it while the process has room.
 
 use crate::config::Flaw;
-use crate::context::{Context, victims};
+use crate::context::{Context, eviction_choice};
 use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::base::Base;
@@ -53,7 +53,8 @@ impl Replica {
         let beside = (self.base.store.changes().memory() + self.eviction.memory()) as u64;
         // A new partition of a resharding evicts nothing, because it has to mirror the old ones.
         let serves = context.partitioning.has(self.base.id);
-        let evictable = if serves { victims::evictable(&self.base.store, policy) } else { 0 };
+        let evictable =
+            if serves { eviction_choice::evictable(&self.base.store, policy) } else { 0 };
         let uncounted = Usage { data, largest: data, evictable, ..Usage::default() };
         let counted = Usage { memory: data, pending: unapplied + gained, ..uncounted };
         let is_copy = context.ring.reshard().is_some_and(|reshard| reshard.to.has(self.base.id));

@@ -69,13 +69,13 @@ pub(in crate::replica) fn index_of(version: Version) -> Index {
 impl Replica {
     /// Answers CHANGES from the state applied here, also without leading.
     pub(crate) fn tell_changes(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
-        let told = self.tell_as_applied(request, context);
+        let told = self.answer_from_applied(request, context);
         assert!(told, "changes do not wait for any clock");
     }
 
     /// Answers a read from the state applied here, also without leading. Returns false if a key has
-    /// expired by the clock here but not by the log. Then only the leader can answer.
-    pub(crate) fn tell_as_applied(
+    /// expired by the log clock here but not by the applied stamp. Then only the leader can answer.
+    pub(crate) fn answer_from_applied(
         &mut self,
         request: &Request<'_>,
         context: &mut Context<'_>,

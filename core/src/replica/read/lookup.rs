@@ -28,13 +28,13 @@ impl Replica {
         if self.base.store.has_open_journal() {
             let would_see_half = spec.scope != Scope::Changes;
             if planted!(would_see_half, context.config.bug, ScriptSeenHalfDone => false) {
-                return Found::Overdue;
+                return Found::MustWait;
             }
         }
         let is_locked = command::refuses_locked(spec, args, &self.base.store);
         let is_locked = is_locked && !Flaw::LockedKeyRead.active(context.flaw);
         if is_locked && self.participant.is_patient(context) {
-            return Found::Overdue;
+            return Found::MustWait;
         }
 
         let chance = if spec.is_random { context.chance.bits() } else { 0 };
@@ -69,7 +69,11 @@ impl Replica {
         if !is_done || lacks_room {
             *context.scratch = bytes;
             let waits = outcome == Outcome::Overdue;
-            return if waits { Found::Overdue } else { self.read_later(request, reading, context) };
+            return if waits {
+                Found::MustWait
+            } else {
+                self.read_later(request, reading, context)
+            };
         }
         if self.eviction.tracks_accesses() {
             self.eviction.note_read(&self.base, request, found.get().hits, &mut bytes, context);
@@ -87,19 +91,19 @@ impl Replica {
         arrived: Option<WallTime>,
         context: &Context<'_>,
     ) -> WallTime {
-        let log = self.base.applied_at();
+        let applied_stamp = self.base.applied_at();
         // Without deadlines, the time matters only for idle times in streams, and for scripts.
         let time_matters = self.base.store.may_expire() || spec.level >= Level::STREAMS;
         if !time_matters {
-            return log;
+            return applied_stamp;
         }
         // A read that has waited keeps its time. By a later clock, further keys could be overdue
         // at each look.
         let arrived = planted!(arrived, context.config.bug, ReadByLateClock => None);
-        arrived.map_or_else(|| self.base.clock(context), |arrived| arrived.max(log))
+        arrived.map_or_else(|| self.base.clock(context), |arrived| arrived.max(applied_stamp))
     }
 
-    /// The reply to a read at the present place and time of the log, unless it takes longer.
+    /// The reply to a read at the present position and applied stamp, unless it takes longer.
     pub(in crate::replica) fn read_at_once(
         &mut self,
         request: &Request<'_>,
@@ -108,7 +112,7 @@ impl Replica {
         let may_read = !self.base.is_corrupt() && !request.spec.runs_script();
         match may_read.then(|| self.look(request, Some(self.base.applied_at()), context))? {
             Found::Answer(reply, lookups) => Some((reply, lookups)),
-            Found::Overdue | Found::Long(_) | Found::Script => None,
+            Found::MustWait | Found::Long(_) | Found::Script => None,
         }
     }
 

@@ -3,11 +3,12 @@
 //! A read adds nothing to the log. The leader answers it from its store, once four things hold:
 //!
 //! 1. **It still led when the read arrived.** Either its lease held then, or a majority has since
-//!    confirmed a round of messages (Raft's `ReadIndex`). `raft::lease` says why each is a proof.
+//!    confirmed a round of messages (as in `ReadIndex`). `raft::lease` says why each is a proof.
 //! 2. **The store has every earlier write of the read's keys.** That includes the entries that a
 //!    new leader has inherited. Writes of other keys hold up no read: see [`Replica::needed_by`].
-//! 3. **None of its keys is overdue**: past its deadline by the clock, but not yet by the log.
-//!    Otherwise the read waits for a new entry: see [`expiry`](crate::replica::memory::expiry).
+//! 3. **None of its keys is overdue**: past its deadline by the log clock, but not yet by the
+//!    applied stamp. Otherwise the read waits for a new entry: see
+//!    [`expiry`](crate::replica::memory::expiry).
 //! 4. **No earlier read of its client still needs this leader**: see
 //!    [`read_order`](super::read_order).
 //!
@@ -77,7 +78,7 @@ pub(crate) struct WaitingRead {
     pub(in crate::replica) args: Vec<u8>,
     /// The position at which it reads the store. It never falls from one waiting read to the next.
     position: Position,
-    /// The clock of the log when it arrived. Writes that its client has sent since are no earlier,
+    /// The log clock when it arrived. Writes that its client has sent since are no earlier,
     /// so the read never has to wait for the time to pass them.
     arrived: WallTime,
     /// The first entry that may hold such a write.
@@ -116,8 +117,9 @@ enum State {
 pub(in crate::replica) enum Found {
     /// This answer, with its hits and misses.
     Answer(Vec<u8>, command::Found),
-    /// Nothing, until the log's time has passed the clock, or a script, lock or loan has ended.
-    Overdue,
+    /// Nothing, until the applied stamp has reached the deadline of an overdue key, or a script,
+    /// lock or loan has ended.
+    MustWait,
     /// Nothing yet: the command takes longer than a turn may.
     Long(Box<LongCommand>),
     /// Nothing yet: its script takes longer than a turn may.
@@ -434,8 +436,8 @@ impl Replica {
                 State::Runs(self.run_apart(command, request.origin, context))
             }
             Some(Found::Script) => State::Runs(self.run_script_later(context)),
-            Some(Found::Overdue) => {
-                position = self.catch_up(context);
+            Some(Found::MustWait) => {
+                position = self.propose_for_waiting_read(context);
                 State::Waits
             }
         };
@@ -512,8 +514,9 @@ impl Replica {
         needed
     }
 
-    /// Proposes an entry whose stamp lets the overdue keys expire. Returns the position after it.
-    fn catch_up(&mut self, context: &mut Context<'_>) -> Position {
+    /// Proposes an entry for a read that must wait. Its stamp lets the overdue keys expire. Returns
+    /// the position after it, or after the last entry if this leader may append nothing.
+    fn propose_for_waiting_read(&mut self, context: &mut Context<'_>) -> Position {
         // A successor obeys `TimeoutNow` only if its log still ends where that order says.
         let may_append = self.base.raft.leading().is_some_and(|leading| !leading.has_ordered())
             && !self.base.is_corrupt();
@@ -538,7 +541,7 @@ impl Replica {
                 Found::Answer(bytes, lookups) => self.reads.keep(bytes, lookups, context),
                 Found::Long(command) => State::Runs(self.run_apart(command, origin, context)),
                 Found::Script => State::Runs(self.run_script_later(context)),
-                Found::Overdue => State::Waits,
+                Found::MustWait => State::Waits,
             };
         }
         self.reads.waiting = reads;
@@ -585,7 +588,7 @@ impl Replica {
                     context.answer_long(read.origin, core::mem::take(found));
                 }
                 State::Waits if is_last && read.position <= Position::after(self.base.applied) => {
-                    read.position = self.catch_up(context);
+                    read.position = self.propose_for_waiting_read(context);
                     self.base.close_batch_for(read.position);
                     self.reads.waiting.push(read);
                 }

@@ -64,7 +64,7 @@ impl Replay {
         Ok(())
     }
 
-    /// The keys, and the time of the log.
+    /// The keys, and the applied stamp.
     pub(crate) fn finish(self) -> (Store, Stamp) {
         (self.state.store, self.state.stamp)
     }

@@ -86,7 +86,7 @@ impl Replica {
         self.base.find_last_seal(context.config.bug);
     }
 
-    /// The time of the log, once the seal of this epoch is applied and all events are published.
+    /// The log clock, once the seal of this epoch is applied and all events are published.
     pub(crate) fn sealed_at(&self, since: Epoch, context: &Context<'_>) -> Option<Stamp> {
         let sealed = self.base.store.seal() == (since, true);
         (sealed && !self.channels.has_events()).then(|| self.base.log_time(context))

@@ -46,7 +46,7 @@ impl Holds {
 }
 
 impl Replica {
-    /// Makes a shadow of the keys. Returns the time of the log, and how far that is ahead of Unix
+    /// Makes a shadow of the keys. Returns the log clock, and how far that is ahead of Unix
     /// time. Only the first partition adds the users, scripts and settings.
     pub(crate) fn begin_shadow(&mut self, shadow: u64, context: &Context<'_>) -> (WallTime, i64) {
         assert!(!self.is_within_entry(), "a shadow has whole entries only");

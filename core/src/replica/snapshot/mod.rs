@@ -1,19 +1,19 @@
 //! The snapshots on a replica's own disk. It [saves](save) one from memory while it goes on, or
-//! [takes one in](take) from a leader. Its [feeds](super::feed) send them to followers.
+//! [installs](install) one from a leader. Its [feeds](super::feed) send them to followers.
 //!
 //! * `save`: writes a snapshot of the keys in memory to the disk.
-//! * `take`: the follower's side of `InstallSnapshot`.
+//! * `install`: the follower's side of `InstallSnapshot`.
 //! * `chunks`: makes the chunks of a snapshot from memory.
 //! * `format`: the content of a snapshot.
-//! * `transfers`: lends the parts of a replica to snapshots and feeds.
+//! * `advance`: advances snapshots and feeds in each turn, with the parts of the replica they need.
 //! * `backup`: holds writes back for a backup, and keeps its view of the keys.
 
+mod advance;
 pub(super) mod backup;
 mod chunks;
 pub(super) mod format;
+mod install;
 mod save;
-mod take;
-mod transfers;
 
 use alloc::boxed::Box;
 
@@ -26,8 +26,8 @@ use crate::time::Instant;
 pub(super) use chunks::{Chunks, Contents};
 pub(crate) use save::has_room_on_disk;
 
+use install::Taking;
 use save::Saving;
-use take::Taking;
 
 /// The snapshots of a replica. At most one of them is under way.
 #[derive(Debug, Default)]

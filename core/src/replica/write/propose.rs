@@ -425,8 +425,7 @@ impl Replica {
         // A log begins with its voters. From then on the log decides what a majority is, not
         // the settings. It also holds the length of leases.
         let is_new_log = self.base.raft.log.last() == Index(0);
-        let lease =
-            Raft::lease_bound(self.lease.wanted_length(&self.base, context), context.config);
+        let lease = Raft::with_drift(self.lease.wanted_length(&self.base, context), context.config);
         let is_lease_logged = self.base.raft.config().lease == lease;
         let members = self.base.raft.members_after_loss();
         if is_new_log || !is_lease_logged || members.is_some() {

@@ -355,7 +355,7 @@ impl Partitions {
         let fresh = planted!(fresh, context.config.bug, StaleUnbounded => true);
         let answered = fresh
             && !replica.may_miss_write(request, context)
-            && replica.tell_as_applied(request, context);
+            && replica.answer_from_applied(request, context);
         context.counts.stale_reads += u64::from(answered);
         self.touch(id);
         if asks {

@@ -1,5 +1,8 @@
-//! A working leader gives way to another, as in a transfer. Clients wait for that and get no error,
-//! so health checks must not report the moment without a leader as an outage.
+//! A grace period for health checks while the leader changes. It has no effect on consensus: the
+//! change itself is in [`transfer`](super::transfer) and [`election`](super::election).
+//!
+//! A working leader may give way to another, as in a transfer. Clients wait for that and get no
+//! error, so health checks must not report the moment without a leader as an outage.
 
 use crate::ids::{Index, Term};
 use crate::raft::{Context, Raft};

@@ -1,4 +1,5 @@
-//! Lends the parts of a replica to its [snapshots](super) and its [feeds](crate::replica::feed).
+//! Advances the [snapshots](super) and the [feeds](crate::replica::feed) of a replica in each turn,
+//! and lends them the parts of the replica that they need.
 
 use crate::config::planted;
 use crate::context::Context;
