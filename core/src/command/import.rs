@@ -146,7 +146,7 @@ impl Progress {
             .store
             .import(moved.transpose()?.as_deref().unwrap_or(records), keys.applying.version)?;
         keys.applying.visited.update(|visited| visited + items);
-        self.next = self.next + 1;
+        self.next += 1;
         self.sweep = SWEPT_ALL;
         if import.sealed_at.is_some() {
             self.complete = import.since;

@@ -143,7 +143,7 @@ fn counts(mut parts: Vec<Items<'_>>, reply: &mut Reply<'_>) -> Result<(), Malfor
                 return Err(Malformed);
             };
             name = Some(of);
-            sum = sum + count;
+            sum += count;
         }
         sums.push((name.ok_or(Malformed)?, sum));
     }

@@ -110,7 +110,7 @@ impl Spanning {
             _ => self.fetch(&args, replies),
         };
         self.args = encoded;
-        self.stages = self.stages + 1;
+        self.stages += 1;
         next
     }
 

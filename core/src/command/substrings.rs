@@ -280,8 +280,8 @@ impl<'a> Table<'a> {
         core::iter::from_fn(move || {
             while one > 0 && other > 0 {
                 if self.one[one - 1] == self.other[other - 1] {
-                    one = one - 1;
-                    other = other - 1;
+                    one -= 1;
+                    other -= 1;
                     return Some((one, other));
                 }
                 if self.at(one - 1, other) > self.at(one, other - 1) {
@@ -303,7 +303,7 @@ impl<'a> Table<'a> {
                 Some((first, second, length)) if (*first, *second) == (one + 1, other + 1) => {
                     *first = one;
                     *second = other;
-                    *length = *length + 1;
+                    *length += 1;
                 }
                 _ => ranges.push((one, other, 1)),
             }

@@ -68,13 +68,13 @@ impl Round {
         let mut freed = 0;
         let mut names = 0;
         for victim in victims {
-            freed = freed + victim.bytes as u64;
-            names = names + victim.key.name.len();
+            freed += victim.bytes as u64;
+            names += victim.key.name.len();
             let behind = &mut self.behind[usize::from(victim.key.keyspace.0)];
             *behind = (victim.expires_at.unwrap_or_default(), victim.next_hash).max(*behind);
         }
         let is_full = victims.len() as u64 >= MOST_KEYS || names >= MOST_NAME_BYTES;
-        self.freed = self.freed + freed;
+        self.freed += freed;
         self.goes_on = is_full && freed < bytes;
     }
 }
@@ -213,8 +213,8 @@ impl Victims {
         let mut names = 0;
         let is_needed = |candidate: &Candidate<'_>| {
             let is_needed = freed < bytes && names < MOST_NAME_BYTES;
-            freed = freed + candidate.bytes as u64;
-            names = names + candidate.key.name.len();
+            freed += candidate.bytes as u64;
+            names += candidate.key.name.len();
             is_needed
         };
         candidates.into_iter().take(wanted as usize).take_while(is_needed).collect()

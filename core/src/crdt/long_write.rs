@@ -123,8 +123,8 @@ impl Progress {
             self.budget = budget.save();
         }
         self.reply = reply.bound();
-        self.place = self.place + 1;
-        self.answered = self.answered + bytes.len();
+        self.place += 1;
+        self.answered += bytes.len();
         Ok(bytes)
     }
 }

@@ -32,7 +32,7 @@ impl Holdings {
         *self = Self::default();
         for footprint in partitions.iter().filter_map(footprint_of) {
             self.sum = self.sum.plus(footprint);
-            self.replicas = self.replicas + 1;
+            self.replicas += 1;
         }
         let books = context.books;
         let Footprint { log, kept, received } = self.sum;

@@ -10,6 +10,7 @@ use crate::budget::allowance::{Allowance, Answer, Asker, Class, Terms};
 use crate::budget::permits::{Letter, Purpose, Step};
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
+use crate::eventual::EventualReplica;
 use crate::ids::{EngineId, NodeId};
 use crate::message::{self, Memo, Message, Permit};
 use crate::ring::Level;
@@ -160,7 +161,7 @@ fn report(resting: usize, partitions: &Partitions, context: &mut Context<'_>) {
 fn unapplied(partition: &Partition, context: &Context<'_>) -> usize {
     match (&partition.replica, &partition.eventual) {
         (Some(replica), _) => replica.large_write_bytes(context),
-        (None, Some(eventual)) => eventual.replica().map_or(0, |replica| replica.excess_bytes()),
+        (None, Some(eventual)) => eventual.replica().map_or(0, EventualReplica::excess_bytes),
         (None, None) => 0,
     }
 }

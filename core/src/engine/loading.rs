@@ -88,7 +88,7 @@ impl Loading<'_> {
         let after = restore.memory();
         let gauge = &mut self.loaded.gauge;
         gauge.keys = (gauge.keys + after).saturating_sub(before);
-        gauge.taken = gauge.taken + bytes;
+        gauge.taken += bytes;
         gauge.skipped = gauge.limit.is_some_and(|limit| gauge.keys > limit).then_some(0);
     }
 

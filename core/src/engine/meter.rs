@@ -425,7 +425,7 @@ fn usage_of(partitions: &Partitions, capacity: &Capacity, context: &Context<'_>)
         let (usage, more) = consensus.or_else(eventual).unwrap_or_default();
         let snapshots = context.wal.snapshot_bytes_of(partition.id);
         sum = sum.plus(Usage { snapshots, ..usage });
-        overhead = overhead + more;
+        overhead += more;
     }
     // Overhead first takes what the limit leaves of the process's share for keys.
     let unused =

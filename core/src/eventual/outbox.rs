@@ -312,8 +312,8 @@ impl Outbox {
                 if self.flying == 0 {
                     self.quiet_since = context.now.mono;
                 }
-                attempt.place = attempt.place + 1;
-                self.flying = self.flying + 1;
+                attempt.place += 1;
+                self.flying += 1;
                 self.late_at = self.late_at.max(late_at);
                 has_write |= writes(item.spec);
             }
@@ -517,7 +517,7 @@ impl Outbox {
     fn remove_first(&mut self) -> Option<Item> {
         let item = self.items.pop_front()?;
         self.bytes -= item.args.len();
-        self.first = self.first + 1;
+        self.first += 1;
         self.sent = self.sent.saturating_sub(1);
         Some(item)
     }

@@ -238,7 +238,7 @@ impl Line {
             self.sent += bytes.len();
             if last {
                 done.extend(self.frames.pop_front().map(|frame| frame.head));
-                self.number = self.number + 1;
+                self.number += 1;
                 self.sent = 0;
             }
         }

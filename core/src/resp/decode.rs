@@ -121,7 +121,7 @@ impl Extent {
         while self.values as u64 <= self.announced {
             let Some((head, next)) = head(bytes, self.at)? else { return Ok(None) };
             self.at = next;
-            self.values = self.values + 1;
+            self.values += 1;
             if let Head::Aggregate(_, count) = head {
                 self.announced = self.announced.saturating_add(count);
             }

@@ -524,8 +524,8 @@ impl Store {
                 self.trace_removal(key, version);
                 self.table_mut(key.keyspace).remove(&name);
                 self.changes.note(removal(key, ChangeKind::Expired, version));
-                left = left - 1;
-                removed = removed + 1;
+                left -= 1;
+                removed += 1;
             } else {
                 self.edit(key, Kind::Hash, None, version, &mut |hash| {
                     left -= hash.expire(now, left);

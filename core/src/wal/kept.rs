@@ -143,7 +143,7 @@ impl Wal {
             self.kept.displaced += u64::from(is_needed);
             self.kept.segments.pop_front();
             self.kept.bytes -= bytes;
-            log_bytes = log_bytes - bytes;
+            log_bytes -= bytes;
             excess = excess.saturating_sub(bytes);
             self.remove_segment(number, disk);
         }

@@ -66,8 +66,8 @@ impl<'s> Draft<'s> {
             if byte != old {
                 self.changed.insert(at, byte);
             }
-            covered = covered >> 8;
-            new = new >> 8;
+            covered >>= 8;
+            new >>= 8;
         }
         self.has_event = !self.changed.is_empty();
     }

@@ -127,7 +127,7 @@ impl Refusals {
         if let Some(at) = self.entries.iter().position(same)
             && let Some(mut entry) = self.entries.remove(at)
         {
-            entry.count = entry.count + count;
+            entry.count += count;
             entry.updated = now.wall;
             entry.client = client;
             self.entries.push_front(entry);

@@ -48,7 +48,7 @@ fn sigma(share: f64) -> f64 {
             return sum;
         }
         sum = next;
-        weight = weight * 2.0;
+        weight *= 2.0;
     }
 }
 
@@ -63,7 +63,7 @@ fn tau(share: f64) -> f64 {
     let mut sum = 1.0 - share;
     loop {
         root = libm::sqrt(root);
-        weight = weight * 0.5;
+        weight *= 0.5;
         let next = sum - (1.0 - root) * (1.0 - root) * weight;
         if next == sum {
             return sum / 3.0;

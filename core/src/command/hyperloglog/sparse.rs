@@ -108,8 +108,8 @@ pub(super) fn raise(
             break (run, size);
         }
         previous = at;
-        at = at + size;
-        within = within - run.len;
+        at += size;
+        within -= run.len;
     };
     if run.rank >= rank {
         return Ok(Raised::No);

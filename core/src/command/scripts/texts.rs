@@ -224,8 +224,8 @@ pub(super) fn make_room(
             {
                 cache.remove(name, keys);
             } else {
-                used = used + size;
-                total = total + size;
+                used += size;
+                total += size;
             }
         }
     }

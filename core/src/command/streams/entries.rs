@@ -151,7 +151,7 @@ impl Addition {
                 at = next;
             } else if is(option, "NOMKSTREAM") {
                 creates = false;
-                at = at + 1;
+                at += 1;
             } else if edition == Edition::Current && (is(option, "IDMP") || is(option, "IDMPAUTO"))
             {
                 has_producer = true;

@@ -103,7 +103,7 @@ fn parse(args: &Args<'_>, mut at: usize) -> Result<(Policy, Range<usize>), &'sta
     while let Some(option) = args.get(at) {
         if let Some(named) = Policy::named(option).filter(|_| policy.is_none()) {
             policy = Some(named);
-            at = at + 1;
+            at += 1;
             continue;
         }
         let count = args.get(at + 1).filter(|_| is(option, "IDS")).ok_or(texts::SYNTAX)?;

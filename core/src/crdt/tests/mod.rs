@@ -166,7 +166,7 @@ impl Replica {
             self.crdt.ask(&at, &mut ask);
             source.crdt.piece(&ask, self.config.limits.chunk_bytes, &mut piece).expect("sound");
             next = self.take_piece(at, &piece, summary).expect("the piece fits").next;
-            trips = trips + 1;
+            trips += 1;
             bytes = bytes + ask.len() + piece.len();
         }
         self.merge(summary);

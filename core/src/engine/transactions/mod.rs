@@ -304,7 +304,7 @@ impl Coordinator {
             };
             let next = attempt.advance(&mut host);
             steps = host.steps;
-            rounds = rounds - 1;
+            rounds -= 1;
             if !matches!(next, Next::Round) {
                 break next;
             }

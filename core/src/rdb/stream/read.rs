@@ -72,7 +72,7 @@ impl Entries {
             ensure(node.natural()? == words + others)?;
             if flags & DELETED == 0 {
                 ensure(count > 0 && id > self.last)?;
-                self.count = self.count + 1;
+                self.count += 1;
                 self.last = id;
                 sink.take(Piece::Entry(id, fields))?;
             }

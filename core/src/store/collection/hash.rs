@@ -45,7 +45,7 @@ impl<'a> Field<'a> {
             let (&byte, later) = rest.split_first().filter(|_| shift < 35)?;
             number |= u64::from(byte & 127) << shift;
             rest = later;
-            shift = shift + 7;
+            shift += 7;
             if byte < 128 {
                 break;
             }

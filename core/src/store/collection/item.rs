@@ -26,8 +26,8 @@ impl Item<'_> {
         let mut start = MOST_DIGITS as u8;
         for digit in digits.iter_mut().rev() {
             *digit = b'0' + (number % 10) as u8;
-            number = number / 10;
-            start = start - 1;
+            number /= 10;
+            start -= 1;
             if number == 0 {
                 break;
             }

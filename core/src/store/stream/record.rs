@@ -87,7 +87,7 @@ impl<'a> Word<'a> {
                 let digits = &mut digits[..self.size()];
                 for digit in digits.iter_mut().rev() {
                     *digit = b'0' + (rest % 10) as u8;
-                    rest = rest / 10;
+                    rest /= 10;
                 }
                 digits
             }

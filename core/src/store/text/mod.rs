@@ -324,7 +324,7 @@ impl Blocks {
             } else {
                 self.set(number, Some(Block::new(piece)));
             }
-            end = end + piece.len();
+            end += piece.len();
             rest = later;
         }
         self.len = self.len.max(end);
@@ -384,8 +384,8 @@ impl Blocks {
                 let may_be_sparse = self.is_sparse && count > 1;
                 assert!(may_be_sparse || !block.stored().0, "a block must be dense");
             }
-            sum = sum + len;
-            held = held + held_by(block.as_deref());
+            sum += len;
+            held += held_by(block.as_deref());
         }
         assert_eq!(sum, self.len, "the length of a string is wrong");
         assert_eq!(held, self.held, "the memory count of a string is wrong");

@@ -158,7 +158,7 @@ impl Blocks {
             out.extend_from_slice(content);
             // The receiver hashes the whole block, however short it is here.
             next = (number + 1) * BLOCK;
-            cost = cost + content.len().max(BLOCK / 8);
+            cost += content.len().max(BLOCK / 8);
             if cost >= most {
                 break;
             }

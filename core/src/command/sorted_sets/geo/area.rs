@@ -92,8 +92,8 @@ impl Area {
         }
         let mut doublings = 0_u32;
         while reach < HALF_EQUATOR {
-            reach = reach * 2.0;
-            doublings = doublings + 1;
+            reach *= 2.0;
+            doublings += 1;
         }
         let polar = POLAR.iter().filter(|latitude| self.center.latitude.abs() > **latitude);
         doublings.saturating_sub(1 + polar.count() as u32).clamp(1, FINEST)

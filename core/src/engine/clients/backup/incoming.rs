@@ -99,7 +99,7 @@ impl Incoming {
         let Some(Slot::Here(page)) = self.slots.pop_front() else {
             panic!("its page has just left")
         };
-        self.handed = self.handed + 1;
+        self.handed += 1;
         self.asked = self.asked.saturating_sub(1);
         assert_eq!(page.head.number, self.handed, "pages leave in their order");
         page.head

@@ -184,7 +184,7 @@ impl Run {
                 let before = part.pages.len();
                 let ahead = if part.reads_ahead(context) { share.min(before + room) } else { 0 };
                 part.read(ahead.max((place < LEAST_READ.within(limits)).into()), window, context);
-                left = left - share;
+                left -= share;
                 room = room.saturating_sub(part.pages.len() - before);
             }
         }

@@ -79,7 +79,7 @@ impl Suspects {
             context.evict(id);
             let weight = if recent > floor { recent } else { whole };
             wanted = wanted.saturating_sub(weight);
-            closed = closed + 1;
+            closed += 1;
         }
         closed
     }

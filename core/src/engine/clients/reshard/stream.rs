@@ -224,7 +224,7 @@ impl Stream {
             is_in_window,
         });
         self.closed = self.closed.max(place + 1);
-        self.awaited = self.awaited + copies;
+        self.awaited += copies;
         self.has_sent_records |= !batch.records.is_empty();
         let number = self.number + place as u64;
         let shift = self.shift.millis();

@@ -64,7 +64,7 @@ impl Outgoing {
     pub(super) fn push(&mut self, head: PageHead, chunk: Vec<u8>) {
         assert!(self.lacks(head.number), "pages are made in their order");
         self.newest = head;
-        self.bytes = self.bytes + chunk.len();
+        self.bytes += chunk.len();
         self.kept.push_back((head, chunk));
     }
 
