@@ -89,6 +89,8 @@ fn a_node_with_many_keys_refuses_the_commands_with_most_copies() {
         };
         let expected = "OOM node 1 has memory for such a command only up to ";
         assert!(refusal(&[b"EVAL", SCRIPT, b"1", b"k", &value]).starts_with(expected));
+        assert!(refusal(&[b"SET", b"k", &value, b"GET"]).starts_with(expected));
+        assert!(refusal(&[b"SET", &value, b"1", b"PX", b"100"]).starts_with(expected));
         assert_eq!(refusal(&[b"MULTI"]) + &refusal(&[b"SET", b"k", &value]), "");
         assert!(refusal(&[b"EXEC"]).contains(expected));
         assert_eq!(refusal(&[b"SELECT", b"3"]), "");

@@ -1,7 +1,7 @@
 //! Refuses a large command whose copies would not fit into a node, even if it runs alone.
 //!
-//! The largest request is chosen so that a plain write always fits. Scripts, transactions and
-//! eventual writes have more copies, so their largest size depends on the keys of the node.
+//! The largest request is chosen so that a plain write always fits. Other commands have more
+//! copies, so their largest size depends on the keys of the node.
 
 use crate::budget::Budget;
 use crate::context::Context;
@@ -13,12 +13,25 @@ use crate::resp::Reply;
 pub(in crate::engine::clients) enum Way {
     /// In the outbox, on a link, in the log, joined from its parts, and in the store. The next
     /// command waits in the input meanwhile.
-    Plain = 6,
+    Plain,
     /// A transaction in one partition also stays with its client. An eventual write is also a
     /// draft and a record of its batch.
-    Collected = 7,
+    Collected,
+    /// A write that returns the old value also has a twin, and a reply that travels and is kept. A
+    /// large key name is also in the deadlines, in the history of changes and in its removal.
+    Echoed,
     /// The coordinator also has it in its queue, as a call, and in a draft.
-    Across = 10,
+    Across,
+}
+
+impl Way {
+    fn copies(self) -> usize {
+        match self {
+            Self::Plain => 6,
+            Self::Collected => 7,
+            Self::Echoed | Self::Across => 10,
+        }
+    }
 }
 
 /// A script adds its heap, and the arguments of its call.
@@ -47,7 +60,7 @@ impl Copies {
         mut nodes: impl Iterator<Item = NodeId>,
         context: &Context<'_>,
     ) -> Option<TooLarge> {
-        let count = self.way as usize + if self.has_script { SCRIPT_COPIES } else { 0 };
+        let count = self.way.copies() + if self.has_script { SCRIPT_COPIES } else { 0 };
         nodes.find_map(|node| {
             let most = free_memory(node, context)? / count;
             (self.bytes > most).then_some(TooLarge { node, most })

@@ -65,19 +65,36 @@ fn too_large(
     connection: &Connection,
     context: &Context<'_>,
 ) -> Option<TooLarge> {
-    let spec = command.spec;
+    let Offered { spec, args, keyspace, .. } = *command;
     let transaction = connection.transaction.as_ref().filter(|_| spec.scope == Scope::Exec);
-    let grows_eventual_key = command.eventual.is_some() && spec.has(DENYOOM);
-    let way = if transaction.is_some() || grows_eventual_key { Way::Collected } else { Way::Plain };
-    if command.queues || (way == Way::Plain && !spec.runs_script()) {
+    // Reads and deletes have to work on a full node.
+    let may_grow = spec.has(DENYOOM) || spec.runs_script() || transaction.is_some();
+    if command.queues || !may_grow {
         return None;
     }
     // A waiting command is offered often, so its arguments are read only if any node is short.
-    Copies { way, has_script: true, bytes }.exceed(context.ring.nodes(), context)?;
-    let mut has_script = spec.runs_script();
-    if let Some(transaction) = transaction {
-        transaction.collected.each(|spec, _, _| has_script |= spec.runs_script());
+    Copies { way: Way::Echoed, has_script: true, bytes }.exceed(context.ring.nodes(), context)?;
+    let mut has_script = false;
+    let mut is_echoed = false;
+    let mut note = |spec: &Spec, keyspace: Keyspace, args: &Args<'_>| {
+        let mut keys = command::keys_of(spec, args, keyspace);
+        has_script |= spec.runs_script();
+        is_echoed |= keys.any(|key| key.name.len() > context.large_item());
+        is_echoed |= matches!(spec.name, "set" | "getset") && spec.may_return_values(args);
+    };
+    match transaction {
+        Some(transaction) => transaction.collected.each(&mut note),
+        None => note(spec, keyspace, args),
     }
+    let way = if is_echoed {
+        Way::Echoed
+    } else if transaction.is_some() || command.eventual.is_some() {
+        Way::Collected
+    } else if has_script {
+        Way::Plain
+    } else {
+        return None;
+    };
     let nodes = steps_of(command, connection, context).into_iter().map(|step| step.node);
     Copies { way, has_script, bytes }.exceed(nodes, context)
 }
