@@ -111,7 +111,7 @@ fn the_copies_of_all_engines_share_the_disk_limit() {
     cluster.kill(2);
     let mut client = connect(&cluster.url(0)).unwrap();
     // The copy of each engine would fit by itself. The logs are too long to be sent instead.
-    for key in (0..3).flat_map(|_| 0..400) {
+    for key in (0..4).flat_map(|_| 0..400) {
         until("a key is written", || client.set::<_, _, ()>(key, vec![1_u8; VALUE_BYTES]).ok());
     }
     cluster.set_variable(2, "DRIFTLESS_MAX_DISK", "16mb");
