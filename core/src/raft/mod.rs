@@ -40,8 +40,8 @@
 //! # How to read planted bugs
 //!
 //! The code has deliberate bugs, which only tests switch on to prove that they would find them.
-//! Read `planted!(x, bug, Name => y)` as `x`. Read `planted!(Name, bug)` and any
-//! `Flaw::Name.active(flaw)` as false.
+//! Read the macro `planted!` with `(x, bug, Name => y)` as `x`, and with `(Name, bug)` as false.
+//! Any `Flaw::Name.active(flaw)` is false too.
 //!
 //! [reads]: crate::replica::read::reads
 

@@ -5,8 +5,8 @@
 //!
 //! The setting is a key of a hidden keyspace, in each partition. So it survives restarts, and the
 //! log decides which writes leave events. All replicas note the same events, and the leader
-//! publishes them (see `replica::pubsub::notifications`). Without the setting, a write only checks whether the
-//! hidden keyspace is empty.
+//! publishes them (see `replica::pubsub::notifications`). Without the setting, a write only
+//! checks whether the hidden keyspace is empty.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -3,6 +3,7 @@
 //! * `admit`: the checks that a command passes before it runs.
 //! * `route`: the way of an admitted command to its partitions.
 //! * `parked`: commands that wait at the engine, with one owner for each reason.
+//! * `resumed`: goes on with those commands.
 //! * `multi`: MULTI, EXEC and WATCH.
 //! * `scripts`: the texts of scripts, on their way to a partition.
 //! * `pubsub`: subscriptions. `tracking`: invalidations for CLIENT TRACKING.
@@ -20,6 +21,7 @@ mod multi;
 mod parked;
 mod pubsub;
 mod reshard;
+mod resumed;
 pub(super) mod route;
 mod scripts;
 pub(super) mod server;

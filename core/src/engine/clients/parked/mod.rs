@@ -14,7 +14,6 @@ mod password_rules;
 mod pipelined;
 pub(super) mod questions;
 mod ranges;
-mod resumed;
 mod saves;
 mod scans;
 pub(super) mod spanning;
