@@ -32,8 +32,8 @@ COPY = ROOT / "target/mutants"
 PARTS = ["raft", "replica", "engine", "command", "eventual", "crdt"]
 # The files of the five protocols. Of these, only conditions are mutated.
 PROTOCOLS = {
-    "elections": r"raft/(election|slow_disks|transfer|handover_grace)\.rs",
-    "replication": r"raft/(lead|follow|append|progress|resend|membership)\.rs",
+    "elections": r"raft/(election|vote|slow_disks|transfer|handover_grace)\.rs",
+    "replication": r"raft/(lead|commit|follow|append|progress|resend|membership)\.rs",
     "reads": r"raft/lease\.rs|replica/read/(lease_length|reads|freshness|unapplied)\.rs",
     "expiry": r"time\.rs|replica/(clock|memory/expiry)\.rs",
     "gossip": r"swim/(probe|suspicion|refute|indirect|gossip|view|member|anti_entropy)\.rs",

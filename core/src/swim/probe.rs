@@ -251,7 +251,7 @@ impl Swim {
         let own = self.config.node;
         let outcome = self.view.suspect(target, probe.incarnation, own, self.now);
         self.on_change(target, outcome, out);
-        // The suspect is told at once, so that it has the whole timeout to refute the suspicion.
+        // This node tells the suspect at once, which leaves it the whole timeout to refute.
         if outcome == Outcome::Changed {
             let to = self.view.member(target).expect("the suspect is a member").address;
             self.send(to, Some(target), &Message::Updates, out);

@@ -6,7 +6,7 @@
 //! * `slowlog`: SLOWLOG and LATENCY.
 //! * `monitors`: MONITOR.
 //! * `observers`: shows each command to monitors and to tracking.
-//! * `flushes`: notes who has sent a flush.
+//! * `flushes`: records the client of each FLUSHALL and FLUSHDB, for the log.
 
 mod facts;
 pub(in crate::engine) mod flushes;
