@@ -63,7 +63,7 @@ pub use crate::message::{END_OF_FRAMES, frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::Role;
 pub use crate::replica::Rounds;
-pub use crate::session::{AcrossCounts, Kind, Standing};
+pub use crate::session::{AcrossCounts, Kind, RecentError, Standing};
 pub use caught_up::{Judge, Shortfall, Verdict};
 pub use feed_view::{Feed, FeedSource};
 pub use health::{Health, Obstacle, Outlook, Vitals};

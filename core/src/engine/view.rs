@@ -21,7 +21,7 @@ use crate::quorum::Config;
 use crate::raft::{Leading, Role};
 use crate::replica::{Replica, Rounds};
 use crate::room::Occupancy;
-use crate::session::Kind;
+use crate::session::{Kind, RecentError};
 use crate::store::Store;
 use crate::time::{Instant, Span, Stamp, WallTime};
 
@@ -381,6 +381,11 @@ impl Engine {
     /// The number of errors sent to clients, by code.
     pub fn errors(&self) -> &[(String, u64)] {
         self.shared.sessions.tally.errors()
+    }
+
+    /// The latest errors sent to clients, oldest first: one for each command and code.
+    pub fn recent_errors(&self) -> &[RecentError] {
+        self.shared.sessions.tally.recent_errors()
     }
 }
 

@@ -10,6 +10,7 @@ mod kept;
 mod messages;
 mod parking;
 mod pause;
+mod recent_errors;
 mod retries;
 mod room;
 mod sender;
@@ -37,6 +38,7 @@ use crate::time::Instant;
 
 pub(crate) use kept::{Form, Kept, Route, Undone, Words};
 pub(crate) use parking::Parked;
+pub use recent_errors::RecentError;
 pub(crate) use retries::LOST;
 pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES, NO_ROOM};
 pub(crate) use sender::{ENGINE, Sender};

@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use super::recent_errors::{RecentError, RecentErrors};
 use super::{Kind, Slot};
 use crate::command::{CommandId, Counting};
 use crate::ids::ClientId;
@@ -44,6 +45,7 @@ pub(crate) struct Tally {
     slow: Vec<Slow>,
     /// The number of errors by code.
     errors: Vec<(String, u64)>,
+    recent_errors: RecentErrors,
     /// Answers so far.
     count: u64,
     /// The last measurement of the rate: its time, the count at that time, and the rate.
@@ -105,6 +107,7 @@ impl Default for Tally {
             slow_from: NEVER,
             slow: Vec::new(),
             errors: Vec::new(),
+            recent_errors: RecentErrors::default(),
             count: 0,
             rated: <_>::default(),
         }
@@ -212,6 +215,7 @@ impl Tally {
         if let Some(command) = command {
             self.times[command.at()].failed += 1;
         }
+        self.recent_errors.note(command.map(|id| id.spec().name), answer, self.now);
         let end = answer.iter().position(|byte| !byte.is_ascii_graphic() || b"#:,=".contains(byte));
         let code = &answer[..end.unwrap_or(answer.len()).min(CODE_BYTES)];
         let code = if code.is_empty() { b"ERR" } else { code };
@@ -244,6 +248,7 @@ impl Tally {
             run.command = None;
         }
         self.errors.clear();
+        self.recent_errors.clear();
     }
 
     pub(crate) fn latency(&self) -> &[Histogram; Kind::COUNT] {
@@ -256,6 +261,10 @@ impl Tally {
 
     pub(crate) fn errors(&self) -> &[(String, u64)] {
         &self.errors
+    }
+
+    pub(crate) fn recent_errors(&self) -> &[RecentError] {
+        self.recent_errors.all()
     }
 
     pub(crate) fn per_second(&self) -> u64 {

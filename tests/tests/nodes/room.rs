@@ -58,11 +58,12 @@ fn one_full_node_refuses_growing_writes_at_all_nodes_until_keys_are_deleted() {
     let mut writer = open(&cluster, 1);
     let is_full = || problems(&cluster).contains("the memory of node 3 is full");
     let (count, error) = fill(&mut writer);
-    assert!(count >= 90 && error == format!("OOM {OOM}"), "{count} keys, then {error}");
+    let advice = "The memory of node 3 is full: delete keys, or raise maxmemory there";
+    assert!(count >= 90 && error == format!("OOM {OOM} {advice}"), "{count} keys, then {error}");
     until("status names the node", || is_full().then_some(()));
     until("the first node knows", || ask::<()>(&mut open(&cluster, 0), "SET probe 1").err());
 
-    let aborted = format!("EXECABORT Transaction discarded because of: OOM {OOM}");
+    let aborted = format!("EXECABORT Transaction discarded because of: {error}");
     assert_eq!(refusal(&mut client, "EXEC"), aborted);
     run(&mut client, "MULTI");
     assert_eq!(refusal(&mut client, "RPUSH list 1"), error);

@@ -20,14 +20,25 @@ use crate::time::{Instant, Span};
 
 /// A node that has run out of something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::engine::clients) struct FullNode(NodeId, Resource);
+pub(in crate::engine::clients) struct FullNode {
+    node: NodeId,
+    resource: Resource,
+    /// Whether it is the only member of its cluster.
+    is_alone: bool,
+}
 
 impl FullNode {
     /// Replies with the error.
     pub(super) fn put(self, reply: &mut Reply<'_>) {
-        match self {
-            Self(_, Resource::Memory) => reply.error(command::OOM),
-            Self(NodeId(node), Resource::Disk) => reply.error_format(format_args!(
+        let NodeId(node) = self.node;
+        match self.resource {
+            Resource::Memory if self.is_alone => reply.error(command::OOM),
+            // Libraries recognize the text of Redis, so it comes first.
+            Resource::Memory => reply.error_format(format_args!(
+                "{} The memory of node {node} is full: delete keys, or raise maxmemory there",
+                command::OOM
+            )),
+            Resource::Disk => reply.error_format(format_args!(
                 "OOM command not allowed when the disk of node {node} is full: delete keys, or \
                  add space"
             )),
@@ -92,7 +103,8 @@ impl RoomCheck {
             let too_large = rooms.of(node).and_then(|room| room.lacks_for(bytes)).map(Lack::Full);
             match rooms.lack(node, now, timing.patience).or(too_large) {
                 Some(Lack::Full(resource)) if !has_deleted => {
-                    return Err(Stop::Refuse(Bar::Full(FullNode(node, resource))));
+                    let is_alone = context.ring.members().len() == 1;
+                    return Err(Stop::Refuse(Bar::Full(FullNode { node, resource, is_alone })));
                 }
                 Some(Lack::Full(_) | Lack::ForNow(_)) => verdict = Err(Stop::Wait),
                 None if open > 0
