@@ -114,7 +114,7 @@ impl World {
                 self.checkers.recovered(at, id, EngineId(thread as u8), &engine);
                 self.findings.eventual.recovered(at, id, &engine);
                 // The last process may have written a ring, and ended before it followed it.
-                let unseen = engine.ring().epoch() > self.machines.rings.newest().epoch();
+                let unseen = self.machines.rings.lacks(engine.ring().epoch());
                 state.worker.padding = engine.padding();
                 state.engine = Some(engine);
                 if unseen {

@@ -69,6 +69,11 @@ impl Rings {
         self.all.range(epoch..).map(|(_, ring)| ring)
     }
 
+    /// Whether no engine was seen to follow this ring. Engines skip rings, so it need not be new.
+    pub(crate) fn lacks(&self, epoch: Epoch) -> bool {
+        epoch > self.first().epoch() && !self.all.contains_key(&epoch)
+    }
+
     /// The newest ring.
     pub fn newest(&self) -> &Arc<Ring> {
         self.all.last_key_value().expect("there is a first one").1
