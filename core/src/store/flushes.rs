@@ -23,6 +23,10 @@ impl Store {
     /// [`Store::clear`] for a client.
     pub(crate) fn flush(&mut self, keyspace: Option<Keyspace>, now: WallTime, version: Version) {
         self.flushes.latest = Some(now);
+        if let Some(rescued) = &mut self.flushes.rescued {
+            // An expired value must not hide the next one of its key.
+            rescued.expire(now, u32::MAX, version);
+        }
         self.clear(keyspace, version);
     }
 

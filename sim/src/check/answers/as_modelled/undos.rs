@@ -120,7 +120,8 @@ impl AsModelled {
             if Excuse::KeysUnsure.count_if(flush.is_unsure) {
                 return Ok(());
             }
-            // Of a key that is flushed twice, the first value counts.
+            // Of a key that is flushed twice, the first value counts, unless it has expired.
+            right.expire(flush.now);
             let taken = flush.before.iter().filter(|(place, _)| place.0 == keyspace);
             for (place, item) in taken {
                 if right.get(place).is_none() {
