@@ -14,7 +14,7 @@
 # of transactions. Dramatiq, django-cacheops and BullMQ under a prefix that is not colocated run there
 # too, and BullMQ drains 5,000 jobs. With the argument `--partitions`, only this part runs.
 #
-# Last comes the table of docs/clients.md: six libraries, in each of their modes, under a killed leader
+# Last comes the table of tests/README.md: six libraries, in each of their modes, under a killed leader
 # and a rolling restart. Each must write again, and must read no wrong or stale answer. With the argument
 # `--table`, only this part runs. `--table --help` lists its options, such as `--redis redis-server` for
 # the same table on Redis.

@@ -1,7 +1,7 @@
 """Prints how each client library, in each of its modes, gets through the loss of nodes.
 
 A cell fails if the client loses a write, gets stuck, or reads a wrong or stale answer.
-docs/clients.md describes the method.
+tests/README.md describes the method.
 """
 
 import argparse

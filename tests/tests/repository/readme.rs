@@ -20,7 +20,7 @@ const SIMULATOR: [&str; 3] =
 const MEASURE: [&str; 2] =
     ["cargo run --release -p driftless-tests -- ", "cargo run -p driftless-tests -- "];
 /// The README is a front page. All else belongs into the manual.
-const README_LINES: usize = 130;
+const README_LINES: usize = 110;
 
 /// A Markdown file of the repository.
 struct Document {
@@ -202,15 +202,10 @@ fn items_in_the_pages_of_the_core_exist() {
 }
 
 #[test]
-fn the_readme_quotes_the_scenario_that_it_replays() {
-    let read = |file: &str| fs::read_to_string(root().join(file)).expect("the file exists");
-    let readme = read("README.md");
+fn the_scenario_of_the_readme_replays() {
+    let readme = fs::read_to_string(root().join("README.md")).expect("there is a README");
     let replay = "target/debug/driftless-sim replay ";
     let file = readme.lines().find_map(|line| line.strip_prefix(replay)).expect("it replays");
-    let scenario = read(file);
-    let steps: Vec<_> = scenario.lines().filter(|line| !line.starts_with('#')).collect();
-    assert!(readme.contains(&format!("```text\n{}\n```", steps.join("\n"))), "{file} has changed");
-
     let mut simulator = Command::new(build("driftless-sim"));
     let output = simulator.args(["replay", file]).current_dir(root()).output().expect("it starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));

@@ -1,4 +1,4 @@
-//! The harm that the design cannot avoid, as `docs/routine.md` and `docs/upgrade.md` list it.
+//! The harm that the design cannot avoid, as `tests/README.md` and the upgrade notes list it.
 //! Nothing else is excused.
 
 /// A kind of such harm.
