@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::{env, process};
 
 use clap::builder::ValueParser;
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command, Parser};
 use driftless::settings::{self, Value as _};
 
@@ -32,8 +32,20 @@ pub(super) fn parse<T: Parser>() -> T {
         Some(text) if error.kind() == ErrorKind::InvalidUtf8 => {
             command.error(error.kind(), format!("{text} is not UTF-8")).exit()
         }
+        _ if repeats_url(&error) => {
+            let text = "a URL is not expected here: name a cluster with -u URL";
+            command.error(error.kind(), text).exit()
+        }
         _ => error.exit(),
     })
+}
+
+/// Whether an error would show a URL that has a login.
+fn repeats_url(error: &clap::Error) -> bool {
+    let kinds =
+        [ContextKind::InvalidArg, ContextKind::InvalidValue, ContextKind::InvalidSubcommand];
+    let mut shown = kinds.into_iter().filter_map(|kind| error.get(kind)).map(ToString::to_string);
+    shown.any(|word| word.starts_with("redis") && word.contains('@'))
 }
 
 /// The variable that gives a value: the one with the prefix, or else the one without. `None` if
@@ -193,7 +205,7 @@ fn variables(command: &Command) -> Vec<String> {
     own.chain(command.get_subcommands().flat_map(variables)).collect()
 }
 
-fn prefixed(variable: &str) -> String {
+pub(super) fn prefixed(variable: &str) -> String {
     format!("{PREFIX}{}", variable.strip_prefix(PREFIX).unwrap_or(variable))
 }
 

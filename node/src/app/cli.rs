@@ -6,7 +6,6 @@ pub(super) mod load;
 pub(super) mod progress;
 mod save;
 mod talk;
-pub(super) mod uri;
 mod watch;
 
 use std::cell::RefCell;
@@ -21,12 +20,14 @@ use driftless::local_client;
 use driftless::settings::find;
 use driftless_core::command;
 
+use super::candidates::Candidates;
+use super::help;
 use super::login::Login;
+use super::naming::ClusterFlags;
 use super::prompt::{Names, Prompt, Word};
 use super::resp::{Answer, Connection};
-use super::secure::Secure;
+use super::server::Server;
 use super::servers::{self, Retries};
-use super::{help, hint};
 use progress::{Progress, Unit};
 use talk::Talk;
 
@@ -37,8 +38,6 @@ const MOST_NAMES: usize = 100;
 /// Time limit for an answer.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The defaults of flags.
-const HOST: &str = "127.0.0.1";
-const PORT: u16 = 6379;
 const RETRIES: u32 = 3;
 const RETRY_DELAY_MS: u64 = 500;
 const TIMEOUT_MS: u64 = 5_000;
@@ -50,19 +49,16 @@ pub(crate) struct Cli {
     /// Show this help
     #[arg(long, action = clap::ArgAction::Help)]
     help: Option<bool>,
-    /// Host of the node
-    #[arg(short = 'h', long, default_value = HOST)]
-    host: String,
-    /// Port for Redis clients
-    #[arg(short = 'p', long, default_value_t = PORT)]
-    port: u16,
-    /// Address of the node: redis://user:password@host:port/keyspace, or rediss:// for TLS
-    #[arg(short = 'u', value_name = "URI", conflicts_with_all = ["host", "port"])]
-    uri: Option<String>,
     #[command(flatten)]
-    login: Login,
-    /// Number of the keyspace
-    #[arg(short = 'n', default_value_t = 0)]
+    cluster: ClusterFlags,
+    /// The nodes of that cluster.
+    #[arg(skip)]
+    nodes: Candidates,
+    /// Number of the keyspace [default: 0]
+    #[arg(short = 'n', value_name = "KEYSPACE")]
+    given_keyspace: Option<u8>,
+    /// The keyspace in use.
+    #[arg(skip)]
     keyspace: u8,
     /// Speak RESP3
     #[arg(short = '3')]
@@ -114,8 +110,6 @@ pub(crate) struct Cli {
     /// With --servers: time limit for an attempt, in milliseconds
     #[arg(long, default_value_t = TIMEOUT_MS, value_name = "MS")]
     timeout_ms: u64,
-    #[command(flatten)]
-    secure: Secure,
     /// Show answers as JSON
     #[arg(long)]
     json: bool,
@@ -156,6 +150,12 @@ pub(crate) struct Cli {
 
 /// Runs one command, or a prompt until its input ends.
 pub(crate) fn run(cli: Cli) -> ExitCode {
+    let words: Vec<_> = cli.command.iter().map(|word| word.as_encoded_bytes()).collect();
+    if cli.servers.is_empty()
+        && let Some(is_known) = answer_help(&words)
+    {
+        return if is_known { ExitCode::SUCCESS } else { ExitCode::FAILURE };
+    }
     match settle(cli) {
         Ok(cli) => run_settled(cli),
         Err(problem) => {
@@ -172,9 +172,18 @@ fn settle(mut cli: Cli) -> Result<Cli, String> {
     {
         return Err(format!("{flag} is not supported: see `driftless cli --help`"));
     }
-    if let Some(uri) = cli.uri.take() {
-        uri::Uri::parse(&uri)?.put(&mut cli);
+    if cli.command.first().and_then(|word| word.to_str()).is_some_and(|word| word.contains("://")) {
+        return Err("a URL is no command: name a cluster with -u URL".to_owned());
     }
+    cli.nodes = if cli.servers.is_empty() {
+        cli.cluster.candidates()?
+    } else {
+        let hosts =
+            cli.servers.iter().map(|it| it.rsplit_once(':').map_or(&**it, |(host, _)| host));
+        let hosts: Vec<_> = hosts.map(|host| host.trim_matches(['[', ']'])).collect();
+        cli.cluster.candidates_at(&hosts)?
+    };
+    cli.keyspace = cli.given_keyspace.or(cli.nodes.keyspace).unwrap_or(0);
     if cli.pipe {
         cli.load = Some("-".into());
     }
@@ -184,16 +193,13 @@ fn settle(mut cli: Cli) -> Result<Cli, String> {
     Ok(cli)
 }
 
-fn run_settled(cli: Cli) -> ExitCode {
+fn run_settled(mut cli: Cli) -> ExitCode {
     if !cli.servers.is_empty() {
         return by_lines(&cli);
     }
-    let words: Vec<_> = cli.command.iter().map(|word| word.as_encoded_bytes()).collect();
-    if let Some(is_known) = answer_help(&words) {
-        return if is_known { ExitCode::SUCCESS } else { ExitCode::FAILURE };
-    }
-    if let Some(pattern) = &cli.watch {
-        return match watch::run(|| connect(&cli), pattern, cli.json) {
+    if let Some(pattern) = cli.watch.clone() {
+        let json = cli.json;
+        return match watch::run(|| connect_to_any(&mut cli), &pattern, json) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
                 eprintln!("Error: {error}");
                 ExitCode::FAILURE
@@ -203,12 +209,12 @@ fn run_settled(cli: Cli) -> ExitCode {
     }
     let is_long = cli.load.is_some() || cli.save.is_some();
     let progress = is_long.then(|| Progress::new("connecting", Unit::Bytes(None), "the server"));
-    let connected = connect(&cli);
+    let connected = connect_to_any(&mut cli);
     drop(progress);
     let connection = match connected {
         Ok(connection) => connection,
         Err(error) => {
-            eprintln!("Could not connect to {}:{}: {error}", cli.host, cli.port);
+            eprintln!("Could not connect to {}: {error}", cli.nodes.current.address());
             return ExitCode::FAILURE;
         }
     };
@@ -244,11 +250,11 @@ fn by_lines(cli: &Cli) -> ExitCode {
         delay: Duration::from_millis(cli.retry_delay_ms),
         patience: Duration::from_millis(cli.timeout_ms.max(1)),
     };
-    let Login { user, password } = &cli.login;
+    let Server { login: Login { user, password }, secure, .. } = &cli.nodes.current;
     let login = (user.is_some() || password.is_some()).then(|| {
         local_client::Login::new(user.as_deref().unwrap_or(""), password.as_deref().unwrap_or(""))
     });
-    let well = servers::run(&cli.servers, retries, &cli.secure, login, cli.json);
+    let well = servers::run(&cli.servers, retries, secure, login, cli.json);
     if well { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -302,10 +308,18 @@ pub(super) fn scanned(answer: Answer) -> Option<(String, Vec<Vec<u8>>)> {
     Some((next, found.into_iter().filter_map(bytes).collect()))
 }
 
+/// Connects to the first node that serves, which is in use from now on.
+fn connect_to_any(cli: &mut Cli) -> io::Result<Connection> {
+    let connection = cli.nodes.connect(PATIENCE)?;
+    begin_session(cli, connection)
+}
+
+/// Opens another connection to the node in use.
 fn connect(cli: &Cli) -> io::Result<Connection> {
-    let mut connection = Connection::open_secure(&cli.secure, &cli.host, cli.port, PATIENCE)
-        .map_err(|error| hint::with_other_nodes(error, &cli.host, cli.port))?;
-    cli.login.greet(&mut connection)?;
+    begin_session(cli, cli.nodes.current.connect_within(PATIENCE)?)
+}
+
+fn begin_session(cli: &Cli, mut connection: Connection) -> io::Result<Connection> {
     let mut greet = |command: &[&str]| match connection.call(command)? {
         Answer::Error(text) => Err(io::Error::other(text)),
         _ => Ok(()),
@@ -320,7 +334,7 @@ fn connect(cli: &Cli) -> io::Result<Connection> {
 }
 
 fn prompt(talk: &mut Talk) -> ExitCode {
-    let text = format!("{}:{}> ", talk.cli.host, talk.cli.port);
+    let text = format!("{}> ", talk.cli.nodes.current.address());
     let mut prompt = Prompt::new(&text, command::all().map(Word::of).collect(), names(&talk.cli));
     let mut failed = false;
     while let Some(line) = prompt.line() {

@@ -11,24 +11,29 @@ use super::Failure;
 use super::hint::with_other_nodes;
 use super::http::{Access, NO_HTTP_PORT, http_port_in, is_denial};
 use super::login::Login;
+use super::naming::ClusterFlags;
 use super::outage::{self, Outage};
-use super::resp::Connection;
+use super::resp::{Connection, is_silence};
+use super::server::Server;
 use super::status::Info;
 
 const ADVICE: &str =
     "if ports are forwarded, forward the HTTP port too, and give it as --http-port";
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Contact {
-    /// Host of any node
-    #[arg(short = 'h', long, default_value = "127.0.0.1")]
-    pub(super) host: String,
-    /// Port for Redis clients
-    #[arg(short = 'p', long, default_value_t = 6379)]
-    pub(super) port: u16,
+pub(super) struct ContactFlags {
+    #[command(flatten)]
+    pub(super) cluster: ClusterFlags,
     /// Port for HTTP, if it is forwarded under another number [default: the node's own]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
-    http_port: Option<u16>,
+    pub(super) http_port: Option<u16>,
+}
+
+/// The chosen node.
+pub(super) struct Contact {
+    pub(super) server: Server,
+    /// The number under which its HTTP port is forwarded.
+    pub(super) http_port: Option<u16>,
 }
 
 /// The reply to `GET /status`, and the port that gave it.
@@ -41,7 +46,7 @@ pub(super) struct Reached {
 impl Contact {
     /// The error is an [`Outage`] if the node tells why it gives no report.
     pub(super) fn reach(&self, access: Access<'_>) -> Result<Reached, Failure> {
-        let Self { host, port, .. } = self;
+        let Server { host, port, .. } = &self.server;
         let mut connection = self
             .open(access)
             .map_err(|error| format!("{host}:{port}: {}", with_other_nodes(error, host, *port)))?;
@@ -69,7 +74,7 @@ impl Contact {
             return Err(self.explain(access, http, refusal(format!("denies access: {error}"))));
         }
         // A node that has just started lets a request wait for its users.
-        if is_timeout(&error)
+        if is_silence(&error)
             && let Some(problems) = outage::by_probe(access, host, http)
         {
             return Err(Outage { refusal: None, problems }.into());
@@ -86,11 +91,11 @@ impl Contact {
         if let Some(outage) = Outage::in_error(error) {
             return Err(outage.into());
         }
-        let Self { host, port, .. } = self;
+        let Server { host, port, .. } = &self.server;
         let (refusal, is_denied) =
             (format!("{host}:{port}: {error}"), is_denial(&error.to_string()));
         let may_be_down =
-            is_denied || is_timeout(error) || error.to_string().starts_with("LOADING");
+            is_denied || is_silence(error) || error.to_string().starts_with("LOADING");
         let Some(info) = may_be_down.then(|| self.public_info(access)).flatten() else {
             return Err(refusal.into());
         };
@@ -101,7 +106,7 @@ impl Contact {
             Some(Err(error)) => outage::in_refusal(&error),
             _ => None,
         };
-        let refusal = if is_timeout(error) {
+        let refusal = if is_silence(error) {
             format!("{host}:{port} has not checked the login in time")
         } else {
             refusal
@@ -125,14 +130,14 @@ impl Contact {
 
     /// Adds to a refusal why the node is not ready, if it is not.
     fn explain(&self, access: Access<'_>, http: u16, refusal: String) -> Failure {
-        match outage::by_probe(access, &self.host, http) {
+        match outage::by_probe(access, &self.server.host, http) {
             Some(problems) => Outage { refusal: Some(refusal), problems }.into(),
             None => refusal.into(),
         }
     }
 
     fn open(&self, access: Access<'_>) -> io::Result<Connection> {
-        Access { login: &Login::default(), ..access }.probe(&self.host, self.port)
+        Access { login: &Login::default(), ..access }.probe(&self.server.host, self.server.port)
     }
 
     fn http_port(&self, info: &Info) -> Option<u16> {
@@ -141,11 +146,11 @@ impl Contact {
         // A mixed port serves HTTP under any number. The cluster and Sentinel ports do not.
         let is_mixed = port("tcp_port") == Some(own)
             && info.get("redis_mode").is_some_and(|mode| mode == "standalone");
-        Some(self.http_port.unwrap_or(if is_mixed { self.port } else { own }))
+        Some(self.http_port.unwrap_or(if is_mixed { self.server.port } else { own }))
     }
 
     fn ask(&self, access: Access<'_>, http_port: u16) -> io::Result<Reached> {
-        let body = io::read_to_string(access.get(&self.host, http_port, "/status")?)?;
+        let body = io::read_to_string(access.get(&self.server.host, http_port, "/status")?)?;
         Ok(Reached { report: serde_json::from_str(&body)?, body, http_port })
     }
 }
@@ -153,10 +158,6 @@ impl Contact {
 /// The `run_id` of a node, unless it is down or older than 0.5.0.
 pub(super) fn run_id(report: &Report, node: u32) -> Option<&str> {
     report.details.iter().find(|it| it.node == node)?.run_id.as_deref()
-}
-
-fn is_timeout(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
 }
 
 fn is_same_node(info: &Info, report: &Report) -> bool {

@@ -4,6 +4,7 @@ use driftless::link;
 use driftless::settings::{ExtraFlags, Extras, Flags, find};
 
 use super::Failure;
+use super::own_node::Given;
 
 /// The settings that the help shows.
 const SHOWN: [&str; 7] =
@@ -32,7 +33,10 @@ struct Node {
 }
 
 pub(super) fn run(Found { addresses, node }: Found) -> Result<(), Failure> {
-    let (flags, extra) = node.flags.with_file_and(node.extra)?;
+    let given = Given::new(*node.flags, node.extra);
+    // The secrets of this machine's node are not for founders that the user has named.
+    let given = if addresses.is_empty() { given.or_installed() } else { given };
+    let (flags, extra) = given.flags.with_file_and(given.extra)?;
     let extras = Extras::check(&extra)?;
     let flags = flags.with_address_of_name(&extras)?.with_recipe()?.with_first_port(&extras)?;
     let listed = find("peers").plain(&addresses.join(" "))?;

@@ -1,16 +1,17 @@
 //! `driftless health`: the health check of a container, which has no shell and no other client.
 
 use std::io;
-use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use driftless::settings::{ExtraFlags, Extras, Flags, PortLayout};
+use driftless::settings::{ExtraFlags, Flags};
 
 use super::Failure;
 use super::http::{Access, NO_HTTP_PORT, http_port, http_port_in, is_denial};
 use super::login::Login;
+use super::naming::Named;
+use super::own_node::{Given, OwnNode};
 use super::resp::{Answer, Connection};
-use super::secure::Secure;
+use super::uri::Address;
 
 /// Time limit for each step.
 const PATIENCE: Duration = Duration::from_secs(4);
@@ -45,12 +46,10 @@ struct Node {
 /// Sends PING to the node, and asks one of its probes. Neither needs a login, so the verdict does
 /// not depend on the users.
 pub(super) fn check(Health { caught_up, after_catch_up, node }: Health) -> Result<(), Failure> {
-    let (flags, extra) = node.flags.with_file_and(node.extra)?;
-    let flags = flags.with_recipe()?.with_first_port(&Extras::check(&extra)?)?;
-    let host = flags.bind.filter(|it| !it.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into());
-    let usual = PortLayout::starting_at(flags.node_num.unwrap_or(1).wrapping_add(6_378) as u16);
-    let port = flags.port.unwrap_or(usual.redis);
-    let secure = Secure::of_own_node(&flags);
+    let node = OwnNode::of(Given::new(*node.flags, node.extra).or_installed())?;
+    let Named { mut addresses, secure, .. } = node.named();
+    let Address { host, port } = addresses.remove(0);
+    let (usual, flags) = (node.usual_ports(), node.flags);
     let access = Access { secure: &secure, login: &Login::default(), patience: PATIENCE };
     let http = HttpPort {
         // Beside another Redis port, the usual HTTP port may be that of another node.
@@ -62,7 +61,7 @@ pub(super) fn check(Health { caught_up, after_catch_up, node }: Health) -> Resul
         (false, true) => "/health/ready?after-catch-up=true",
         (false, false) => READY,
     };
-    let asked = ask(access, &host.to_string(), port, &http, probe);
+    let asked = ask(access, &host, port, &http, probe);
     asked.map_err(|error| format!("{host}:{port}: {error}").into())
 }
 

@@ -194,8 +194,10 @@ impl LocalCluster {
         for variable in variables.filter_map(variable_in_use) {
             eprintln!("ignores {variable}: see `driftless cluster start --help` for its settings");
         }
+        let is_for_nodes =
+            |name: &String| name.starts_with("DRIFTLESS_") && name != super::naming::VARIABLE;
         let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-        let mut given: Vec<_> = names.filter(|name| name.starts_with("DRIFTLESS_")).collect();
+        let mut given: Vec<_> = names.filter(is_for_nodes).collect();
         given.sort();
         if self.nodes.iter().any(LocalNode::is_running) {
             for name in self.variables.iter().filter(|name| !given.contains(name)) {

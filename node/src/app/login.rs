@@ -5,7 +5,7 @@ use std::io;
 use super::resp::{Answer, Connection};
 
 /// A name and a password.
-#[derive(Clone, Debug, Default, clap::Args)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 pub(crate) struct Login {
     /// Name of the user [default: default]
     #[arg(long)]
@@ -20,6 +20,12 @@ impl Login {
     pub(crate) fn inherited() -> Self {
         let password = std::env::var("DRIFTLESS_PASSWORD").ok().filter(|it| !it.is_empty());
         Self { user: None, password }
+    }
+
+    /// The same login, which names the user of its password.
+    pub(crate) fn with_owner(self) -> Self {
+        let owner = self.password.as_ref().map(|_| "default".to_owned());
+        Self { user: self.user.or(owner), ..self }
     }
 
     /// Logs in, if a user or password is given.

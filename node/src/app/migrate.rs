@@ -16,9 +16,9 @@ use std::time::Duration;
 
 use driftless::answer::is_for_now;
 
-use super::login::Login;
+use super::naming::ClusterFlags;
 use super::resp::Connection;
-use super::secure::Secure;
+use super::server::Server;
 
 /// Time limit for a reply.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -27,39 +27,18 @@ const PROBE: Duration = Duration::from_secs(5);
 /// Pause before a connection is opened again.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// A server, and how to log in there. As flags, it is a node of the target cluster.
-#[derive(Clone, Debug, clap::Args)]
-struct Server {
-    /// Host of any node
-    #[arg(short = 'h', long, default_value = "127.0.0.1")]
-    host: String,
-    /// Port for Redis clients
-    #[arg(short = 'p', long, default_value_t = 6379)]
-    port: u16,
-    #[command(flatten)]
-    login: Login,
-    #[command(flatten)]
-    secure: Secure,
+/// The node of the target cluster that a migration begins with.
+fn choose_target(flags: &ClusterFlags) -> Result<Server, String> {
+    let nodes = flags.candidates()?.for_all_keyspaces();
+    if nodes.current.secure.cert.is_some() && !nodes.current.secure.tls {
+        return Err("--cert needs --tls".to_owned());
+    }
+    nodes.choose().map_err(|problem| format!("target {problem}"))
 }
 
 impl Server {
-    fn check_flags(&self) -> Result<(), &'static str> {
-        if self.secure.cert.is_some() && !self.secure.tls {
-            Err("--cert needs --tls")
-        } else {
-            Ok(())
-        }
-    }
-
     fn connect(&self) -> io::Result<Connection> {
         self.connect_within(PATIENCE)
-    }
-
-    fn connect_within(&self, patience: Duration) -> io::Result<Connection> {
-        let mut connection =
-            Connection::open_secure(&self.secure, &self.host, self.port, patience)?;
-        self.login.greet(&mut connection)?;
-        Ok(connection)
     }
 
     /// A server that this one has named, with the same login. Certificates rarely list IP
@@ -71,10 +50,6 @@ impl Server {
             other.secure.sni.get_or_insert_with(|| self.host.clone());
         }
         other
-    }
-
-    fn address(&self) -> String {
-        format!("{}:{}", self.host, self.port)
     }
 
     /// Adds the address to an error. `side` is "source" or "target".

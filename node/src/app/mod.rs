@@ -11,9 +11,11 @@ macro_rules! say {
 
 mod allocator;
 mod arguments;
+mod candidates;
 mod cli;
 mod cluster;
 mod config;
+mod connection_file;
 mod contact;
 mod demo;
 mod export;
@@ -28,10 +30,12 @@ mod login;
 mod memory;
 mod migrate;
 mod moment;
+mod naming;
 mod older;
 mod outage;
 mod output;
 mod overview;
+mod own_node;
 mod prompt;
 mod reader;
 mod removed;
@@ -40,10 +44,12 @@ mod resp;
 mod restore;
 mod ring;
 mod secure;
+mod server;
 mod servers;
 mod show;
 mod signals;
 mod status;
+mod uri;
 
 use std::io::{self, IsTerminal as _, stdin, stdout};
 use std::os::unix::process::CommandExt as _;

@@ -9,12 +9,9 @@ use driftless::overview::{
 use driftless_core::WallTime;
 
 use super::Failure;
-use super::contact::{Contact, Reached};
-use super::http::Access;
-use super::login::Login;
+use super::contact::{Contact, ContactFlags, Reached};
 use super::outage::Outage;
 use super::output::{Output, json_without_controls, without_controls};
-use super::secure::Secure;
 use super::status;
 
 /// Time limit for an answer. The node asks the other nodes meanwhile.
@@ -27,19 +24,17 @@ pub(crate) struct Status {
     #[arg(long, action = clap::ArgAction::Help)]
     help: Option<bool>,
     #[command(flatten)]
-    contact: Contact,
+    contact: ContactFlags,
     /// Print JSON
     #[arg(long)]
     json: bool,
-    #[command(flatten)]
-    login: Login,
-    #[command(flatten)]
-    secure: Secure,
 }
 
 /// Prints the state of the cluster. Fails if there are problems, for scripts.
-pub(crate) fn print(Status { contact, json, login, secure, .. }: &Status) -> Result<(), Failure> {
-    let access = Access { secure, login, patience: PATIENCE };
+pub(crate) fn print(Status { contact, json, .. }: &Status) -> Result<(), Failure> {
+    let server = contact.cluster.candidates()?.choose()?;
+    let contact = Contact { server, http_port: contact.http_port };
+    let access = contact.server.access(PATIENCE);
     let Reached { body, report, .. } = match contact.reach(access) {
         Ok(reached) => reached,
         Err(error) => return Err(show_outage(*error.downcast()?, *json)),

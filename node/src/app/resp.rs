@@ -1,7 +1,7 @@
 //! A small client for the Redis protocol, with or without pipelining.
 
 use std::io::{self, Read as _, Write as _};
-use std::net::Shutdown;
+use std::net::{Shutdown, TcpStream};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -64,9 +64,17 @@ impl Connection {
 
     /// Changes the time limit for each answer.
     pub(crate) fn set_patience(&self, patience: Duration) -> io::Result<()> {
-        let (Link::Plain(socket) | Link::Secured(_, socket)) = &self.answers.stream;
+        let socket = self.answers.socket();
         socket.set_read_timeout(Some(patience))?;
         socket.set_write_timeout(Some(patience))
+    }
+
+    /// Whether the server has closed the connection, as far as that shows without a wait.
+    pub(crate) fn is_closed(&mut self) -> io::Result<bool> {
+        self.answers.socket().set_nonblocking(true)?;
+        let received = self.answers.receive();
+        self.answers.socket().set_nonblocking(false)?;
+        Ok(received.is_err_and(|error| !is_silence(&error)))
     }
 
     /// Sends a command and waits for its answer.
@@ -243,10 +251,7 @@ impl Answers {
         std::thread::scope(|scope| {
             // If it fails, so does the wait for an answer.
             scope.spawn(move || sender.write_all(commands));
-            receive(self).inspect_err(|_| {
-                let (Link::Plain(socket) | Link::Secured(_, socket)) = &self.stream;
-                _ = socket.shutdown(Shutdown::Both);
-            })
+            receive(self).inspect_err(|_| _ = self.socket().shutdown(Shutdown::Both))
         })
     }
 
@@ -257,19 +262,35 @@ impl Answers {
                 self.unparsed.start += used;
                 return Ok(answer);
             }
-            let end = self.unparsed.len();
-            if self.unparsed.start > 0 {
-                self.arrived.copy_within(std::mem::replace(&mut self.unparsed, 0..end), 0);
-            }
-            if end == self.arrived.len() {
-                self.arrived.resize(READ_BYTES.max(2 * end), 0);
-            }
-            match self.stream.read(&mut self.arrived[end..])? {
-                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-                count => self.unparsed.end += count,
-            }
+            self.receive()?;
         }
     }
+
+    /// Waits for more bytes.
+    fn receive(&mut self) -> io::Result<()> {
+        let end = self.unparsed.len();
+        if self.unparsed.start > 0 {
+            self.arrived.copy_within(std::mem::replace(&mut self.unparsed, 0..end), 0);
+        }
+        if end == self.arrived.len() {
+            self.arrived.resize(READ_BYTES.max(2 * end), 0);
+        }
+        match self.stream.read(&mut self.arrived[end..])? {
+            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+            count => self.unparsed.end += count,
+        }
+        Ok(())
+    }
+
+    fn socket(&self) -> &TcpStream {
+        let (Link::Plain(socket) | Link::Secured(_, socket)) = &self.stream;
+        socket
+    }
+}
+
+/// Whether a time limit has run out.
+pub(crate) fn is_silence(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
 }
 
 fn accepted(answer: Answer) -> io::Result<Answer> {

@@ -32,13 +32,11 @@ use driftless_core::{Keyspace, WallTime};
 use super::Failure;
 use super::cli::evictions::Evictions;
 use super::cli::progress::{Progress, Unit};
-use super::contact::Contact;
+use super::contact::{Contact, ContactFlags};
 use super::export::{self, Gaps};
-use super::http::Access;
-use super::login::Login;
 use super::migrate::checkpoint;
 use super::moment::Moment;
-use super::secure::Secure;
+use super::server::Server;
 use goal::Goal;
 use nodes::Nodes;
 use plan::{Batch, OldKey, Plan};
@@ -102,11 +100,7 @@ pub(crate) struct Restore {
     #[arg(long, value_name = "DIR")]
     spool_dir: Option<PathBuf>,
     #[command(flatten)]
-    contact: Contact,
-    #[command(flatten)]
-    login: Login,
-    #[command(flatten)]
-    secure: Secure,
+    contact: ContactFlags,
 }
 
 /// Runs the restore. Its notes and its question go to the standard error.
@@ -118,8 +112,10 @@ impl Restore {
     /// Returns false if the old keys may be incomplete.
     fn run(&self) -> Result<bool, Failure> {
         self.output.as_deref().map(export::name_of).transpose()?;
-        let access = Access { secure: &self.secure, login: &self.login, patience: PATIENCE };
-        let nodes = Nodes::discover(access, &self.contact)?;
+        let server = self.contact.cluster.candidates()?.for_all_keyspaces().choose()?;
+        let contact = Contact { server, http_port: self.contact.http_port };
+        let access = contact.server.access(PATIENCE);
+        let nodes = Nodes::discover(access, &contact)?;
         let mut target = Target::connect(access, nodes.redis_addresses())?;
         let until = self.until.map(|it| it.resolve(target.now()));
         let now = target.now().max(clock::wall());
@@ -147,7 +143,7 @@ impl Restore {
         }
         let Found { keys, gaps } = match &self.output {
             Some(path) => self.write_file(&sources, time, path)?,
-            None => self.write_keys(&sources, time, &ring, &spool, &mut target)?,
+            None => self.write_keys(&sources, time, &ring, &spool, &contact.server, &mut target)?,
         };
         if keys == 0 && !lost.is_empty() {
             return Err(ONLY_EVENTUAL.into());
@@ -177,6 +173,7 @@ impl Restore {
         time: WallTime,
         ring: &Ring,
         spool: &Spool,
+        server: &Server,
         target: &mut Target<'_>,
     ) -> Result<Found, Failure> {
         let (mut plan, mut batch) = (Plan::create(spool)?, Batch::default());
@@ -203,11 +200,7 @@ impl Restore {
         }
         let mut done = Tally::new(self.list);
         let memory = target.persist(0, |it| it.info("memory"))?;
-        let evictions = Evictions::begin(
-            (&self.secure, &self.login),
-            (&self.contact.host, self.contact.port),
-            &memory,
-        );
+        let evictions = Evictions::begin(server, &memory);
         let outcome = self.carry_out(plan, ring, target, &mut done);
         let (restored, failed) = (done.count(Fate::Restored), done.count(Fate::Failed));
         done.show(&format!("{restored} of {count} keys are restored"));

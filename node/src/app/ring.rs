@@ -7,10 +7,8 @@ use driftless::settings::find;
 use serde_json::Value;
 
 use super::Failure;
-use super::hint::with_other_nodes;
-use super::login::Login;
+use super::naming::ClusterFlags;
 use super::resp::{Answer, Connection};
-use super::secure::Secure;
 use super::status::table;
 
 /// Time limit for an answer. A change may wait for an election.
@@ -31,19 +29,11 @@ pub(crate) struct Ring {
     /// Show this help
     #[arg(long, action = clap::ArgAction::Help)]
     help: Option<bool>,
-    /// Host of any node
-    #[arg(short = 'h', long, default_value = "127.0.0.1")]
-    host: String,
-    /// Port for Redis clients
-    #[arg(short = 'p', long, default_value_t = 6379)]
-    port: u16,
+    #[command(flatten)]
+    cluster: ClusterFlags,
     /// Show the progress until all partitions are where they should be
     #[arg(long)]
     wait: bool,
-    #[command(flatten)]
-    login: Login,
-    #[command(flatten)]
-    secure: Secure,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -69,13 +59,10 @@ enum Action {
 
 /// Carries out the request.
 pub(crate) fn run(wanted: &Ring) -> Result<(), Failure> {
-    let Ring { host, port, secure, login, action, .. } = wanted;
-    let open = || {
-        let mut connection = Connection::open_secure(secure, host, *port, PATIENCE)
-            .map_err(|error| with_other_nodes(error, host, *port))?;
-        login.greet(&mut connection).map(|()| connection)
-    };
-    let to = &mut open().map_err(|error: io::Error| format!("{host}:{port}: {error}"))?;
+    let Ring { cluster, action, .. } = wanted;
+    let mut nodes = cluster.candidates()?;
+    let connected = nodes.connect(PATIENCE);
+    let to = &mut connected.map_err(|error| format!("{}: {error}", nodes.current.address()))?;
     let epoch = match action {
         Action::Status | Action::Nodes => Value::Null,
         Action::Upgrade => {

@@ -7,38 +7,82 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use driftless::NodeError;
-use driftless::settings::{ClientCertificates, Flags};
-use driftless::tls::{Trust, to_public_server, to_server};
-use rustls::ClientConnection;
+use driftless::settings::{ClientCertificates, Extras, Flags};
+use driftless::tls::{Check, Pem, to_checked_server};
 use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ClientConnection};
 use serde::{Deserialize, Serialize};
 use socket2::{Domain, Socket, Type};
 
 /// Whether and how to use TLS.
-#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Secure {
-    /// Use TLS
-
-    #[arg(long)]
     pub(super) tls: bool,
-    /// Authorities (PEM) that may sign the certificate of the server [default: the system's]
-    #[arg(long, requires = "tls", value_name = "FILE")]
-    pub(super) cacert: Option<PathBuf>,
-    /// Certificate of this client (PEM)
-    #[arg(long, requires = "key", value_name = "FILE")]
-    pub(super) cert: Option<PathBuf>,
-    /// Private key of --cert (PEM)
-    #[arg(long, requires = "cert", value_name = "FILE")]
-    pub(super) key: Option<PathBuf>,
-    /// Name in the certificate of the server [default: the host]
-    #[arg(long, requires = "tls", value_name = "NAME")]
+    /// The authorities that may sign the certificate of a server, if not those of the system.
+    pub(super) cacert: Option<Pem>,
+    pub(super) cert: Option<Pem>,
+    pub(super) key: Option<Pem>,
+    /// The name in the certificate of a server, if not its host.
     pub(super) sni: Option<String>,
-    /// Accept any certificate
-    #[arg(long, requires = "tls", conflicts_with = "cacert")]
+    /// Whether any certificate is accepted.
     pub(super) insecure: bool,
     /// Whether any name in the certificate is accepted.
-    #[arg(skip)]
-    any_name: bool,
+    pub(super) any_name: bool,
+    /// An address of this machine, at which any certificate is accepted.
+    pub(super) own_host: Option<String>,
+}
+
+/// The flags for TLS.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct TlsFlags {
+    /// Use TLS
+    #[arg(long)]
+    tls: bool,
+    /// Authorities (PEM) that may sign the certificate of the server [default: the system's]
+    #[arg(long, value_name = "FILE")]
+    cacert: Option<PathBuf>,
+    /// Certificate of this client (PEM)
+    #[arg(long, requires = "key", value_name = "FILE")]
+    cert: Option<PathBuf>,
+    /// Private key of --cert (PEM)
+    #[arg(long, requires = "cert", value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// Name in the certificate of the server [default: the host]
+    #[arg(long, value_name = "NAME")]
+    sni: Option<String>,
+    /// Accept any certificate
+    #[arg(long, conflicts_with = "cacert")]
+    insecure: bool,
+}
+
+impl TlsFlags {
+    /// A flag that needs `--tls`, if that is missing.
+    pub(super) fn lacking_tls(&self) -> Option<&'static str> {
+        let all = [
+            ("--cacert", self.cacert.is_some()),
+            ("--sni", self.sni.is_some()),
+            ("--insecure", self.insecure),
+        ];
+        all.into_iter().find(|(_, is_given)| *is_given && !self.tls).map(|(flag, _)| flag)
+    }
+
+    /// Replaces what these flags name.
+    pub(super) fn over(&self, mut secure: Secure) -> Secure {
+        let pem = |path: &Option<PathBuf>| path.as_deref().map(Pem::file);
+        if self.cacert.is_some() || self.sni.is_some() {
+            secure.any_name = false;
+            secure.own_host = None;
+        }
+        Secure {
+            tls: self.tls || secure.tls,
+            cacert: pem(&self.cacert).or(secure.cacert),
+            cert: pem(&self.cert).or(secure.cert),
+            key: pem(&self.key).or(secure.key),
+            sni: self.sni.clone().or(secure.sni),
+            insecure: self.insecure,
+            ..secure
+        }
+    }
 }
 
 /// Files for TLS between and with the nodes of a local cluster.
@@ -112,9 +156,9 @@ impl LocalFiles {
     pub(crate) fn secure(&self) -> Secure {
         Secure {
             tls: self.tls_cert.is_some(),
-            cacert: self.tls_ca.clone(),
-            cert: self.tls_cert.clone(),
-            key: self.tls_key.clone(),
+            cacert: self.tls_ca.as_deref().map(Pem::file),
+            cert: self.tls_cert.as_deref().map(Pem::file),
+            key: self.tls_key.as_deref().map(Pem::file),
             any_name: true,
             ..Secure::default()
         }
@@ -134,15 +178,34 @@ pub(crate) enum Link {
 pub(crate) struct Session(Arc<Mutex<ClientConnection>>);
 
 impl Secure {
-    /// For the node on this machine that has these settings. Its certificate need not be valid for
-    /// a local address, and `tls-ca` need not have signed it. The node outlasts unusable files, so
-    /// they count only if it asks for a client certificate.
-    pub(super) fn of_own_node(flags: &Flags) -> Self {
+    /// For the node at `host`, on this machine, that has these settings. Its certificate need not
+    /// be valid for a local address, and `tls-ca` need not have signed it. Other nodes are checked.
+    /// The node outlasts unusable files, so they count only if it asks for a client certificate.
+    pub(super) fn of_own_node(flags: &Flags, extras: &Extras, host: &str) -> Self {
+        if flags.tls_doors != Some(true) {
+            return Self::default();
+        }
+        let pem = |path: &Option<PathBuf>| path.as_deref().map(Pem::file);
+        let is_signed = flags.tls_nodes == Some(true);
+        let secure = Self {
+            tls: true,
+            cacert: pem(&flags.tls_ca),
+            cert: pem(&flags.tls_cert),
+            key: pem(&flags.tls_key),
+            any_name: is_signed && extras.tls_node_names.is_empty(),
+            own_host: Some(host.to_owned()),
+            ..Self::default()
+        };
         let is_needed = flags.tls_clients == Some(ClientCertificates::Require);
-        let own = flags.tls_cert.as_deref().zip(flags.tls_key.as_deref());
-        let own = own.filter(|_| is_needed || to_server(&Trust::Anybody, own).is_ok());
-        let (cert, key) = own.map(|(cert, key)| (cert.to_owned(), key.to_owned())).unzip();
-        Self { tls: flags.tls_doors == Some(true), cert, key, insecure: true, ..Self::default() }
+        if is_needed || secure.rules(host).is_ok() {
+            return secure;
+        }
+        Self { cert: None, key: None, ..secure }
+    }
+
+    /// Fails if a certificate or key cannot be used.
+    pub(super) fn check(&self, host: &str) -> Result<(), String> {
+        if self.tls { self.rules(host).map(drop) } else { Ok(()) }
     }
 
     /// Connects to the first address of `host` that answers. `patience` limits each read and write.
@@ -161,17 +224,7 @@ impl Secure {
         if !self.tls {
             return Ok(Link::Plain(stream));
         }
-        let trust = match &self.cacert {
-            Some(path) if self.any_name => Some(Trust::Signed(path.clone())),
-            Some(path) => Some(Trust::Named(path.clone())),
-            None => self.insecure.then_some(Trust::Anybody),
-        };
-        let own = self.cert.as_deref().zip(self.key.as_deref());
-        let rules = trust.map_or_else(|| to_public_server(own), |trust| to_server(&trust, own));
-        let rules = rules.map_err(|error| match error {
-            NodeError::Setting { name, problem } => io::Error::other(format!("--{name} {problem}")),
-            error => io::Error::other(error),
-        })?;
+        let rules = self.rules(host).map_err(io::Error::other)?;
         let name = self.sni.as_deref().unwrap_or(host).to_owned();
         let name = ServerName::try_from(name).map_err(io::Error::other)?;
         let mut session = ClientConnection::new(rules, name).map_err(io::Error::other)?;
@@ -179,6 +232,20 @@ impl Secure {
             session.complete_io(&mut stream)?;
         }
         Ok(Link::Secured(Session(Arc::new(Mutex::new(session))), stream))
+    }
+
+    fn rules(&self, host: &str) -> Result<Arc<ClientConfig>, String> {
+        let check = match &self.cacert {
+            _ if self.insecure || self.own_host.as_deref() == Some(host) => Check::Nothing,
+            Some(pem) if self.any_name => Check::Signed(pem),
+            Some(pem) => Check::Named(pem),
+            None => Check::Public,
+        };
+        let own = self.cert.as_ref().zip(self.key.as_ref());
+        to_checked_server(check, own).map_err(|error| match error {
+            NodeError::Setting { name, problem } => format!("--{name} {problem}"),
+            error => error.to_string(),
+        })
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use toml::{Spanned, Value};
 
 use super::hints::{nearest, other_format};
-use super::table::{ExtraFlags, Flags, find};
+use super::table::{ExtraFlags, Flags, all_rows, find};
 use crate::error::NodeError;
 use crate::unicode;
 
@@ -26,6 +26,19 @@ impl Flags {
             extra.cluster_stale_reads.get_or_insert(true);
         }
         Ok((flags, extra))
+    }
+
+    /// Reads both tables of settings from variables. `value` looks one up by its usual name.
+    pub fn from_variables(
+        value: impl Fn(&str) -> Option<String>,
+    ) -> Result<(Self, ExtraFlags), String> {
+        let mut all = File::default();
+        for row in all_rows() {
+            if let Some(text) = value(row.variable) {
+                all.put(row.name, &text)?;
+            }
+        }
+        Ok((all.flags, all.extra))
     }
 
     /// Reads the text of the file at `path`.
@@ -81,10 +94,14 @@ impl File {
             ));
         }
         let text = text_of(value).ok_or_else(|| format!("{name}: no setting has such a value"))?;
-        let is_named = name == "advertise" && super::is_host_name(&text);
+        self.put(name, &text)
+    }
+
+    fn put(&mut self, name: &str, text: &str) -> Result<(), String> {
+        let is_named = name == "advertise" && super::is_host_name(text);
         let name = if is_named { "advertise-name" } else { name };
-        let is_known = self.flags.put(name, &text);
-        match is_known.and_then(|is_known| Ok(is_known || self.extra.put(name, &text)?)) {
+        let is_known = self.flags.put(name, text);
+        match is_known.and_then(|is_known| Ok(is_known || self.extra.put(name, text)?)) {
             Ok(true) => Ok(()),
             Ok(false) => Err(match nearest(name) {
                 Some(known) => format!("unknown setting {name}: did you mean {known}?"),

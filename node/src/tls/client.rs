@@ -10,6 +10,7 @@ use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::ring;
 use rustls::sign::SingleCertAndKey;
 
+use super::Pem;
 use super::files::{VERSIONS, authorities, own};
 use super::trust::{AnyVerifier, NodeVerifier};
 use crate::error::NodeError;
@@ -25,23 +26,62 @@ pub enum Trust {
     Anybody,
 }
 
+/// How a client checks the certificate of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Check<'a> {
+    /// An authority of the operating system has signed it, and it names the server.
+    Public,
+    /// One of these authorities has signed it, and it names the server.
+    Named(&'a Pem),
+    /// One of these authorities has signed it, for any name.
+    Signed(&'a Pem),
+    /// Not at all.
+    Nothing,
+}
+
 /// The TLS configuration for connections to a server. `shown` is the client's certificate and its
 /// key. Errors name the flags of `redis-cli`.
+pub fn to_checked_server(
+    check: Check<'_>,
+    shown: Option<(&Pem, &Pem)>,
+) -> Result<Arc<ClientConfig>, NodeError> {
+    let verifier: Arc<dyn ServerCertVerifier> = match check {
+        Check::Public => by_name(public_roots()?)?,
+        Check::Named(pem) => by_name(authorities("cacert", pem)?)?,
+        Check::Signed(pem) => Arc::new(NodeVerifier::new(authorities("cacert", pem)?)),
+        Check::Nothing => Arc::new(AnyVerifier),
+    };
+    configure(verifier, shown)
+}
+
+/// Like [`to_checked_server`], with files.
 pub fn to_server(
     trust: &Trust,
     shown: Option<(&Path, &Path)>,
 ) -> Result<Arc<ClientConfig>, NodeError> {
-    let verifier: Arc<dyn ServerCertVerifier> = match trust {
-        Trust::Named(path) => by_name(authorities("cacert", path)?)?,
-        Trust::Signed(path) => Arc::new(NodeVerifier::new(authorities("cacert", path)?)),
-        Trust::Anybody => Arc::new(AnyVerifier),
-    };
-    configure(verifier, shown)
+    match trust {
+        Trust::Named(path) => with_files(Check::Named(&Pem::file(path)), shown),
+        Trust::Signed(path) => with_files(Check::Signed(&Pem::file(path)), shown),
+        Trust::Anybody => with_files(Check::Nothing, shown),
+    }
 }
 
 /// Like [`to_server`], for a server whose certificate is signed by an authority of the operating
 /// system. `SSL_CERT_FILE` and `SSL_CERT_DIR` name other authorities.
 pub fn to_public_server(shown: Option<(&Path, &Path)>) -> Result<Arc<ClientConfig>, NodeError> {
+    with_files(Check::Public, shown)
+}
+
+fn with_files(
+    check: Check<'_>,
+    shown: Option<(&Path, &Path)>,
+) -> Result<Arc<ClientConfig>, NodeError> {
+    let shown = shown.map(|(cert, key)| (Pem::file(cert), Pem::file(key)));
+    to_checked_server(check, shown.as_ref().map(|(cert, key)| (cert, key)))
+}
+
+fn public_roots() -> Result<Arc<RootCertStore>, NodeError> {
     static ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
@@ -53,7 +93,7 @@ pub fn to_public_server(shown: Option<(&Path, &Path)>) -> Result<Arc<ClientConfi
             "is needed, because the system has no authorities",
         ));
     }
-    configure(by_name(Arc::clone(&ROOTS))?, shown)
+    Ok(Arc::clone(&ROOTS))
 }
 
 fn by_name(roots: Arc<RootCertStore>) -> Result<Arc<WebPkiServerVerifier>, NodeError> {
@@ -64,7 +104,7 @@ fn by_name(roots: Arc<RootCertStore>) -> Result<Arc<WebPkiServerVerifier>, NodeE
 
 fn configure(
     verifier: Arc<dyn ServerCertVerifier>,
-    shown: Option<(&Path, &Path)>,
+    shown: Option<(&Pem, &Pem)>,
 ) -> Result<Arc<ClientConfig>, NodeError> {
     let provider = Arc::new(ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider.clone())

@@ -15,10 +15,10 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig};
 
 use super::trust::{NodeVerifier, PeerVerifier};
-use super::{GRPC, HTTP, NODE};
+use super::{GRPC, HTTP, NODE, Pem};
+use crate::clock;
 use crate::error::NodeError;
 use crate::settings::{TlsFiles, TlsSettings};
-use crate::{clock, unicode};
 
 /// The TLS configurations of a node. `None` stands for connections without TLS.
 #[derive(Clone, Debug, Default)]
@@ -61,11 +61,13 @@ pub(super) fn load(
 ) -> Result<Configs, NodeError> {
     let Some(files) = &settings.files else { return Ok(Configs::default()) };
     let provider = Arc::new(ring::default_provider());
-    let own = own(("tls-cert", &files.cert), ("tls-key", &files.key), &provider)?;
-    let roots = files.ca.as_deref().map(|path| authorities("tls-ca", path)).transpose()?;
+    let (cert, key) = (Pem::file(&files.cert), Pem::file(&files.key));
+    let own = own(("tls-cert", &cert), ("tls-key", &key), &provider)?;
+    let ca = files.ca.as_deref().map(Pem::file);
+    let roots = ca.as_ref().map(|ca| authorities("tls-ca", ca)).transpose()?;
     let node = roots.clone().map(|roots| NodeVerifier::new(roots).named(node_names));
     check_own(files, &own, node.as_ref().filter(|_| settings.nodes))?;
-    let signers = files.ca.as_deref().map(|path| certificates("tls-ca", path)).transpose()?;
+    let signers = ca.as_ref().map(|ca| certificates("tls-ca", ca)).transpose()?;
     let expiries = [("tls-cert", &own.cert), ("tls-ca", &signers.unwrap_or_default())]
         .into_iter()
         .filter_map(|(name, all)| Some((name, all.iter().filter_map(expiry).min()?)))
@@ -100,16 +102,17 @@ pub(super) fn load(
 
 /// Loads a certificate with its key.
 pub(super) fn own(
-    (cert_name, cert): (&'static str, &Path),
-    (key_name, key): (&'static str, &Path),
+    (cert_name, cert): (&'static str, &Pem),
+    (key_name, key): (&'static str, &Pem),
     provider: &CryptoProvider,
 ) -> Result<CertifiedKey, NodeError> {
     let chain = certificates(cert_name, cert)?;
-    let secret =
-        PrivateKeyDer::from_pem_slice(&read(key_name, key)?).map_err(|error| match error {
-            pem::Error::NoItemsFound => wrong(key_name, key, "it contains no unencrypted key"),
-            error => unreadable(key_name, key, &error),
-        })?;
+    let text = read(key_name, key)?;
+    let (cert, key) = (cert.path(), key.path());
+    let secret = PrivateKeyDer::from_pem_slice(&text).map_err(|error| match error {
+        pem::Error::NoItemsFound => wrong(key_name, key, "it contains no unencrypted key"),
+        error => unreadable(key_name, key, &error),
+    })?;
     let secret = provider
         .key_provider
         .load_private_key(secret)
@@ -182,38 +185,37 @@ fn explain(error: &Error) -> String {
 }
 
 /// Loads the authorities of a file.
-pub(super) fn authorities(
-    name: &'static str,
-    path: &Path,
-) -> Result<Arc<RootCertStore>, NodeError> {
+pub(super) fn authorities(name: &'static str, pem: &Pem) -> Result<Arc<RootCertStore>, NodeError> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(name, path)? {
-        roots.add(certificate).map_err(|error| wrong(name, path, &error.to_string()))?;
+    for certificate in certificates(name, pem)? {
+        roots.add(certificate).map_err(|error| wrong(name, pem.path(), &error.to_string()))?;
     }
     Ok(Arc::new(roots))
 }
 
 /// Loads the certificates of a file, at least one.
-fn certificates(
-    name: &'static str,
-    path: &Path,
-) -> Result<Vec<CertificateDer<'static>>, NodeError> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(name, path)?).collect();
+fn certificates(name: &'static str, pem: &Pem) -> Result<Vec<CertificateDer<'static>>, NodeError> {
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(name, pem)?).collect();
     match all {
-        Ok(all) if all.is_empty() => Err(wrong(name, path, "it contains no certificate")),
+        Ok(all) if all.is_empty() => Err(wrong(name, pem.path(), "it contains no certificate")),
         Ok(all) => Ok(all),
-        Err(error) => Err(unreadable(name, path, &error)),
+        Err(error) => Err(unreadable(name, pem.path(), &error)),
     }
 }
 
-/// The text of a file. Its remarks may have any encoding.
-fn read(name: &'static str, path: &Path) -> Result<Vec<u8>, NodeError> {
-    let text = std::fs::read(path).and_then(|bytes| Ok(unicode::decode(&bytes)?.into_owned()));
-    text.map_err(|error| wrong(name, path, &error.to_string()))
+fn read(name: &'static str, pem: &Pem) -> Result<Vec<u8>, NodeError> {
+    pem.read().map_err(|error| wrong(name, pem.path(), &error.to_string()))
 }
 
 fn unreadable(name: &'static str, path: &Path, error: &pem::Error) -> NodeError {
-    wrong(name, path, &format!("it is not valid PEM: {error}"))
+    // These two errors would repeat their line, which may hold a whole key.
+    let why = match error {
+        pem::Error::IllegalSectionStart { .. } | pem::Error::MissingSectionEnd { .. } => {
+            "BEGIN and END need a line each".to_owned()
+        }
+        error => error.to_string(),
+    };
+    wrong(name, path, &format!("it is not valid PEM: {why}"))
 }
 
 fn wrong(name: &'static str, path: &Path, problem: &str) -> NodeError {

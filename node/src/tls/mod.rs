@@ -3,6 +3,7 @@
 
 mod client;
 mod files;
+mod pem;
 mod trial;
 mod trust;
 
@@ -20,7 +21,8 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-pub use client::{Trust, to_public_server, to_server};
+pub use client::{Check, Trust, to_checked_server, to_public_server, to_server};
+pub use pem::Pem;
 
 pub use crate::compat::tls::*;
 use crate::error::NodeError;

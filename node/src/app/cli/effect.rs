@@ -11,7 +11,8 @@ pub(super) fn warnings(cli: &Cli) -> impl Iterator<Item = String> {
     let has_pattern = cli.pattern != "*";
     let has_retries = (cli.retries, cli.retry_delay_ms, cli.timeout_ms)
         != (super::RETRIES, super::RETRY_DELAY_MS, super::TIMEOUT_MS);
-    let has_node = cli.host != super::HOST || cli.port != super::PORT;
+    let has_node = cli.cluster.has_address();
+    let secure = &cli.nodes.current.secure;
     let all = [
         ("--pattern", has_pattern && loads, WHOLE_FILE),
         ("--scan", cli.scan && loads, WHOLE_FILE),
@@ -24,7 +25,7 @@ pub(super) fn warnings(cli: &Cli) -> impl Iterator<Item = String> {
         ("-r", cli.repeat != 1 && !has_command, "it needs a command"),
         ("-x", cli.last_from_stdin && !has_command, "it needs a command"),
         ("-i", cli.interval != 0.0 && cli.repeat == 1, "it needs -r"),
-        ("--cert", cli.secure.cert.is_some() && !cli.secure.tls, "it needs --tls"),
+        ("--cert", secure.cert.is_some() && !secure.tls, "it needs --tls"),
         ("the retries and time limits", has_retries && !has_servers, "they need --servers"),
         ("-h, -p and -n", (has_node || cli.keyspace > 0) && has_servers, "--servers is given"),
         ("the command", has_command && has_servers, "--servers reads the standard input"),

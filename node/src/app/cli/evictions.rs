@@ -6,8 +6,7 @@ use std::io;
 use std::time::Duration;
 
 use crate::app::http::Access;
-use crate::app::login::Login;
-use crate::app::secure::Secure;
+use crate::app::server::Server;
 use crate::app::status::Info;
 
 /// Time limit for a node, whose address may be out of this machine's reach.
@@ -22,16 +21,12 @@ pub(crate) struct Evictions<'a> {
 
 impl<'a> Evictions<'a> {
     /// Asks all nodes, unless the given one never evicts. `memory` is that section of its INFO.
-    pub(crate) fn begin(
-        (secure, login): (&'a Secure, &'a Login),
-        (host, port): (&str, u16),
-        memory: &Info,
-    ) -> Self {
-        let access = Access { secure, login, patience: PATIENCE };
+    pub(in crate::app) fn begin(server: &'a Server, memory: &Info) -> Self {
+        let access = server.access(PATIENCE);
         let mut nodes = Vec::new();
         if memory.get("maxmemory_policy").is_some_and(|policy| policy != "noeviction") {
-            nodes = others(access, host, port).unwrap_or_default();
-            nodes.push((host.to_owned(), port));
+            nodes = others(access, &server.host, server.port).unwrap_or_default();
+            nodes.push((server.host.clone(), server.port));
         }
         let before = nodes.into_iter().map(|node| (node.clone(), count(access, &node)));
         Self { access, before: before.collect() }

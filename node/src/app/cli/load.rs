@@ -123,9 +123,8 @@ fn load(
     tally: &mut Tally,
 ) -> io::Result<Contents> {
     let memory = connection.info("memory").unwrap_or_default();
-    let evictions = keeping_alive(&mut connection, || {
-        Evictions::begin((&cli.secure, &cli.login), (&cli.host, cli.port), &memory)
-    });
+    let evictions =
+        keeping_alive(&mut connection, || Evictions::begin(&cli.nodes.current, &memory));
     let (link, mut answers) = connection.split()?;
     let link = Arc::new(Mutex::new(link));
     let (tell, told) = sync_channel(WINDOWS);
@@ -171,7 +170,12 @@ fn load(
     if !contents.users.is_empty() || !contents.settings.is_empty() {
         check_users(cli, &contents, is_for_node, tally)
             .map_err(|error| io::Error::other(format!("{error}; no user was changed")))?;
-        users::restore(&mut connect(cli)?, cli.login.user.as_deref(), &contents, tally)?;
+        users::restore(
+            &mut connect(cli)?,
+            cli.nodes.current.login.user.as_deref(),
+            &contents,
+            tally,
+        )?;
     }
     fits.map(|()| contents)
 }

@@ -5,9 +5,15 @@ use std::mem::replace;
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::super::resp::{Answer, Connection};
+use driftless::answer::put_command;
+use driftless_core::command::spec::flag::{ADMIN, READONLY};
+use driftless_core::command::{Scope, resolve};
+use driftless_core::resp::{ArgsBuffer, parse};
+
+use super::super::resp::{Answer, Connection, is_silence};
+use super::super::server::Server;
 use super::super::show;
-use super::{Cli, connect, scanned};
+use super::{Cli, connect, connect_to_any, scanned};
 
 /// Largest number of MOVED errors that one command follows.
 const MOST_MOVES: usize = 5;
@@ -53,10 +59,14 @@ impl Talk {
     }
 
     /// The same, with a new connection if the old one is broken. The command is not repeated if it
-    /// may still run, or would run outside of its transaction.
+    /// may have written or may still run, or would run outside of its transaction.
     pub(super) fn say_again(&mut self, command: &[Vec<u8>]) -> io::Result<bool> {
-        let answer = self.call(command).or_else(|error| {
-            self.connection = connect(&self.cli)?;
+        let was_closed = self.connection.is_closed()?;
+        let first =
+            if was_closed { Err(ErrorKind::UnexpectedEof.into()) } else { self.call(command) };
+        let answer = first.or_else(|error| {
+            let has_arrived = !was_closed && error.kind() != ErrorKind::NotConnected;
+            self.connection = connect_to_any(&mut self.cli)?;
             if self.is_in_transaction {
                 // The commands up to EXEC must not run one by one. A wrong one dooms them all.
                 self.connection.call_all([["MULTI"], ["GET"]])?;
@@ -67,6 +77,8 @@ impl Talk {
                 }
             } else if is_silence(&error) {
                 return Err(silent());
+            } else if has_arrived && !is_repeatable(command) {
+                return Err(io::Error::other(format!("{error}: the command may have run or not")));
             }
             self.call(command)
         })?;
@@ -123,11 +135,11 @@ impl Talk {
             if self.is_typed() {
                 say!("-> Redirected to slot [{slot}] located at {host}:{port}");
             }
-            let before = (replace(&mut self.cli.host, host), replace(&mut self.cli.port, port));
+            let leader = Server { host, port, ..self.cli.nodes.current.clone() };
+            let before = replace(&mut self.cli.nodes.current, leader);
             self.connection = connect(&self.cli).map_err(|error| {
-                let text = format!("redirected to {}:{}: {error}", self.cli.host, self.cli.port);
-                (self.cli.host, self.cli.port) = before;
-                io::Error::other(text)
+                let leader = replace(&mut self.cli.nodes.current, before).address();
+                io::Error::new(ErrorKind::NotConnected, format!("redirected to {leader}: {error}"))
             })?;
             answer = self.connection.call(command)?;
         }
@@ -172,8 +184,14 @@ fn tells_text(command: &[Vec<u8>]) -> bool {
     }
 }
 
-fn is_silence(error: &io::Error) -> bool {
-    matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
+/// Whether a command only reads, or only concerns its own connection.
+fn is_repeatable(command: &[Vec<u8>]) -> bool {
+    let (mut bytes, mut buffer) = (Vec::new(), ArgsBuffer::default());
+    put_command(&mut bytes, command);
+    parse(&bytes, &mut buffer, usize::MAX).is_ok()
+        && resolve(&buffer.args(&bytes)).is_ok_and(|spec| {
+            spec.has(READONLY) || spec.scope == Scope::Connection && !spec.has(ADMIN)
+        })
 }
 
 fn silent() -> io::Error {

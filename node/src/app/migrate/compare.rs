@@ -8,12 +8,13 @@ use std::io;
 
 use driftless_core::ids::KEYSPACES;
 
-use super::Server;
 use super::checkpoint::{Checkpoint, KEY, is_temporary};
+use super::choose_target;
 use super::contents::{databases, libraries};
 use super::source::{Source, SourceFlags};
 use crate::app::Failure;
 use crate::app::cli::progress::{Progress, Unit};
+use crate::app::naming::ClusterFlags;
 use crate::app::reader::Reader;
 use crate::app::reader::digest::{self, Found, difference};
 use crate::app::replay::{self, Words};
@@ -37,16 +38,16 @@ pub(crate) struct Compare {
     #[command(flatten)]
     flags: SourceFlags,
     #[command(flatten)]
-    target: Server,
+    target: ClusterFlags,
 }
 
 /// Fails unless both sides are equal.
 pub(crate) fn run(wanted: &Compare) -> Result<(), Failure> {
-    wanted.target.check_flags()?;
+    let server = choose_target(&wanted.target)?;
     let source = Source::discover(&wanted.source, &wanted.flags)?;
     source.check_fresh()?;
-    let at_target = |error| wanted.target.blame("target", &error);
-    let mut connection = wanted.target.connect().map_err(at_target)?;
+    let at_target = |error| server.blame("target", &error);
+    let mut connection = server.connect().map_err(at_target)?;
     let checkpoint = Checkpoint::read(&mut connection).map_err(at_target)?;
     let is_following = Checkpoint::await_source(&mut connection, &source)?;
     if !is_following && checkpoint.as_ref().is_some_and(|it| !it.is_finished) {

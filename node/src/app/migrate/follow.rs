@@ -37,10 +37,11 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::Server;
+use super::choose_target;
 use super::shard::Shard;
 use super::source::{Source, SourceFlags};
 use crate::app::Failure;
+use crate::app::naming::ClusterFlags;
 use marker::Marker;
 use start::Start;
 use target::Target;
@@ -83,7 +84,7 @@ pub(crate) struct Follow {
     #[command(flatten)]
     flags: SourceFlags,
     #[command(flatten)]
-    target: Server,
+    target: ClusterFlags,
 }
 
 /// Brings the changes of one shard to the target.
@@ -97,13 +98,13 @@ trait Copier {
 
 /// Follows until the cutover, or until a write cannot be applied.
 pub(crate) fn run(wanted: &Follow) -> Result<(), Failure> {
-    wanted.target.check_flags()?;
+    let server = choose_target(&wanted.target)?;
     if wanted.source.is_none() && wanted.flags.has_tls_flag() {
         eprintln!("Warning: the TLS flags of the source are not used, because no source is given");
     }
     let source =
         wanted.source.as_ref().map(|it| Source::discover(it, &wanted.flags)).transpose()?;
-    let target = &mut Target::open(&wanted.target)?;
+    let target = &mut Target::open(&server)?;
     let Some(source) = source.as_ref().filter(|_| !wanted.finish) else {
         return Ok(finish::run(target, source.as_ref())?);
     };

@@ -56,7 +56,7 @@ pub(super) fn is_sentinel(server: &Server) -> bool {
 
 /// Sentinels often need no login, although the servers that they monitor do.
 fn connect(server: &Server) -> io::Result<Connection> {
-    let mut connection = Connection::open_secure(&server.secure, &server.host, server.port, PROBE)?;
+    let mut connection = server.open(PROBE)?;
     match server.login.greet(&mut connection) {
         Err(error) if connection.ask(&["PING"]).is_err() => Err(error),
         _ => Ok(connection),

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use driftless::tls::Pem;
 use driftless_core::placement::{SLOTS, slot_of};
 use serde::{Deserialize, Serialize};
 
@@ -10,10 +11,10 @@ use super::Server;
 use super::evictions::Evictions;
 use super::sentinel::{Sentinels, is_sentinel};
 use super::shard::{Authority, Shard};
-use crate::app::cli::uri::Uri;
 use crate::app::login::Login;
 use crate::app::resp::{Answer, unexpected};
 use crate::app::secure::Secure;
+use crate::app::uri::{Address, Uri};
 
 /// Credentials and certificates for the source.
 #[derive(Clone, Debug, clap::Args)]
@@ -70,16 +71,24 @@ impl SourceFlags {
         if uri.keyspace.is_some_and(|number| number > 0) {
             return Err("all databases of the source are used: remove the number from its address");
         }
-        let mut secure = Secure::default();
-        let own = self.clone();
-        secure.tls = uri.tls || own.source_cacert.is_some() || own.source_insecure;
-        if !secure.tls && (own.source_cert.is_some() || own.source_sni.is_some()) {
+        let Ok([Address { host, port }]) = <[_; 1]>::try_from(uri.addresses) else {
+            return Err("the source is one address, which leads to the others of its cluster");
+        };
+        let pem = |path: &Option<PathBuf>| path.as_deref().map(Pem::file);
+        let secure = Secure {
+            tls: uri.tls || self.source_cacert.is_some() || self.source_insecure,
+            cacert: pem(&self.source_cacert),
+            cert: pem(&self.source_cert),
+            key: pem(&self.source_key),
+            sni: self.source_sni.clone(),
+            insecure: self.source_insecure,
+            ..Secure::default()
+        };
+        if !secure.tls && (secure.cert.is_some() || secure.sni.is_some()) {
             return Err("--source-cert and --source-sni need TLS: use a rediss:// address");
         }
-        (secure.cacert, secure.insecure) = (own.source_cacert, own.source_insecure);
-        (secure.cert, secure.key, secure.sni) = (own.source_cert, own.source_key, own.source_sni);
-        let login = Login { user: uri.user, password: uri.password.or(own.source_password) };
-        Ok(Server { host: uri.host, port: uri.port.unwrap_or(6379), login, secure })
+        let password = uri.login.password.or_else(|| self.source_password.clone());
+        Ok(Server { host, port, login: Login { user: uri.login.user, password }, secure })
     }
 }
 

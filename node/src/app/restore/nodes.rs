@@ -15,6 +15,7 @@ use crate::app::Failure;
 use crate::app::cli::progress::{Progress, Unit};
 use crate::app::contact::{Contact, Reached, run_id};
 use crate::app::http::Access;
+use crate::app::server::Server;
 
 /// The members of a cluster.
 pub(super) struct Nodes<'a> {
@@ -38,7 +39,7 @@ struct Arriving<'a, R>(R, Option<&'a Progress>);
 impl<'a> Nodes<'a> {
     /// Asks one node for the others.
     pub(super) fn discover(access: Access<'a>, contact: &'a Contact) -> Result<Self, Failure> {
-        let Contact { host, port, .. } = contact;
+        let Server { host, port, .. } = &contact.server;
         let Reached { mut report, http_port, .. } = contact.reach(access)?;
         if report.details.iter().all(|node| node.http_port.is_none()) {
             return Err(format!("{host}:{port} runs a release without this command").into());

@@ -1,0 +1,280 @@
+//! The node of this machine, by the variables of this process or by the files of its service.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::{env, io};
+
+use driftless::settings::{ExtraFlags, Extras, Flags, PortLayout};
+use driftless::{NodeError, disk, unicode};
+
+use super::arguments::{prefixed, variable_in_use};
+use super::candidates::LOOK;
+use super::login::Login;
+use super::naming::Named;
+use super::secure::Secure;
+use super::server::Server;
+use super::uri::Address;
+
+/// The folder with the settings of the service, and its files.
+const INSTALLED: &str = "/etc/driftless";
+const VARIABLES_FILE: &str = "driftless.env";
+const SETTINGS_FILE: &str = "driftless.toml";
+/// The data directory that the unit gives to the service.
+const INSTALLED_DATA: &str = "/var/lib/driftless";
+
+/// The settings that tell one node from another.
+const PLACING: [&str; 12] = [
+    "config",
+    "bind",
+    "advertise",
+    "port",
+    "http-port",
+    "gossip-port",
+    "node-num",
+    "node-id",
+    "gateway-id",
+    "gateway",
+    "peers",
+    "tls-doors",
+];
+
+/// Settings as they were given.
+#[derive(Debug)]
+pub(super) struct Given {
+    pub(super) flags: Flags,
+    pub(super) extra: ExtraFlags,
+    /// The file of the service that has completed them.
+    installed: Option<String>,
+}
+
+/// A node, with all settings that tell how to reach it.
+#[derive(Debug)]
+pub(super) struct OwnNode {
+    pub(super) flags: Flags,
+    extras: Extras,
+    installed: Option<String>,
+}
+
+impl Given {
+    pub(super) fn new(flags: Flags, extra: ExtraFlags) -> Self {
+        Self { flags, extra, installed: None }
+    }
+
+    /// Adds the settings of the service, unless these name a node. If those cannot be read, it
+    /// says so and goes on without them.
+    pub(super) fn or_installed(self) -> Self {
+        match self.installed_in(Path::new(INSTALLED)) {
+            Ok(Some(all)) => {
+                eprintln!("driftless: uses {}", all.installed.as_deref().unwrap_or_default());
+                all
+            }
+            Ok(None) => self,
+            Err(problem) => {
+                eprintln!("driftless: cannot look for the node of this machine: {problem}");
+                self
+            }
+        }
+    }
+
+    fn names_a_node(&self) -> bool {
+        let is_given = |name: &&str| self.flags.given(name).is_some();
+        PLACING.iter().any(is_given) || self.extra.first_port.is_some()
+    }
+
+    fn installed_in(&self, folder: &Path) -> Result<Option<Self>, String> {
+        if self.names_a_node() {
+            return Ok(None);
+        }
+        let (of_variables, of_settings) = (folder.join(VARIABLES_FILE), folder.join(SETTINGS_FILE));
+        let variables = read_if_any(&of_variables)?.as_deref().map(parse_variables);
+        let has_settings = read_if_any(&of_settings)?.is_some();
+        let origin = match &variables {
+            Some(_) => &of_variables,
+            None if has_settings => &of_settings,
+            None => return Ok(None),
+        };
+        let variables = variables.unwrap_or_default();
+        let value = |name: &str| variables.get(&prefixed(name)).or(variables.get(name)).cloned();
+        let (mut flags, extra) = Flags::from_variables(value)
+            .map_err(|problem| format!("{}: {problem}", of_variables.display()))?;
+        flags.data_dir.get_or_insert_with(|| INSTALLED_DATA.into());
+        flags.config = flags.config.or_else(|| has_settings.then(|| of_settings.clone()));
+        Ok(Some(Self {
+            flags: self.flags.clone().or(flags),
+            extra: self.extra.clone().or(extra),
+            installed: Some(origin.display().to_string()),
+        }))
+    }
+}
+
+impl OwnNode {
+    /// The node of the variables, or else that of the service.
+    pub(super) fn find() -> Result<Option<Self>, String> {
+        let (flags, extra) = Flags::from_variables(|name| env::var(variable_in_use(name)?).ok())?;
+        let given = Given::new(flags, extra);
+        let given = match given.installed_in(Path::new(INSTALLED))? {
+            Some(all) => all,
+            None if given.names_a_node() => given,
+            None => return Ok(None),
+        };
+        Self::of(given).map(Some).map_err(|error| error.to_string())
+    }
+
+    pub(super) fn of(Given { flags, extra, installed }: Given) -> Result<Self, NodeError> {
+        let (flags, extra) = flags.with_file_and(extra)?;
+        let extras = Extras::check(&extra)?;
+        let mut flags = flags.with_recipe()?.with_first_port(&extras)?;
+        // A node that has joined keeps its number, and so its ports, in its directory.
+        if flags.asks_for_number()
+            && flags.data_dir.is_some()
+            && let Ok(Some((kept, _))) = disk::recall(&flags)
+        {
+            flags.node_num = kept.node_num;
+        }
+        Ok(Self { flags, extras, installed })
+    }
+
+    /// The ports that it has unless its settings name others.
+    pub(super) fn usual_ports(&self) -> PortLayout {
+        PortLayout::starting_at(self.flags.node_num.unwrap_or(1).wrapping_add(6_378) as u16)
+    }
+
+    pub(super) fn named(&self) -> Named {
+        let bind = self.flags.bind.filter(|it| !it.is_unspecified());
+        let host = bind.unwrap_or(Ipv4Addr::LOCALHOST.into()).to_string();
+        let port = self.flags.port.unwrap_or(self.usual_ports().redis);
+        let password = self.flags.password.clone().filter(|it| !it.is_empty());
+        Named {
+            secure: Secure::of_own_node(&self.flags, &self.extras, &host),
+            addresses: vec![Address { host, port }],
+            login: Login { user: None, password }.with_owner(),
+            keyspace: None,
+        }
+    }
+
+    /// Where its settings come from.
+    pub(super) fn origin(&self) -> String {
+        let file = self.flags.config.as_ref().map(|path| path.display().to_string());
+        match self.installed.clone().or(file) {
+            Some(file) => format!("the settings in {file}"),
+            None => "the variables of this machine's node".to_owned(),
+        }
+    }
+}
+
+/// Whether the usual address refuses a tool that the node of this machine may serve. `own` is that
+/// node, if its settings are known.
+///
+/// If another server listens there, it is the one that the user means, even if it wants a login.
+pub(super) fn is_refused(usual: &Server, own: Option<&Server>) -> bool {
+    let is_closed = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+    match own {
+        Some(own) if own.address() != usual.address() => {
+            return usual.open(LOOK).is_err_and(is_closed);
+        }
+        // Plain text would be refused, with a warning in the log of the node.
+        Some(own) if own.secure.tls && !usual.secure.tls && own.open(LOOK).is_ok() => return true,
+        _ => (),
+    }
+    let asked = usual.open(LOOK).and_then(|connection| connection.uncounted().info("server"));
+    asked.is_err_and(|error| {
+        let text = error.to_string();
+        let lacks_login = text.starts_with("NOAUTH") && usual.login == Login::default();
+        lacks_login || text.contains("requires TLS") || own.is_none() && is_closed(error)
+    })
+}
+
+fn read_if_any(path: &Path) -> Result<Option<String>, String> {
+    match unicode::read_file(path) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            Err(format!("{}: {error}; run this with sudo, or name the node", path.display()))
+        }
+        Err(error) => Err(format!("{}: {error}", path.display())),
+    }
+}
+
+/// Reads an `EnvironmentFile` of systemd.
+fn parse_variables(text: &str) -> BTreeMap<String, String> {
+    let mut variables = BTreeMap::new();
+    let mut rest = text;
+    while !rest.trim_start().is_empty() {
+        rest = rest.trim_start();
+        let line = rest.lines().next().unwrap_or_default();
+        match line.split_once('=').filter(|_| !line.starts_with(['#', ';'])) {
+            Some((name, _)) => {
+                let mut letters = rest[name.len() + 1..].chars();
+                variables.insert(name.trim_end().to_owned(), take_value(&mut letters));
+                rest = letters.as_str();
+            }
+            None => rest = &rest[line.len()..],
+        }
+    }
+    variables
+}
+
+/// Takes a value, up to the end of its last line. Quotes count only before any unquoted text.
+fn take_value(letters: &mut impl Iterator<Item = char>) -> String {
+    let (mut value, mut bare, mut quote) = (String::new(), String::new(), None);
+    while let Some(letter) = letters.next() {
+        match (quote, letter) {
+            (Some(open), _) if letter == open => quote = None,
+            (Some('"'), '\\') => match letters.next() {
+                Some('\n') | None => (),
+                Some(next @ ('"' | '\\' | '`' | '$')) => value.push(next),
+                Some(next) => value.extend(['\\', next]),
+            },
+            (Some(_), _) => value.push(letter),
+            (None, '\n') => break,
+            (None, '\\') => bare.extend(letters.next().filter(|it| *it != '\n')),
+            (None, '"' | '\'') if bare.is_empty() => quote = Some(letter),
+            (None, ' ' | '\t') if bare.is_empty() => (),
+            (None, _) => bare.push(letter),
+        }
+    }
+    value + bare.trim_end()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn variables_are_read_as_systemd_reads_them() {
+        for (text, value) in [
+            ("A=1\nA=2", "2"),
+            ("# A=1\n\n ; it's B\nnonsense\n A = b c \r\n", "b c"),
+            ("A=it's #1=\\\\", "it's #1=\\"),
+            ("A='b \\ \"'\r\nB=1", "b \\ \""),
+            ("A=\"b\\\"\\n\n\" 'c'", "b\"\\n\nc"),
+            ("A=b,\\\nc", "b,c"),
+            ("A=", ""),
+        ] {
+            assert_eq!(parse_variables(text)["A"], value, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_files_of_the_service_count_unless_a_node_is_named() {
+        let folder = env::temp_dir().join(format!("driftless-installed-{}", std::process::id()));
+        fs::create_dir_all(&folder).unwrap();
+        let found = |flags: Flags| {
+            let given = Given::new(flags, ExtraFlags::default()).installed_in(&folder).unwrap()?;
+            let Named { addresses, login, .. } = OwnNode::of(given).unwrap().named();
+            Some(format!("{} {}", addresses[0], login.password.unwrap_or_default()))
+        };
+        assert_eq!(found(Flags::default()), None);
+        fs::write(folder.join(SETTINGS_FILE), "bind = \"0.0.0.0\"\npassword = \"a\"").unwrap();
+        assert_eq!(found(Flags::default()).unwrap(), "127.0.0.1:6379 a");
+        fs::write(folder.join(VARIABLES_FILE), "NODE_NUM=2\nDRIFTLESS_BIND=192.0.2.1").unwrap();
+        assert_eq!(found(Flags::default()).unwrap(), "192.0.2.1:6380 a");
+        let with_password = Flags { password: Some("b".to_owned()), ..Flags::default() };
+        assert_eq!(found(with_password).unwrap(), "192.0.2.1:6380 b");
+        assert_eq!(found(Flags { port: Some(6_400), ..Flags::default() }), None);
+        fs::remove_dir_all(folder).unwrap();
+    }
+}

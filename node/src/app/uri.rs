@@ -1,0 +1,114 @@
+//! Addresses of servers, and the URLs of `redis-cli -u`.
+//!
+//! No error repeats its input, because any part of a mistyped URL may be the password.
+
+use std::fmt;
+use std::net::Ipv6Addr;
+
+use percent_encoding::percent_decode_str;
+
+use super::login::Login;
+
+/// The host and the port of an address that names none.
+pub(super) const USUAL_HOST: &str = "127.0.0.1";
+pub(super) const USUAL_PORT: u16 = 6379;
+
+/// A host, and its port for Redis clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Address {
+    pub(super) host: String,
+    pub(super) port: u16,
+}
+
+/// `redis://user:password@host:port,host:port/keyspace`; only one host is required.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Uri {
+    pub(super) tls: bool,
+    pub(super) login: Login,
+    /// At least one.
+    pub(super) addresses: Vec<Address>,
+    pub(super) keyspace: Option<u8>,
+}
+
+impl Address {
+    /// Reads `host`, `host:port` or `[ipv6]:port`.
+    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+        let text = text.trim();
+        let (host, port) = match text.rsplit_once(':').filter(|(_, port)| !port.contains(']')) {
+            Some((host, port)) => (host, port.parse().ok()),
+            None => (text, Some(USUAL_PORT)),
+        };
+        let host = host.trim_start_matches('[').trim_end_matches(']');
+        if host.is_empty() {
+            return Err("a host is missing");
+        }
+        let is_name = host.chars().all(|it| it.is_alphanumeric() || "-._".contains(it));
+        let without_zone = host.split_once('%').map_or(host, |(address, _)| address);
+        if !is_name && without_zone.parse::<Ipv6Addr>().is_err() {
+            return Err("a host is neither a name nor an IP address");
+        }
+        let port = port.ok_or("a port is not a number up to 65535")?;
+        Ok(Self { host: host.to_owned(), port })
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.host, self.port)
+    }
+}
+
+impl Uri {
+    pub(super) fn parse(uri: &str) -> Result<Self, &'static str> {
+        let (scheme, rest) = uri.trim().split_once("://").unwrap_or_default();
+        let tls = match scheme.to_ascii_lowercase().as_str() {
+            "redis" => false,
+            "rediss" => true,
+            _ => return Err("it begins with neither redis:// nor rediss://"),
+        };
+        if rest.contains(",redis://") || rest.contains(",rediss://") {
+            return Err("it has several URLs, but only the hosts may repeat");
+        }
+        let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
+        if place.contains('?') {
+            return Err("it has options behind a `?`, which are not supported");
+        }
+        // A single word is the password.
+        let (user, password) = login.split_once(':').unwrap_or(("", login));
+        let (addresses, keyspace) = place.split_once('/').unwrap_or((place, ""));
+        let text = |part: &str| {
+            let decoded = percent_decode_str(part).decode_utf8_lossy().into_owned();
+            (!part.is_empty()).then_some(decoded)
+        };
+        let keyspace = text(keyspace).map(|it| it.parse()).transpose();
+        Ok(Self {
+            tls,
+            login: Login { user: text(user), password: text(password) },
+            addresses: addresses.split(',').map(Address::parse).collect::<Result<_, _>>()?,
+            keyspace: keyspace.map_err(|_| "the keyspace is not a number")?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listed(uri: &Uri) -> Vec<String> {
+        uri.addresses.iter().map(Address::to_string).collect()
+    }
+
+    #[test]
+    fn a_url_has_all_parts() {
+        let parsed = Uri::parse("rediss://ann:p%40s,/s@[::1]:6380,db,10.0.0.1:7/3").unwrap();
+        assert_eq!(listed(&parsed), ["::1:6380", "db:6379", "10.0.0.1:7"]);
+        let login = Login { user: Some("ann".to_owned()), password: Some("p@s,/s".to_owned()) };
+        assert_eq!((parsed.tls, parsed.login, parsed.keyspace), (true, login, Some(3)));
+        let parsed = Uri::parse("redis://secret@db").unwrap();
+        assert_eq!(listed(&parsed), ["db:6379"]);
+        assert_eq!(parsed.login, Login { user: None, password: Some("secret".to_owned()) });
+        for wrong in ["db:6379", "http://db", "redis://", "redis://db:x", "redis://db/x"] {
+            assert!(Uri::parse(wrong).is_err(), "{wrong}");
+        }
+    }
+}
