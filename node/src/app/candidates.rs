@@ -46,12 +46,9 @@ struct Miss {
 }
 
 impl Candidates {
-    /// The servers have the same login and TLS.
-    pub(super) fn new(listed: Vec<Server>, keyspace: Option<u8>) -> Result<Self, String> {
+    pub(super) fn new(listed: Vec<Server>, keyspace: Option<u8>) -> Self {
         let current = listed.first().expect("a cluster has an address").clone();
-        // A bad certificate file is no fault of any node.
-        current.secure.check(&current.host)?;
-        Ok(Self { current, keyspace, listed })
+        Self { current, keyspace, listed }
     }
 
     /// Logs in at the first node that serves. If none does, one that answers may serve soon.
@@ -68,19 +65,23 @@ impl Candidates {
     }
 
     /// The same choice for a tool that opens its own connections, and works on all keyspaces.
-    pub(super) fn choose(mut self) -> Result<Server, String> {
-        match self.search(Connection::uncounted) {
-            Ok(_) => Ok(self.current),
-            Err(error) => Err(format!("{}: {error}", self.current.address())),
-        }
-    }
-
-    /// Warns if the user may expect a tool to keep to one keyspace.
-    pub(super) fn for_all_keyspaces(self) -> Self {
+    pub(super) fn choose(self) -> Result<Server, String> {
         if self.keyspace.is_some_and(|keyspace| keyspace > 0) {
             eprintln!("driftless: ignores the keyspace in the URL, which only `cli` uses");
         }
-        self
+        self.choose_by(|it| it)
+    }
+
+    /// The same for a probe. It stays out of the statistics, and passes the limit of clients.
+    pub(super) fn choose_for_probe(self) -> Result<Server, String> {
+        self.choose_by(Connection::uncounted)
+    }
+
+    fn choose_by(mut self, prepare: fn(Connection) -> Connection) -> Result<Server, String> {
+        match self.search(prepare) {
+            Ok(_) => Ok(self.current),
+            Err(error) => Err(format!("{}: {error}", self.current.address())),
+        }
     }
 
     /// Makes the best node the current one. Returns its login, if that has ended the search.

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use driftless::settings::Value as _;
 use driftless::tls::Pem;
 use driftless::unicode;
-use serde::Serialize;
 use toml::de::{DeTable, DeValue};
 
 use super::login::Login;
@@ -18,21 +17,23 @@ use super::uri::Address;
 
 const KEYS: &str = "addresses, user, password, tls, cacert, cert, key and sni";
 const EXAMPLE: &str = "addresses = [\"db1:6379\", \"db2:6379\"]";
+/// The length of the shortest private key in Base64.
+const KEY_LETTERS: usize = 64;
 
 /// The keys of the file, which is TOML.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Default)]
 pub(super) struct ConnectionFile {
     /// `host:port` of the ports for Redis clients.
-    pub(super) addresses: Vec<String>,
-    pub(super) user: Option<String>,
-    pub(super) password: Option<String>,
+    addresses: Vec<String>,
+    user: Option<String>,
+    password: Option<String>,
     /// Without it, any of the keys below turns TLS on.
-    pub(super) tls: Option<bool>,
+    tls: Option<bool>,
     /// This and the next two are PEM text, or a path that starts at the folder of the file.
-    pub(super) cacert: Option<String>,
-    pub(super) cert: Option<String>,
-    pub(super) key: Option<String>,
-    pub(super) sni: Option<String>,
+    cacert: Option<String>,
+    cert: Option<String>,
+    key: Option<String>,
+    sni: Option<String>,
 }
 
 impl ConnectionFile {
@@ -47,6 +48,9 @@ impl ConnectionFile {
         // Unlike the errors of serde, those of this parser have no values.
         let table = DeTable::parse(text).map_err(|error| {
             let line = line(error.span().map_or(0, |span| span.start));
+            if text.lines().nth(line - 1).is_some_and(|it| it.contains(['\u{a0}', '“', '”'])) {
+                return format!("line {line}: use plain spaces and quotes, as a text editor has");
+            }
             format!("line {line}: {}; the file is TOML, such as {EXAMPLE}", error.message())
         })?;
         let mut file = Self::default();
@@ -115,16 +119,14 @@ impl ConnectionFile {
 
 /// What a value in the connection file at `path` stands for.
 fn pem(value: &str, path: &Path) -> Result<Pem, String> {
-    if value.contains("-----") || value.contains('\n') {
+    let file = path.with_file_name("").join(PathBuf::read(value)?);
+    // An error would show the name of a missing file, so a key without its frame must not be one.
+    let is_base64 = value.len() >= KEY_LETTERS
+        && value.bytes().all(|it| it.is_ascii_alphanumeric() || b"+/=".contains(&it));
+    if value.contains("-----") || value.contains('\n') || is_base64 && !file.exists() {
         // People indent the lines of a long string.
         let lines: Vec<_> = value.lines().map(str::trim).collect();
         return Ok(Pem::within(path, lines.join("\n")));
     }
-    // A link may lead to the file from a folder that lacks its certificates.
-    let real = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let written = PathBuf::read(value)?;
-    let beside_link = path.with_file_name("").join(&written);
-    let found =
-        if beside_link.exists() { beside_link } else { real.with_file_name("").join(written) };
-    Ok(Pem::file(&found))
+    Ok(Pem::file(&file))
 }

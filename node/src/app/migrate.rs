@@ -29,7 +29,7 @@ const RETRY: Duration = Duration::from_millis(500);
 
 /// The node of the target cluster that a migration begins with.
 fn choose_target(flags: &ClusterFlags) -> Result<Server, String> {
-    let nodes = flags.candidates()?.for_all_keyspaces();
+    let nodes = flags.candidates()?;
     if nodes.current.secure.cert.is_some() && !nodes.current.secure.tls {
         return Err("--cert needs --tls".to_owned());
     }

@@ -4,7 +4,7 @@
 //! * The password of the URL or file wins over `DRIFTLESS_PASSWORD`, which belongs to no particular
 //!   cluster. The variable wins only if `--user` names another user than they do.
 //! * `DRIFTLESS_URL` does not count beside an address that it does not list. A variable is easily
-//!   forgotten: its password must not go to another server, and `-p 6400` must stay on this machine.
+//!   forgotten: its password must not go to another server, and `-p 6400` must stay local.
 //! * Without any address, the node of this machine may stand in for the usual one.
 
 use std::io;
@@ -82,8 +82,7 @@ impl ClusterFlags {
         }
         self.demand_tls(named.as_ref());
         let named = named.or_else(|| if has_address { None } else { self.own_node() });
-        let named = named.unwrap_or_else(Named::usual);
-        Candidates::new(self.servers(&named), named.keyspace)
+        self.candidates_of(&named.unwrap_or_else(Named::usual))
     }
 
     /// The login and the TLS for other ports than those for Redis clients, at these hosts.
@@ -93,14 +92,21 @@ impl ClusterFlags {
         };
         let named = self.named(true, lists_all)?;
         self.demand_tls(named.as_ref());
-        let named = named.unwrap_or_else(Named::usual);
-        Candidates::new(self.servers(&named), named.keyspace)
+        self.candidates_of(&named.unwrap_or_else(Named::usual))
     }
 
     /// Whether a flag names an address.
     pub(super) fn has_address(&self) -> bool {
         self.host.as_deref().is_some_and(|host| host != USUAL_HOST)
             || self.port.is_some_and(|port| port != USUAL_PORT)
+    }
+
+    fn candidates_of(&self, named: &Named) -> Result<Candidates, String> {
+        let nodes = Candidates::new(self.servers(named), named.keyspace);
+        // A bad certificate file is no fault of any node, and need not come from a flag.
+        let Server { host, secure, .. } = &nodes.current;
+        secure.check(host).map_err(|problem| problem.trim_start_matches('-').to_owned())?;
+        Ok(nodes)
     }
 
     /// The cluster of the URL or file. Beside an address, that of the variable must list it.

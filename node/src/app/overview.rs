@@ -32,7 +32,7 @@ pub(crate) struct Status {
 
 /// Prints the state of the cluster. Fails if there are problems, for scripts.
 pub(crate) fn print(Status { contact, json, .. }: &Status) -> Result<(), Failure> {
-    let server = contact.cluster.candidates()?.choose()?;
+    let server = contact.cluster.candidates()?.choose_for_probe()?;
     let contact = Contact { server, http_port: contact.http_port };
     let access = contact.server.access(PATIENCE);
     let Reached { body, report, .. } = match contact.reach(access) {

@@ -1,4 +1,4 @@
-//! The node of this machine, by the variables of this process or by the files of its service.
+//! The node of this machine, by the variables of this process or by those of its service.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -16,10 +16,8 @@ use super::secure::Secure;
 use super::server::Server;
 use super::uri::Address;
 
-/// The folder with the settings of the service, and its files.
-const INSTALLED: &str = "/etc/driftless";
-const VARIABLES_FILE: &str = "driftless.env";
-const SETTINGS_FILE: &str = "driftless.toml";
+/// The variables of the service.
+const INSTALLED: &str = "/etc/driftless/driftless.env";
 /// The data directory that the unit gives to the service.
 const INSTALLED_DATA: &str = "/var/lib/driftless";
 
@@ -44,8 +42,8 @@ const PLACING: [&str; 12] = [
 pub(super) struct Given {
     pub(super) flags: Flags,
     pub(super) extra: ExtraFlags,
-    /// The file of the service that has completed them.
-    installed: Option<String>,
+    /// Whether those of the service have completed them.
+    is_installed: bool,
 }
 
 /// A node, with all settings that tell how to reach it.
@@ -53,12 +51,12 @@ pub(super) struct Given {
 pub(super) struct OwnNode {
     pub(super) flags: Flags,
     extras: Extras,
-    installed: Option<String>,
+    is_installed: bool,
 }
 
 impl Given {
     pub(super) fn new(flags: Flags, extra: ExtraFlags) -> Self {
-        Self { flags, extra, installed: None }
+        Self { flags, extra, is_installed: false }
     }
 
     /// Adds the settings of the service, unless these name a node. If those cannot be read, it
@@ -66,7 +64,7 @@ impl Given {
     pub(super) fn or_installed(self) -> Self {
         match self.installed_in(Path::new(INSTALLED)) {
             Ok(Some(all)) => {
-                eprintln!("driftless: uses {}", all.installed.as_deref().unwrap_or_default());
+                eprintln!("driftless: uses the settings in {INSTALLED}");
                 all
             }
             Ok(None) => self,
@@ -82,28 +80,27 @@ impl Given {
         PLACING.iter().any(is_given) || self.extra.first_port.is_some()
     }
 
-    fn installed_in(&self, folder: &Path) -> Result<Option<Self>, String> {
+    fn installed_in(&self, path: &Path) -> Result<Option<Self>, String> {
         if self.names_a_node() {
             return Ok(None);
         }
-        let (of_variables, of_settings) = (folder.join(VARIABLES_FILE), folder.join(SETTINGS_FILE));
-        let variables = read_if_any(&of_variables)?.as_deref().map(parse_variables);
-        let has_settings = read_if_any(&of_settings)?.is_some();
-        let origin = match &variables {
-            Some(_) => &of_variables,
-            None if has_settings => &of_settings,
-            None => return Ok(None),
+        let file = path.display();
+        let variables = match unicode::read_file(path) {
+            Ok(text) => parse_variables(&text),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                return Err(format!("{file}: {error}; use sudo, or name the node"));
+            }
+            Err(error) => return Err(format!("{file}: {error}")),
         };
-        let variables = variables.unwrap_or_default();
         let value = |name: &str| variables.get(&prefixed(name)).or(variables.get(name)).cloned();
-        let (mut flags, extra) = Flags::from_variables(value)
-            .map_err(|problem| format!("{}: {problem}", of_variables.display()))?;
+        let (mut flags, extra) =
+            Flags::from_variables(value).map_err(|problem| format!("{file}: {problem}"))?;
         flags.data_dir.get_or_insert_with(|| INSTALLED_DATA.into());
-        flags.config = flags.config.or_else(|| has_settings.then(|| of_settings.clone()));
         Ok(Some(Self {
             flags: self.flags.clone().or(flags),
             extra: self.extra.clone().or(extra),
-            installed: Some(origin.display().to_string()),
+            is_installed: true,
         }))
     }
 }
@@ -121,7 +118,7 @@ impl OwnNode {
         Self::of(given).map(Some).map_err(|error| error.to_string())
     }
 
-    pub(super) fn of(Given { flags, extra, installed }: Given) -> Result<Self, NodeError> {
+    pub(super) fn of(Given { flags, extra, is_installed }: Given) -> Result<Self, NodeError> {
         let (flags, extra) = flags.with_file_and(extra)?;
         let extras = Extras::check(&extra)?;
         let mut flags = flags.with_recipe()?.with_first_port(&extras)?;
@@ -132,7 +129,7 @@ impl OwnNode {
         {
             flags.node_num = kept.node_num;
         }
-        Ok(Self { flags, extras, installed })
+        Ok(Self { flags, extras, is_installed })
     }
 
     /// The ports that it has unless its settings name others.
@@ -155,9 +152,9 @@ impl OwnNode {
 
     /// Where its settings come from.
     pub(super) fn origin(&self) -> String {
-        let file = self.flags.config.as_ref().map(|path| path.display().to_string());
-        match self.installed.clone().or(file) {
-            Some(file) => format!("the settings in {file}"),
+        match &self.flags.config {
+            _ if self.is_installed => format!("the settings in {INSTALLED}"),
+            Some(file) => format!("the settings in {}", file.display()),
             None => "the variables of this machine's node".to_owned(),
         }
     }
@@ -183,17 +180,6 @@ pub(super) fn is_refused(usual: &Server, own: Option<&Server>) -> bool {
         let lacks_login = text.starts_with("NOAUTH") && usual.login == Login::default();
         lacks_login || text.contains("requires TLS") || own.is_none() && is_closed(error)
     })
-}
-
-fn read_if_any(path: &Path) -> Result<Option<String>, String> {
-    match unicode::read_file(path) {
-        Ok(text) => Ok(Some(text)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            Err(format!("{}: {error}; run this with sudo, or name the node", path.display()))
-        }
-        Err(error) => Err(format!("{}: {error}", path.display())),
-    }
 }
 
 /// Reads an `EnvironmentFile` of systemd.
@@ -239,9 +225,43 @@ fn take_value(letters: &mut impl Iterator<Item = char>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
+    use std::io::{Read as _, Write as _};
+    use std::net::TcpListener;
+    use std::{fs, thread};
 
     use super::*;
+
+    /// A server with one reply for everything, or else a closed port.
+    fn server(reply: Option<&'static str>) -> Server {
+        let port = driftless::ports::free_port().unwrap();
+        if let Some(reply) = reply {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
+            thread::spawn(move || {
+                for mut stream in listener.incoming().flatten() {
+                    while stream.read(&mut [0; 256]).is_ok_and(|count| count > 0) {
+                        _ = stream.write_all(reply.as_bytes());
+                    }
+                }
+            });
+        }
+        Server { host: Ipv4Addr::LOCALHOST.to_string(), port, ..Server::default() }
+    }
+
+    #[test]
+    fn the_own_node_stands_in_only_for_a_closed_port_or_for_itself() {
+        let elsewhere = server(None);
+        // The verdicts for a node that is elsewhere, at the usual address, or unknown.
+        for (reply, verdicts) in [
+            (None, [true, false, true]),
+            (Some("$0\r\n\r\n"), [false, false, false]),
+            (Some("-NOAUTH Authentication required.\r\n"), [false, true, true]),
+            (Some("-ERR this port requires TLS\r\n"), [false, true, true]),
+        ] {
+            let usual = server(reply);
+            let found = [Some(&elsewhere), Some(&usual), None].map(|own| is_refused(&usual, own));
+            assert_eq!(found, verdicts, "{reply:?}");
+        }
+    }
 
     #[test]
     fn variables_are_read_as_systemd_reads_them() {
@@ -259,18 +279,22 @@ mod tests {
     }
 
     #[test]
-    fn the_files_of_the_service_count_unless_a_node_is_named() {
+    fn the_variables_of_the_service_count_unless_a_node_is_named() {
         let folder = env::temp_dir().join(format!("driftless-installed-{}", std::process::id()));
         fs::create_dir_all(&folder).unwrap();
+        let (variables, settings) = (folder.join("variables"), folder.join("settings"));
         let found = |flags: Flags| {
-            let given = Given::new(flags, ExtraFlags::default()).installed_in(&folder).unwrap()?;
+            let given =
+                Given::new(flags, ExtraFlags::default()).installed_in(&variables).unwrap()?;
             let Named { addresses, login, .. } = OwnNode::of(given).unwrap().named();
             Some(format!("{} {}", addresses[0], login.password.unwrap_or_default()))
         };
         assert_eq!(found(Flags::default()), None);
-        fs::write(folder.join(SETTINGS_FILE), "bind = \"0.0.0.0\"\npassword = \"a\"").unwrap();
+        fs::write(&settings, "bind = \"0.0.0.0\"\npassword = \"a\"").unwrap();
+        let config = format!("DRIFTLESS_CONFIG={}\n", settings.display());
+        fs::write(&variables, &config).unwrap();
         assert_eq!(found(Flags::default()).unwrap(), "127.0.0.1:6379 a");
-        fs::write(folder.join(VARIABLES_FILE), "NODE_NUM=2\nDRIFTLESS_BIND=192.0.2.1").unwrap();
+        fs::write(&variables, config + "NODE_NUM=2\nDRIFTLESS_BIND=192.0.2.1").unwrap();
         assert_eq!(found(Flags::default()).unwrap(), "192.0.2.1:6380 a");
         let with_password = Flags { password: Some("b".to_owned()), ..Flags::default() };
         assert_eq!(found(with_password).unwrap(), "192.0.2.1:6380 b");

@@ -112,7 +112,7 @@ impl Restore {
     /// Returns false if the old keys may be incomplete.
     fn run(&self) -> Result<bool, Failure> {
         self.output.as_deref().map(export::name_of).transpose()?;
-        let server = self.contact.cluster.candidates()?.for_all_keyspaces().choose()?;
+        let server = self.contact.cluster.candidates()?.choose()?;
         let contact = Contact { server, http_port: self.contact.http_port };
         let access = contact.server.access(PATIENCE);
         let nodes = Nodes::discover(access, &contact)?;

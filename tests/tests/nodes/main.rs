@@ -43,6 +43,7 @@ mod log;
 mod mapped_ports;
 mod memory;
 mod moment;
+mod naming;
 mod nonsense;
 mod probes;
 mod prompt;

@@ -2,6 +2,7 @@
 
 mod half_close;
 mod loading;
+mod named;
 mod renewals;
 
 use std::fs;
