@@ -105,6 +105,9 @@ fn all_tools_work_while_the_first_node_is_down() {
     cluster.kill(1);
     let fakes = Fakes::default();
     let line = format!("cli -u redis://secret@{},{} PING", all[2], fakes.start("other", AGREES));
-    until("the node is skipped", || run(&line, "").errors.contains("cut off").then_some(()));
-    assert_eq!(fakes.heard(), "other AUTH secret, other PING");
+    let heard = until("the node is skipped", || {
+        let (ended, heard) = (run(&line, ""), fakes.heard());
+        ended.errors.contains("cut off").then_some(heard)
+    });
+    assert_eq!(heard, "other AUTH secret, other PING");
 }
