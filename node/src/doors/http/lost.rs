@@ -47,14 +47,15 @@ pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Opt
             let removed = named(&Vec::from_iter(removed));
             return format!("partitions still need the removed {removed}: start with --rejoin");
         }
+        // Advice that loses writes stays in one sentence with its condition.
         let next = if rows().any(|(id, row)| lacks_majority(row, is_out(id))) {
-            format!("Then {WAY_OUT}")
+            format!(", and {WAY_OUT}")
         } else {
-            "The other nodes fill them, and nothing is lost".to_owned()
+            ". The other nodes fill them, and nothing is lost".to_owned()
         };
         format!(
             "start the missing nodes. If their disks are gone for good, start empty nodes with \
-             their numbers. {next}"
+             their numbers{next}"
         )
     })
 }

@@ -54,7 +54,7 @@ fn status_names_the_way_out_and_the_last_copy_goes_on() {
     let says = |cluster: &Cluster, text| {
         until(text, || Some(problems(cluster, 2)).filter(|said| said.contains(text)))
     };
-    says(&cluster, "start empty nodes with their numbers");
+    says(&cluster, "gone for good, start empty nodes with their numbers, and restart all nodes");
     (0..2).for_each(|at| cluster.restart(at));
     let said = says(&cluster, "16 partitions have lost most of their copies");
     assert!(said.contains("--accept-loss") && said.contains("driftless export"), "{said}");
