@@ -42,7 +42,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use driftless_tests::cluster::binary;
 
-use harness::{catch_up, presets, regions, routine, versus};
+use harness::{catch_up, gateway, presets, regions, routine, versus};
 
 /// Measures real nodes of Driftless on this machine. A command fails on a wrong answer or count.
 /// It prints times beside their goals.
@@ -71,6 +71,8 @@ enum Command {
     /// Kills nodes under load, first the one with the most leaderships, then all at once, and
     /// counts lost writes.
     Crashes(presets::Crashes),
+    /// Kills the leading store while clients write through a gateway. No connection may break.
+    Gateway(gateway::Gateway),
     /// Clients add to one key by transactions while its leaders are killed. The sum must be exact.
     Counters(presets::Counters),
     /// Moves money across partitions during kills, pauses, moves and reshardings. Each transaction
@@ -176,6 +178,7 @@ impl Command {
                 it.program.is_none()
             }
             Self::Crashes(presets::Crashes { program, .. })
+            | Self::Gateway(gateway::Gateway { program, .. })
             | Self::Counters(presets::Counters { program, .. })
             | Self::Queue(presets::Queue { program, .. })
             | Self::Channels(presets::Channels { program, .. })
@@ -239,6 +242,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::VersusSentinel(comparison) => comparison.run(),
         Command::JobQueues(arguments) => job_queues::run(&arguments),
         Command::Crashes(preset) => preset.run(),
+        Command::Gateway(kills) => kills.run(),
         Command::Counters(preset) => preset.run(),
         Command::Transfers(preset) => preset.run(),
         Command::HotKeys(arguments) => across::hot_keys(&arguments),

@@ -14,6 +14,7 @@ mod configuration;
 mod disk;
 mod events;
 mod excuses;
+pub(crate) mod gateway;
 pub(crate) mod greedy;
 mod link;
 mod moves;
