@@ -24,6 +24,7 @@ mod health;
 mod help;
 mod hint;
 mod http;
+mod init;
 mod interactive;
 mod local;
 mod login;
@@ -100,6 +101,8 @@ enum Command {
         #[arg(long, env = "DRIFTLESS_ACCEPT_LOSS", value_parser = clap::builder::BoolishValueParser::new())]
         accept_loss: bool,
     },
+    /// Write the settings, secrets and certificates for a cluster on several machines
+    Init(Box<init::Init>),
     /// Begin a cluster whose founders wait with --founding explicit; takes the settings of `serve`
     Found(found::Found),
     /// Show and check settings without a node
@@ -219,6 +222,7 @@ pub(crate) fn main() -> ExitCode {
             Ok(())
         }
         Command::Config { command: ConfigCommand::Translate { file } } => config::translate(&file),
+        Command::Init(init) => init::run(&init),
         Command::Found(found) => found::run(found),
         Command::Follow(follow) => migrate::follow::run(&follow),
         Command::Compare(compare) => migrate::compare::run(&compare),

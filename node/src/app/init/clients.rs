@@ -1,0 +1,131 @@
+//! The files for all who connect to the cluster: operators, applications, the load balancer and
+//! Prometheus.
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::json;
+
+use super::authority::TRUSTED;
+use super::folder::{Access, Folder};
+use super::founding::APPLICATION_USER;
+use super::host::bracketed;
+use super::plan::{Node, Plan};
+use crate::app::Failure;
+
+pub(super) const CONNECTION: &str = "connection.toml";
+const ALERTS: &str = include_str!("../../../packaging/alerts.yaml");
+
+/// Writes the files that have changed.
+pub(super) fn write(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
+    let trusted = folder.read(TRUSTED)?.expect("the authority has been read or created");
+    let path = folder.path(TRUSTED)?;
+    let ca_file = path.file_name().unwrap_or_default().to_string_lossy();
+    folder.put(CONNECTION, connection(plan, trusted), Access::Owner)?;
+    folder.put("application.env", application(plan, &ca_file), Access::Owner)?;
+    folder.put("haproxy.cfg", haproxy(plan, &ca_file), Access::Anybody)?;
+    folder.put("prometheus.yaml", prometheus(plan, &ca_file), Access::Owner)?;
+    if !folder.has("alerts.yaml")? {
+        folder.put("alerts.yaml", ALERTS.to_owned(), Access::Anybody)?;
+    }
+    Ok(())
+}
+
+/// It holds the authorities itself, so it works wherever it is copied.
+fn connection(plan: &Plan, trusted: String) -> String {
+    let addresses = toml::Value::from(addresses(plan, plan.ports().redis));
+    let password = toml::Value::from(plan.secrets.password.as_str());
+    let trusted = toml::Value::from(trusted);
+    format!(
+        r#"# For operators, with all rights. Give its path to `driftless` as --url, or in DRIFTLESS_URL.
+addresses = {addresses}
+user = "default"
+password = {password}
+tls = true
+cacert = {trusted}
+"#
+    )
+}
+
+fn application(plan: &Plan, ca_file: &str) -> String {
+    let password = utf8_percent_encode(&plan.secrets.application_password, NON_ALPHANUMERIC);
+    let host = bracketed(plan.proxies().first().map_or("127.0.0.1", String::as_str));
+    let port = plan.proxy_port();
+    format!(
+        "# For applications, through HAProxy. They must trust {ca_file}.
+# This user can neither flush nor configure.
+REDIS_URL=rediss://{APPLICATION_USER}:{password}@{host}:{port}
+"
+    )
+}
+
+fn haproxy(plan: &Plan, ca_file: &str) -> String {
+    let (ports, port) = (plan.ports(), plan.proxy_port());
+    let mut names = plan.nodes().iter().map(|it| it.host.name());
+    let has_ipv6 =
+        names.any(|it| it.contains(':')) || plan.proxies().iter().any(|it| it.contains(':'));
+    let bind = if plan.proxies().is_empty() {
+        format!("127.0.0.1:{port}")
+    } else if has_ipv6 {
+        format!("[::]:{port} v4v6")
+    } else {
+        format!(":{port}")
+    };
+    let server = |node: &Node| {
+        format!("    server node{} {}\n", node.number, node.host.for_clients(ports.redis))
+    };
+    let servers: String = plan.nodes().iter().map(server).collect();
+    let http = ports.http;
+    format!(
+        "# For HAProxy 2.4 or newer, with {ca_file} beside this file. TLS passes through to the nodes,
+# so clients must dial localhost, or a name that `driftless init --proxy` has put in the certificates.
+global
+    default-path config
+
+listen driftless
+    mode tcp
+    bind {bind}
+    balance leastconn
+    # A connection that one node refuses goes to another one.
+    timeout connect 1s
+    retries 3
+    option redispatch 1
+    # Subscribers and blocked clients are silent for long, so these are the longest timeouts that
+    # HAProxy takes. Keepalives find the dead connections.
+    timeout client 24d
+    timeout server 24d
+    option tcpka
+    # A node is down after three failed checks, which take longer than an election.
+    option httpchk GET /health/ready
+    timeout check 2s
+    default-server check port {http} check-ssl verify required ca-file {ca_file}
+    default-server inter 1s fastinter 500ms downinter 500ms fall 3 rise 2
+    # The clients of a dead machine would otherwise wait for their own timeouts.
+    default-server on-marked-down shutdown-sessions
+    # HAProxy starts even if the name of one node is unknown.
+    default-server init-addr libc,none
+{servers}"
+    )
+}
+
+/// JSON values are YAML too.
+fn prometheus(plan: &Plan, ca_file: &str) -> String {
+    let token = json!(plan.secrets.metrics_token);
+    let targets = json!(addresses(plan, plan.ports().http));
+    format!(
+        "# A job for Prometheus, with {ca_file} and alerts.yaml beside this file.
+scrape_configs:
+  - job_name: driftless
+    scheme: https
+    tls_config:
+      ca_file: {ca_file}
+    authorization:
+      credentials: {token}
+    static_configs:
+      - targets: {targets}
+rule_files: [alerts.yaml]
+"
+    )
+}
+
+fn addresses(plan: &Plan, port: u16) -> Vec<String> {
+    plan.nodes().iter().map(|node| node.host.for_clients(port)).collect()
+}
