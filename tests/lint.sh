@@ -43,6 +43,9 @@ lint ruff check --no-cache tests/deployments
 PYTHONPATH=$tools/typing python3 -m mypy --config-file tests/deployments/mypy.ini tests/deployments
 lint shellcheck sim/coverage.sh tests/deployments.sh tests/kubernetes.sh tests/lint.sh tests/ordinary_clients.sh
 lint shellcheck tests/python_client.sh node/packaging/dist/*.sh
+lint ruff check --no-cache tests/guide
+PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null tests/guide
+lint shellcheck node/packaging/install.sh tests/guide.sh tests/guide/{bin,remote}/*
 cd tests/ordinary_clients
 lint ruff check --no-cache {applications,busy,cached_models,celery_jobs,dramatiq_jobs}.py \
     {failovers,nodes,pipelines,queues,servers,spread,table,writer}.py writers

@@ -34,6 +34,7 @@ mod guards;
 mod help;
 mod hostile;
 mod http;
+mod init;
 mod kept_settings;
 mod key_range;
 mod kinds;

@@ -1,0 +1,115 @@
+//! Nodes with the settings and certificates of their folders.
+
+use std::fs::{self, File};
+use std::process::Child;
+
+use driftless_tests::cluster::until;
+use driftless_tests::launched::ports_in_a_row;
+
+use super::{Operator, assert_has, outcome};
+
+const HOSTS: [&str; 4] = ["127.95.0.1", "127.95.0.2", "127.95.0.3", "127.95.0.4"];
+
+/// Dropping it kills the node.
+struct Node(Child);
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+impl Operator {
+    /// Starts a node with these versions of its certificate and of the authorities.
+    fn start(&self, host: &str, certificate: &str, authorities: &str) -> Node {
+        let files = format!("cluster/{host}");
+        let mut serve = self.command(&format!(
+            "serve --data-dir data/{host} --backup-dir backups --tls-key {files}/node.key \
+             --tls-cert {files}/{certificate} --tls-ca {files}/{authorities}"
+        ));
+        let log = File::options().create(true).append(true).open(self.0.join(host)).unwrap();
+        serve.envs(self.variables(host)).stdout(log.try_clone().unwrap()).stderr(log);
+        Node(serve.spawn().expect("the node starts"))
+    }
+
+    /// The reply to a command of the operator, or of the application.
+    fn ask(&self, as_application: bool, words: &str) -> String {
+        let mut cli = self.command(&format!("cli --url cluster/connection.toml {words}"));
+        if as_application {
+            let url = self.read("application.env");
+            let password = url.split(['@', ':']).nth(2).expect("the URL has a password");
+            let login = format!("--user app --password {password}");
+            cli = self.command(&format!("cli --url cluster/connection.toml {login} {words}"));
+        }
+        outcome(&mut cli).unwrap_or_else(|error| error)
+    }
+}
+
+fn found(name: &str, flags: &str) -> (Operator, Vec<Node>) {
+    let operator = Operator::new(name);
+    let hosts = HOSTS[..3].join(" ");
+    operator.run(&format!("init {hosts} --first-port {} {flags}", ports_in_a_row(1)));
+    let nodes = HOSTS[..3].iter().map(|host| operator.start(host, "node.pem", "ca.pem")).collect();
+    assert_has(&operator.run("init --found"), "founded a cluster of 3 nodes");
+    (operator, nodes)
+}
+
+#[test]
+fn applications_can_neither_flush_nor_configure() {
+    let (operator, _nodes) = found("application", "--partitions 4");
+    assert_has(&operator.ask(false, "ring status"), "atomic-multi-key");
+    for (words, reply) in [
+        ("mset a 1 b 2", "OK"),
+        ("info server", "redis_version"),
+        ("client list", "user=app"),
+        ("keys a*", "a"),
+        ("publish news hello", "0"),
+        ("eval return(redis.call('get',KEYS[1])) 1 b", "2"),
+        ("eval return(redis.call('flushall')) 0", "permissions"),
+        ("eval return(redis.call('flushdb')) 0", "permissions"),
+        ("flushall", "NOPERM"),
+        ("flushdb", "NOPERM"),
+        ("swapdb 0 1", "NOPERM"),
+        ("script flush", "NOPERM"),
+        ("function flush", "NOPERM"),
+        ("config set maxmemory 1", "NOPERM"),
+        ("acl setuser app +@all", "NOPERM"),
+        ("ring set factor 1", "NOPERM"),
+        ("client pause 1", "NOPERM"),
+        ("exists a b", "2"),
+    ] {
+        assert_has(&operator.ask(true, words), reply);
+    }
+    // A repeated founding undoes no decision of the operator.
+    assert_has(&operator.ask(false, "acl deluser app"), "1");
+    assert_has(&operator.run("init --found"), "founded already");
+    assert_has(&operator.ask(true, "get a"), "WRONGPASS");
+}
+
+#[test]
+fn a_cluster_grows_and_outlives_the_key_of_its_authority() {
+    let (operator, mut nodes) = found("growth", "--zones a,b,c");
+    assert_has(&operator.ask(true, "set greeting hello"), "OK");
+    assert_has(&operator.ask(false, "acl setuser app -set"), "OK");
+    fs::remove_file(operator.path("ca.key")).unwrap();
+    operator.run("init --new-authority");
+    operator.run("init --renew");
+    operator.run(&format!("init --add {} --zones d", HOSTS[3]));
+    nodes.clear();
+    // Two nodes still show certificates of the old authority.
+    nodes.push(operator.start(HOSTS[3], "node.pem", "ca.pem"));
+    nodes.push(operator.start(HOSTS[0], "node.pem", "ca.2.pem"));
+    nodes.push(operator.start(HOSTS[1], "node.pem", "ca.2.pem"));
+    nodes.push(operator.start(HOSTS[2], "node.2.pem", "ca.2.pem"));
+    for host in HOSTS {
+        let line = format!("cli --url cluster/connection.3.toml -h {host} get greeting");
+        let reply = until("the node serves", || outcome(&mut operator.command(&line)).ok());
+        assert_has(&reply, "hello");
+    }
+    until("the ring has the new node in its zone", || {
+        let members = operator.run("ring nodes --url cluster/connection.3.toml");
+        members.lines().find(|line| line.contains(" d ")).map(drop)
+    });
+    assert_has(&operator.ask(true, "set greeting again"), "NOPERM");
+}
