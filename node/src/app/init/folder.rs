@@ -193,7 +193,7 @@ fn newest_version(first: &Path) -> Result<Option<u32>, String> {
         let name = entry.map_err(about(parent))?.file_name();
         let number = name.to_str().and_then(|it| it.rsplit('.').nth(1)?.parse().ok());
         let version = number.unwrap_or(1);
-        if with_version(first, version).file_name() == Some(&name) {
+        if with_version(first, version).file_name() == Some(name.as_os_str()) {
             newest = newest.max(Some(version));
         }
     }

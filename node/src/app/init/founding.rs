@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use driftless::link;
 use driftless::settings::{ExtraFlags, Extras, Flags};
+use driftless::tls::Pem;
 
 use super::authority::{NODE_CERTIFICATE, NODE_KEY, TRUSTED};
 use super::folder::{Access, Folder};
@@ -75,9 +76,8 @@ fn order(folder: &Folder, plan: &Plan) -> Result<String, Failure> {
 }
 
 fn set_up_patiently(folder: &Folder, plan: &Plan) -> Result<(), Failure> {
-    let mut secure = Secure::default();
-    secure.tls = true;
-    secure.cacert = Some(folder.path(TRUSTED)?);
+    let cacert = Some(Pem::file(&folder.path(TRUSTED)?));
+    let secure = Secure { tls: true, cacert, ..Secure::default() };
     let deadline = Instant::now() + SERVES_WITHIN;
     let mut founders = plan.founders().iter().cycle();
     loop {
