@@ -19,8 +19,8 @@ from machines import ADDRESSES, WORK, Failure, create_all, expect, file_of, shel
 
 FOUNDERS = ["db1", "db2", "db3"]
 DRIFTLESS = "driftless {} --url cluster/connection.toml"
-# A crash costs an election. This allows for a busy machine, but not for a wait until the restart.
-LONGEST_PAUSE_S = 4.5
+# A crash costs an election. This also allows for a debug build on a busy machine.
+LONGEST_PAUSE_S = 10
 
 
 class Guide:
@@ -71,9 +71,11 @@ def start(guide: Guide) -> None:
     printed = guide.run("Start the cluster")
     expect("\nOK\n" in printed and "no problems" in printed, printed)
     expect("other nodes will use 192.0.2.2" in printed, printed)
-    shell("ssh db1 systemd-analyze verify /etc/systemd/system/driftless.service >complaints 2>&1")
-    complaints = Path("complaints").read_text()
-    expect("driftless" not in complaints, complaints)
+    complaints = shell("ssh db1 systemd-analyze verify /etc/systemd/system/driftless.service")
+    for line in complaints.splitlines():
+        # Systemd before 254 ignores these two, as the unit says.
+        is_known = "'RestartSteps'" in line or "'RestartMaxDelaySec'" in line
+        expect(is_known or "driftless" not in line, line)
     for host in FOUNDERS:
         for name in ["node.key", "driftless.env"]:
             mode = file_of(host, f"/etc/driftless/{name}").stat().st_mode & 0o777

@@ -10,7 +10,7 @@ use super::plan::{Node, Plan};
 pub(super) fn after_creation(root: &Path, plan: &Plan) {
     let (nodes, ports) = (plan.nodes().len(), plan.ports());
     say!(
-        "Wrote {} for the cluster {}: {}, {}, {} of each key.",
+        "Wrote the folder {} for {}: {}, {}, {} of each key.",
         root.display(),
         plan.cluster,
         counted(nodes, "node"),

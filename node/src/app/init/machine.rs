@@ -40,7 +40,11 @@ fn settings(plan: &Plan, node: &Node) -> String {
     file.set("total-nodes", &plan.founders().len());
     // A node that joins takes these from the cluster, where they may have changed.
     if node.number <= plan.founders().len() {
-        file.set("replication-factor", &plan.replicas(plan.founders().len()));
+        // Up to three is the default, which follows the number of nodes.
+        let replicas = plan.replicas(plan.founders().len());
+        if replicas > 3 {
+            file.set("replication-factor", &replicas);
+        }
         file.set("partitions", &plan.partitions);
         let zones: Vec<_> = plan.founders().iter().filter_map(|it| it.zone.as_deref()).collect();
         file.set("zones", &zones.join(","));
