@@ -31,7 +31,9 @@ storage:
 # Whether each node gets a machine of its own: `required`, or `preferred` for a trial on fewer.
 antiAffinity: required
 # Whether the nodes spread evenly over zones: `preferred`, `required` or `none`. With `required`, a
-# pod waits rather than join a fuller zone, and machines without a zone get none.
+# pod waits rather than join a fuller zone, and machines without a zone get none. Unless this is
+# `none`, Kubernetes 1.35 and newer tell each node its zone, and the replicas spread over zones too.
+# `zone`, `zones`, `machine-zone` and `primary` among the settings win over that.
 zoneSpread: preferred
 nodeSelector: {}
 tolerations: []

@@ -177,9 +177,10 @@ pub(crate) fn first_ring(settings: &Settings, placement: &Placement) -> Ring {
 }
 
 /// This node, as the ring should show it.
-pub(super) fn member(settings: &Settings) -> Member {
+pub(super) fn member(settings: &Settings, extras: &Extras) -> Member {
     let own = &settings.own;
-    Member { node: settings.node, zone: own.zone.clone(), weight: own.weight, role: own.role }
+    let zone = settings.machine_zone(extras).unwrap_or(&own.zone).to_owned();
+    Member { node: settings.node, zone, weight: own.weight, role: own.role }
 }
 
 /// A random seed for this run.

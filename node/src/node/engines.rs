@@ -165,7 +165,8 @@ impl StartingEngine {
         extra.salvages = loss.is_pending();
         let config = (self.config, extra, &*self.all_keys, &status.loading);
         let mut clock = Clock::new();
-        let ring = (config::first_ring(&settings, &self.placement), config::member(&settings));
+        let member = config::member(&settings, &extras);
+        let ring = (config::first_ring(&settings, &self.placement), member);
         let (placement, disk, recorder) = (&self.placement, self.disk.as_mut(), &mut self.recorder);
         let refusal =
             |problem| NodeError::Log { path: settings.own.data_dir.clone(), engine: id.0, problem };

@@ -24,6 +24,9 @@ impl Settings {
             let chosen = names.iter().filter(|name| is_chosen(name));
             warnings.extend(chosen.map(|name| format!("ignores {name}, because {why}")));
         }
+        if !self.has_zones() && is_chosen("machine-zone") && self.machine_zone(extras).is_none() {
+            warnings.push(format!("machine-zone names no zone for node {}", self.node.0));
+        }
         warnings.extend(self.doubts_about_secrets());
         if let Some(folder) = &self.own.backup_dir {
             warnings.extend(check_backup_dir(folder, extras)?);
@@ -77,6 +80,7 @@ impl Settings {
                 "no port serves lines",
             ),
             (own.role == NodeRole::Gateway, &["weight"], "a gateway holds no keys"),
+            (self.has_zones(), &["machine-zone"], "zone, zones or primary is set"),
             (own.gateway.as_ref() != Some(&own.peers), &["gateway"], "peers is set"),
             (
                 own.raft_port != Some(own.gossip_port) && own.gateway_id.is_none(),

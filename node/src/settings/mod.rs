@@ -211,6 +211,17 @@ impl Settings {
         Ok(settings)
     }
 
+    /// The zone that `machine-zone` names for this node, unless zones or a primary are set.
+    pub(crate) fn machine_zone<'a>(&self, extras: &'a Extras) -> Option<&'a str> {
+        let place = if extras.machine_zone.len() == 1 { 0 } else { self.node.0 as usize - 1 };
+        extras.machine_zone.get(place).filter(|_| !self.has_zones()).map(String::as_str)
+    }
+
+    /// Whether `zone`, `zones` or `primary` is set.
+    fn has_zones(&self) -> bool {
+        !self.own.zone.is_empty() || !self.shared.zones.is_empty()
+    }
+
     /// Key of the hashes on which replicas agree.
     pub fn hash_secret(&self) -> u64 {
         self.membership.hash_secret.unwrap_or_else(|| self.shared.secret())
@@ -282,6 +293,7 @@ impl Extras {
     /// Fills in defaults and checks the ranges.
     pub fn check(flags: &ExtraFlags) -> Result<Self, NodeError> {
         flags.advertise_name.as_deref().map_or(Ok(()), host::check)?;
+        check_zones("machine-zone", flags.machine_zone.as_deref().unwrap_or_default())?;
         flags.resolve().map(|(extras,)| extras)
     }
 
@@ -353,12 +365,18 @@ fn check_shared(shared: &Shared) -> Result<(), NodeError> {
         ("replication-factor", problem)
     } else if !zones.is_empty() && zones.len() != *total_nodes as usize {
         ("zones", format!("{} zones for {total_nodes} nodes: name one for each node", zones.len()))
-    } else if zones.iter().any(|zone| zone.len() > ZONE_BYTES) {
-        ("zones", format!("a name has at most {ZONE_BYTES} bytes"))
     } else {
-        return Ok(());
+        return check_zones("zones", zones);
     };
     Err(NodeError::setting(problem.0, problem.1))
+}
+
+/// Refuses a name of a zone that the ring cannot hold.
+fn check_zones(setting: &'static str, zones: &[String]) -> Result<(), NodeError> {
+    if zones.iter().any(|zone| zone.len() > ZONE_BYTES) {
+        return Err(NodeError::setting(setting, format!("a name has at most {ZONE_BYTES} bytes")));
+    }
+    Ok(())
 }
 
 /// Checks the number and the zone of this node.
@@ -370,9 +388,7 @@ fn check_member(flags: &Flags, shared: &Shared, own: &Own) -> Result<(), NodeErr
         );
         return Err(NodeError::setting("node-num", problem));
     }
-    if own.zone.len() > ZONE_BYTES {
-        return Err(NodeError::setting("zone", format!("a name has at most {ZONE_BYTES} bytes")));
-    }
+    check_zones("zone", std::slice::from_ref(&own.zone))?;
     own.node_id.as_deref().map_or(Ok(()), recipe::check_name)
 }
 

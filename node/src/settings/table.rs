@@ -395,6 +395,10 @@ Extras {
     /// Join again with this data directory after `driftless ring remove`
     rejoin: bool = false,
         env "DRIFTLESS_REJOIN", value "BOOL";
+    /// Zone of this machine, or of all nodes in order. Unlike zone, it counts only while all nodes
+    /// that hold keys have one
+    machine_zone: Vec<String> = Vec::new() => "none",
+        env "DRIFTLESS_MACHINE_ZONE", value "ZONE,..";
     [CLIENTS]
     /// Threads that read, decrypt and write for Redis clients; 0: the engines do that themselves
     io_threads: u8 = 0,

@@ -67,3 +67,4 @@ mod until;
 mod users;
 mod virtual_nodes;
 mod watch;
+mod zones;

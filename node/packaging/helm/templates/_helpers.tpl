@@ -32,6 +32,17 @@ scaling restarts no pod. A single founder needs the others too, in case it loses
 {{- join "," $peers }}
 {{- end }}
 
+{{/*
+Not empty if each node gets the zone of its machine. Pods that are not spread get none, because a
+pod that is alone in its zone holds a replica of every partition.
+*/}}
+{{- define "driftless.tellsZones" -}}
+{{- $settings := .Values.settings | default dict }}
+{{- $isPrimary := has (toString $settings.primary | lower) (list "true" "t" "yes" "y" "on" "1") }}
+{{- $isChosen := or $settings.zone $settings.zones $isPrimary (hasKey $settings "machine-zone") }}
+{{- if not (or $isChosen (eq (toString .Values.zoneSpread) "none")) }}true{{ end }}
+{{- end }}
+
 {{/* A value as the text of a variable. Kubernetes would expand $(NAME), and Helm print 1e+06. */}}
 {{- define "driftless.text" -}}
 {{ kindIs "string" . | ternary . (toJson .) | replace "$" "$$" | quote }}

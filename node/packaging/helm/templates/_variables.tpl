@@ -12,6 +12,12 @@
 # A pod with a new volume founds no cluster while a peer is silent. Older images ignore this.
 - {name: DRIFTLESS_FOUNDING, value: unanimous}
 {{- end }}
+{{- if include "driftless.tellsZones" . }}
+# Kubernetes 1.35 and newer copy this label from the machine. Without it, the variable is empty.
+# Nodes use their zones once all have one. Older images ignore this.
+- name: DRIFTLESS_MACHINE_ZONE
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+{{- end }}
 - name: DRIFTLESS_ADVERTISE
   valueFrom: {fieldRef: {fieldPath: status.podIP}}
 # Cluster and Sentinel clients are sent to this name, which a certificate can cover.

@@ -17,6 +17,8 @@ use serde_json::Value;
 
 type Variables = BTreeMap<String, String>;
 
+const ZONE_LABEL: &str = "metadata.labels['topology.kubernetes.io/zone']";
+
 fn file(name: &str) -> String {
     let path = root().join("node/packaging").join(name);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
@@ -117,6 +119,7 @@ fn pod_variables(set: &Value, ordinal: u64) -> Variables {
                 .fold(value.clone(), |text, (name, own)| text.replace(&format!("$({name})"), own)),
             (_, Value::String(path)) if path == "metadata.namespace" => "shop".to_owned(),
             (_, Value::String(path)) if path == "status.podIP" => "10.1.2.3".to_owned(),
+            (_, Value::String(path)) if path == ZONE_LABEL => "eu-west-1a".to_owned(),
             (_, Value::String(path)) => {
                 assert_eq!(path, "metadata.labels['apps.kubernetes.io/pod-index']");
                 ordinal.to_string()
@@ -268,6 +271,7 @@ fn each_pod_is_a_node_of_one_cluster() {
         assert_eq!(settings["node-num"], ordinal.to_string());
         assert_eq!(settings["total-nodes"], count.to_string());
         assert_eq!(settings["advertise"], "10.1.2.3");
+        assert_eq!(settings["machine-zone"], "eu-west-1a");
         assert_eq!(
             settings["advertise-name"],
             format!("driftless-{ordinal}.driftless-nodes.shop.svc")
