@@ -1,9 +1,31 @@
 # Alert rules for Prometheus. Each description says what to check first.
+#
+# No alert fires in a routine rollout: each node stops in order, answers again within 10 minutes, and
+# has caught up 15 minutes later. A crash is not routine, and gets no such patience.
 groups:
   - name: driftless
     rules:
+      # Gossip calls a node dead if it fell silent, and not if it has announced its stop.
+      - record: driftless:crashed
+        expr: max(max_over_time(driftless_members{state="dead"}[20m])) > 0
+      # The nodes that have begun to answer in the last two minutes, unless one has crashed.
+      - record: driftless:started
+        expr: >-
+          group by (instance) (
+            resets(driftless_messages_received_total[2m]) > 0
+            or (driftless_messages_received_total unless driftless_messages_received_total offset 2m)
+          ) unless on () driftless:crashed
+      # A node has just stopped in order, or may still be catching up.
+      - record: driftless:rollout
+        expr: >-
+          group(
+            max_over_time(driftless:started[18m])
+            or max(driftless_members{state="left"}) > max(driftless_members{state="left"} offset 10m)
+          ) unless on () driftless:crashed
       - alert: DriftlessNodeDown
-        expr: up{job="driftless"} == 0
+        expr: >-
+          up{job="driftless"} == 0 and on () driftless:crashed
+          or max_over_time(up{job="driftless"}[9m]) == 0 and up{job="driftless"} offset 9m
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -17,15 +39,20 @@ groups:
         annotations:
           summary: "no node answers"
           description: "Start the nodes. If they run, check the network and the metrics-token of Prometheus."
+      # A single scrape may hit the moment of a start or a handover.
       - alert: DriftlessNoLeader
-        expr: max(driftless_partitions_without_leader) > 0
-        for: 30s
+        expr: >-
+          max(
+            min_over_time(driftless_partitions_without_leader[1m])
+            and driftless_partitions_without_leader offset 1m > 0
+          ) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions have no leader"
           description: "Their keys can be neither read nor written. Eventual keyspaces need no leader. Start the nodes that are down."
+      # A rollout has one node down nearly all the time. So the wait begins anew when one returns.
       - alert: DriftlessUnderReplicated
-        expr: max(driftless_partitions_under_replicated) > 0
+        expr: max(driftless_partitions_under_replicated) > 0 unless on () driftless:started
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -38,29 +65,35 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write backups"
           description: "Older backups stay. `driftless status` names the cause."
+      # The replicas of a node with a new disk count as damaged until they are filled.
       - alert: DriftlessDamaged
-        expr: driftless_partitions_damaged > 0
+        expr: driftless_partitions_damaged > 0 unless on (instance) max_over_time(driftless:started[6m])
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot repair {{ $value }} partitions"
           description: "A majority of healthy copies is needed for a repair. Check the disk and the other nodes."
+      # Leaders also change when nodes restart, and when replicas move.
       - alert: DriftlessElections
-        expr: sum(rate(driftless_terms_total[10m])) * 600 > 10
+        expr: >-
+          sum(rate(driftless_terms_total[10m])) * 600 > 10
+          unless on () (driftless:rollout or changes(driftless_partitions_held[10m]) > 0)
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "leaders change often"
           description: "Check for slow disks (driftless_fsync_seconds), busy machines and bad networks."
       - alert: DriftlessFollowerBehind
-        expr: max by (follower) (driftless_follower_lag_entries) > 10000
+        expr: max by (follower) (driftless_follower_lag_entries) > 10000 unless on () driftless:rollout
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "node {{ $labels.follower }} is {{ $value }} entries behind"
           description: "It does not count towards a majority for the newest writes. Check its disk and its network."
       - alert: DriftlessNotCaughtUp
-        expr: driftless_replicas_behind{state!="leaderless"} > 0
+        expr: >-
+          driftless_replicas_behind{state!="leaderless"} > 0
+          unless on (instance) max_over_time(driftless:started[13m])
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -128,8 +161,9 @@ groups:
           summary: "replicas of {{ $labels.instance }} differed"
           description: "The node has repaired them, but this should never happen: check the memory of the machine."
       - alert: DriftlessEventualUnreachable
-        expr: driftless_eventual_partitions_unreachable > 0
-        for: 30s
+        expr: >-
+          min_over_time(driftless_eventual_partitions_unreachable[1m]) > 0
+          and driftless_eventual_partitions_unreachable offset 1m > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} reaches no replica of {{ $value }} eventual partitions"
@@ -148,7 +182,7 @@ groups:
           summary: "{{ $labels.instance }} sweeps tombstones or ended keys early"
           description: "Writes of an absent replica may survive a later DEL. Start or remove the nodes that are down. If all are up, lower grace-s."
       - alert: DriftlessConstantRepairs
-        expr: increase(driftless_eventual_mismatches_total[10m]) > 0
+        expr: increase(driftless_eventual_mismatches_total[10m]) > 0 unless on () driftless:rollout
         for: 1h
         labels: {severity: warning}
         annotations:

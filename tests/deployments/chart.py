@@ -32,11 +32,15 @@ class PodSpec:
         self.spec, self.store = spec, store
         self.node: Object = spec["containers"][0]
 
-    def container(self, host_name: str, address: str, claims: dict[str, str]) -> Container:
+    def container(
+        self, host_name: str, address: str, claims: dict[str, str], zone: str = ""
+    ) -> Container:
         """The container of a pod. `claims` are the volumes that a template does not list."""
         ordinal = host_name.partition(".")[0].rpartition("-")[2]
         fields = {
             "metadata.labels['apps.kubernetes.io/pod-index']": ordinal,
+            # A label that the pod lacks gives an empty variable.
+            "metadata.labels['topology.kubernetes.io/zone']": zone,
             "metadata.namespace": NAMESPACE,
             "status.podIP": address,
         }
@@ -120,15 +124,17 @@ class Release:
         return found[0]
 
     def pods(self) -> list[Container]:
+        """All pods, on machines without zones."""
+        spec = self.find("StatefulSet")["spec"]
+        addresses = enumerate(new_addresses(spec["replicas"]), spec["ordinals"]["start"])
+        return [self.pod(ordinal, address, "") for ordinal, address in addresses]
+
+    def pod(self, ordinal: int, address: str, zone: str) -> Container:
         stateful_set = self.find("StatefulSet")
-        spec, pods = stateful_set["spec"], []
+        spec, name = stateful_set["spec"], f"{stateful_set['metadata']['name']}-{ordinal}"
         claims = [claim["metadata"]["name"] for claim in spec["volumeClaimTemplates"]]
-        addresses = new_addresses(spec["replicas"])
-        for ordinal, address in enumerate(addresses, spec["ordinals"]["start"]):
-            name = f"{stateful_set['metadata']['name']}-{ordinal}"
-            volumes = {claim: f"{claim}-{name}" for claim in claims}
-            pods.append(self.template.container(f"{name}.{spec['serviceName']}", address, volumes))
-        return pods
+        volumes = {claim: f"{claim}-{name}" for claim in claims}
+        return self.template.container(f"{name}.{spec['serviceName']}", address, volumes, zone)
 
     def probe(self, cluster: Cluster, pod: Container) -> None:
         """Fails unless all three probes of a pod succeed."""

@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 
 import compose
+import routine
 from chart import NAMESPACE, Release, render
 from containers import Cluster, Container
 from programs import PACKAGING, ROOT, Failure, expect, expect_refusal, run, until
@@ -49,6 +50,16 @@ WRONG_VALUES = {
     "backups.every=30m": "need a place",
     "settings.password=swordfish": "put it into the Secret",
     "settings.http-port=80": "the pods depend on its value",
+}
+# Values, and the zone that the first node then has on a machine in the zone `east`.
+ZONE_VALUES = {
+    "settings.primary=false": ["machine-zone = east"],
+    "settings.primary=true": ["zone = (primary)"],
+    "settings.zone=a": ["zone = a"],
+    r"settings.zones=a\,b\,c": ["zone = a"],
+    r"settings.machine-zone=a\,b\,c": ["machine-zone = a,b,c"],
+    "settings.machine-zone=": [],
+    "zoneSpread=none": [],
 }
 
 
@@ -228,6 +239,24 @@ def nodes_accept_the_settings_for_s3(program: Path, store: Path) -> None:
         expect(setting in settings, f"the node lacks {setting}")
 
 
+def chosen_zones_win_over_those_of_machines(program: Path, store: Path) -> None:
+    write_secret(store / "driftless", SECRETS)
+    for values, wanted in ZONE_VALUES.items():
+        release = Release("driftless", store, f"--set={values}")
+        pods = release.pods()
+        pods[0] = release.pod(1, pods[0].address, "east")
+        cluster = Cluster(program, pods)
+        cluster.check_settings()
+        lines = cluster.execute(pods[0], "serve", "--check").splitlines()
+        zones = [it for it in lines if "zone = " in it and not it.endswith("(none)")]
+        expect(zones == wanted, f"with {values}, the node has {zones}")
+
+
+def zones_arrive_in_a_rollout_and_only_failures_alert(program: Path, store: Path) -> None:
+    write_secret(store / routine.NAME, SECRETS)
+    routine.play(program, store)
+
+
 CHECKS = [
     the_manifest_is_up_to_date,
     wrong_values_are_refused,
@@ -238,6 +267,8 @@ CHECKS = [
     tls_backups_and_monitoring_work,
     a_single_node_works_with_client_certificates,
     nodes_accept_the_settings_for_s3,
+    chosen_zones_win_over_those_of_machines,
+    zones_arrive_in_a_rollout_and_only_failures_alert,
 ]
 
 
@@ -252,12 +283,15 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--update", action="store_true", help="only write kubernetes.yaml anew")
     parser.add_argument("--program", type=Path, help="the node to run, instead of a debug build")
+    parser.add_argument("words", nargs="*", help="run only the checks with one of these words")
     arguments = parser.parse_args()
     if arguments.update:
         MANIFEST.write_text(manifest())
         return
     program = (arguments.program or build()).resolve()
-    for check in CHECKS:
+    checks = [it for it in CHECKS if any(word in it.__name__ for word in arguments.words or [""])]
+    expect(checks, "no check has such a name")
+    for check in checks:
         begun = time.monotonic()
         print(check.__name__.replace("_", " "), end=": ", flush=True)
         with tempfile.TemporaryDirectory(prefix="driftless-deployment-") as store:

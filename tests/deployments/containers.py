@@ -12,7 +12,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from programs import PACKAGING, Failure, expect, run
+from programs import PACKAGING, Failure, expect, run, showing_logs
 
 
 @dataclass
@@ -68,11 +68,8 @@ class Cluster:
             for container, path in zip(self.containers, paths, strict=True):
                 node = stack.enter_context(self.start(container, path))
                 stack.callback(node.kill)
-            try:
+            with showing_logs(logs):
                 yield
-            except (Failure, OSError) as error:
-                ends = "".join(f"\n{path.name}:\n{path.read_text()[-2000:]}" for path in paths)
-                raise Failure(f"{error}{ends}") from error
 
     def start(self, container: Container, log_path: Path) -> subprocess.Popen[bytes]:
         with log_path.open("a") as log:

@@ -3,12 +3,16 @@
 import socket
 import subprocess
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
+from typing import TypeVar
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGING = ROOT / "node/packaging"
 PATIENCE_S = 60
+
+T = TypeVar("T")
 
 
 class Failure(Exception):
@@ -42,17 +46,26 @@ def expect_refusal(attempt: Callable[[], object], words: str) -> None:
         raise Failure(f"there was no refusal with {words!r}")
 
 
-def until(what: str, attempt: Callable[[], object], patience_s: float = PATIENCE_S) -> None:
-    """Repeats an attempt until it raises no error."""
+def until(what: str, attempt: Callable[[], T], patience_s: float = PATIENCE_S) -> T:
+    """Repeats an attempt until it raises no error, and returns its result."""
     deadline = time.monotonic() + patience_s
     while True:
         try:
-            attempt()
+            return attempt()
         except (Failure, OSError) as error:
             expect(time.monotonic() < deadline, f"waited in vain until {what}: {error}")
             time.sleep(0.1)
-        else:
-            return
+
+
+@contextmanager
+def showing_logs(folder: Path) -> Iterator[None]:
+    """A failure meanwhile gets the ends of the logs in a folder."""
+    try:
+        yield
+    except (Failure, OSError) as error:
+        logs = sorted(folder.glob("*.log"))
+        ends = "".join(f"\n{path.name}:\n{path.read_text()[-2000:]}" for path in logs)
+        raise Failure(f"{error}{ends}") from error
 
 
 def connect(address: str, port: int) -> socket.socket:

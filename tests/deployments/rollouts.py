@@ -22,7 +22,7 @@ from chart import CHART, Object
 from check import SECRETS, build, write_secret
 from control_plane import APPS, CORE, Api
 from kubelet import Kubelet, address_of
-from programs import Failure, connect, expect, expect_refusal, run, until
+from programs import Failure, connect, expect, expect_refusal, run, showing_logs, until
 
 NAME = "db"
 ORDINALS = (1, 2, 3)
@@ -201,13 +201,8 @@ def new_stage(chart: Path, images: dict[str, Path]) -> Iterator[Stage]:
         write_secret(store / NAME, SECRETS)
         with control_plane.running(store / "control-plane") as api:
             kubelet = Kubelet(api, store, images)
-            try:
-                with kubelet.running():
-                    yield Stage(api, kubelet, chart)
-            except (Failure, OSError) as error:
-                logs = sorted(store.glob("*.log"))
-                ends = "".join(f"\n{path.name}:\n{path.read_text()[-2000:]}" for path in logs)
-                raise Failure(f"{error}{ends}") from error
+            with showing_logs(store), kubelet.running():
+                yield Stage(api, kubelet, chart)
 
 
 def main() -> None:
