@@ -74,9 +74,20 @@ impl Operator {
         pairs(&self.read(&format!("{host}/driftless.env")), "=")
     }
 
+    /// A node that is not installed, with these versions of its certificate and its authorities.
+    fn serve(&self, host: &str, certificate: &str, authorities: &str) -> Command {
+        let files = format!("cluster/{host}");
+        let mut serve = self.command(&format!(
+            "serve --data-dir data/{host} --tls-key {files}/node.key --tls-cert \
+             {files}/{certificate} --tls-ca {files}/{authorities}"
+        ));
+        serve.envs(self.variables(host));
+        serve
+    }
+
     /// The settings that a node makes of the variables in its folder.
     fn settings(&self, host: &str) -> Pairs {
-        let checked = outcome(self.command("serve --check").envs(self.variables(host)));
+        let checked = outcome(self.serve(host, "node.pem", "ca.pem").arg("--check"));
         pairs(&checked.unwrap_or_else(|error| panic!("{host}: {error}")), " = ")
     }
 }
@@ -139,7 +150,8 @@ fn all_nodes_get_equal_ports_and_safe_settings() {
         );
         let unit = fs::read_to_string(root().join("node/packaging/driftless.service")).unwrap();
         assert_eq!(operator.read(&format!("{host}/driftless.service")), unit);
-        let key = settings["tls-key"].strip_prefix("/run/credentials/driftless.service/").unwrap();
+        let key = &operator.variables(host)["DRIFTLESS_TLS_KEY"];
+        let key = key.strip_prefix("/run/credentials/driftless.service/").unwrap();
         assert_has(&unit, &format!("\nLoadCredential={key}:/etc/driftless/{key}\n"));
         assert_has(&unit, &format!("\nSetCredential={key}:"));
     }

@@ -21,28 +21,23 @@ impl Drop for Node {
 }
 
 impl Operator {
-    /// Starts a node with these versions of its certificate and of the authorities.
     fn start(&self, host: &str, certificate: &str, authorities: &str) -> Node {
-        let files = format!("cluster/{host}");
-        let mut serve = self.command(&format!(
-            "serve --data-dir data/{host} --backup-dir backups --tls-key {files}/node.key \
-             --tls-cert {files}/{certificate} --tls-ca {files}/{authorities}"
-        ));
         let log = File::options().create(true).append(true).open(self.0.join(host)).unwrap();
-        serve.envs(self.variables(host)).stdout(log.try_clone().unwrap()).stderr(log);
+        let mut serve = self.serve(host, certificate, authorities);
+        serve.args(["--backup-dir", "backups"]).stdout(log.try_clone().unwrap()).stderr(log);
         Node(serve.spawn().expect("the node starts"))
     }
 
-    /// The reply to a command of the operator, or of the application.
-    fn ask(&self, as_application: bool, words: &str) -> String {
-        let mut cli = self.command(&format!("cli --url cluster/connection.toml {words}"));
-        if as_application {
-            let url = self.read("application.env");
-            let password = url.split(['@', ':']).nth(2).expect("the URL has a password");
-            let login = format!("--user app --password {password}");
-            cli = self.command(&format!("cli --url cluster/connection.toml {login} {words}"));
-        }
-        outcome(&mut cli).unwrap_or_else(|error| error)
+    /// The reply to a command, which may be an error.
+    fn ask(&self, words: &str) -> String {
+        let line = format!("cli --url cluster/connection.toml {words}");
+        outcome(&mut self.command(&line)).unwrap_or_else(|error| error)
+    }
+
+    fn ask_as_application(&self, words: &str) -> String {
+        let url = self.read("application.env");
+        let password = url.split(['@', ':']).nth(2).expect("the URL has a password");
+        self.ask(&format!("--user app --password {password} {words}"))
     }
 }
 
@@ -58,7 +53,7 @@ fn found(name: &str, flags: &str) -> (Operator, Vec<Node>) {
 #[test]
 fn applications_can_neither_flush_nor_configure() {
     let (operator, _nodes) = found("application", "--partitions 4");
-    assert_has(&operator.ask(false, "ring status"), "atomic-multi-key");
+    assert_has(&operator.ask("ring status"), "atomic-multi-key");
     for (words, reply) in [
         ("mset a 1 b 2", "OK"),
         ("info server", "redis_version"),
@@ -79,19 +74,19 @@ fn applications_can_neither_flush_nor_configure() {
         ("client pause 1", "NOPERM"),
         ("exists a b", "2"),
     ] {
-        assert_has(&operator.ask(true, words), reply);
+        assert_has(&operator.ask_as_application(words), reply);
     }
     // A repeated founding undoes no decision of the operator.
-    assert_has(&operator.ask(false, "acl deluser app"), "1");
+    assert_has(&operator.ask("acl deluser app"), "1");
     assert_has(&operator.run("init --found"), "founded already");
-    assert_has(&operator.ask(true, "get a"), "WRONGPASS");
+    assert_has(&operator.ask_as_application("get a"), "WRONGPASS");
 }
 
 #[test]
 fn a_cluster_grows_and_outlives_the_key_of_its_authority() {
     let (operator, mut nodes) = found("growth", "--zones a,b,c");
-    assert_has(&operator.ask(true, "set greeting hello"), "OK");
-    assert_has(&operator.ask(false, "acl setuser app -set"), "OK");
+    assert_has(&operator.ask_as_application("set greeting hello"), "OK");
+    assert_has(&operator.ask("acl setuser app -set"), "OK");
     fs::remove_file(operator.path("ca.key")).unwrap();
     operator.run("init --new-authority");
     operator.run("init --renew");
@@ -111,5 +106,5 @@ fn a_cluster_grows_and_outlives_the_key_of_its_authority() {
         let members = operator.run("ring nodes --url cluster/connection.3.toml");
         members.lines().find(|line| line.contains(" d ")).map(drop)
     });
-    assert_has(&operator.ask(true, "set greeting again"), "NOPERM");
+    assert_has(&operator.ask_as_application("set greeting again"), "NOPERM");
 }
