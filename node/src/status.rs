@@ -13,6 +13,7 @@ mod health;
 mod loading;
 mod names;
 mod progress;
+mod recent_errors;
 mod replication;
 mod start;
 
@@ -46,6 +47,7 @@ pub(crate) use health::named;
 pub(crate) use loading::{Loading, Reading};
 pub(crate) use names::announced_host;
 pub use progress::Progress;
+pub(crate) use recent_errors::AgedError;
 
 use crate::clock;
 use crate::log_end::LogEnd;
@@ -71,6 +73,7 @@ pub struct NodeStatus {
     pub(crate) crossings: crossings::Crossings,
     pub(crate) footprints: footprints::Footprints,
     pub(crate) loading: Loading,
+    pub(crate) recent_errors: recent_errors::RecentErrors,
     pub(crate) start: start::Start,
     /// As in INFO. It is set when the engines start.
     pub(crate) run_id: OnceLock<String>,
@@ -219,6 +222,7 @@ impl NodeStatus {
             crossings: crossings::Crossings::default(),
             footprints: footprints::Footprints::default(),
             loading: Loading::new(engines),
+            recent_errors: recent_errors::RecentErrors::default(),
             start: start::Start::default(),
             run_id: OnceLock::new(),
             spare_cores: (0..engines).map(|_| AtomicU64::new(0)).collect(),

@@ -92,6 +92,17 @@ impl Retention {
         self.ledger.note_applied(flush.at);
     }
 
+    /// `flush-retention-s`.
+    pub(crate) fn after_flush(&self) -> Duration {
+        self.policy.after_flush
+    }
+
+    /// The Unix time from which each flush that this node has applied still has its files.
+    pub(crate) fn flushes_kept_from_ms(&self) -> u64 {
+        let expired = clock::wall().0.saturating_sub(self.after_flush().as_millis() as u64);
+        expired.max(self.ledger.flushes_whole_from_ms())
+    }
+
     /// A snapshot in the folder of an engine is about to be synced.
     pub(super) fn before_snapshot(&self, folder: &Path) {
         self.pins.get(folder).inspect(|pins| pins.settle());
@@ -200,10 +211,14 @@ impl Retention {
             .max(retained.pinned_until.unwrap_or_default())
     }
 
-    fn note_loss(&self, &Retained { file, removed_at, .. }: &Retained) {
+    fn note_loss(&self, &Retained { file, removed_at, pinned_until, .. }: &Retained) {
         // The copies of the ring and of the users hold no keys.
         if !matches!(file, FileId::Snapshot { partition, .. } if partition > PartitionId::MOST) {
             self.ledger.note_gap(removed_at);
+            if let Some(WallTime(until)) = pinned_until {
+                let flushed = until.saturating_sub(self.after_flush().as_millis() as u64);
+                self.ledger.note_lost_flush(WallTime(flushed));
+            }
         }
     }
 }

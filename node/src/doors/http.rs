@@ -3,16 +3,20 @@
 
 mod body;
 mod catch_up;
+mod clients;
 mod cluster;
 mod command;
 mod command_stats;
 mod data;
+mod errors;
 mod eventual;
+mod excerpt;
 mod files;
 mod gossip;
 mod health;
 mod history;
 mod key;
+mod keyspace;
 mod largest;
 mod live;
 mod lobby;
@@ -24,10 +28,13 @@ mod page;
 mod pages;
 mod past;
 mod peers;
+mod preview;
 mod problem;
+mod rights;
 mod ring;
 mod room;
 mod status;
+mod undo;
 
 use std::future::ready;
 use std::sync::Arc;
@@ -72,6 +79,7 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/keys", get(data::keys))
         .route("/keys/range", get(data::range))
         .route("/keys/largest", get(largest::largest))
+        .route("/keys/preview", get(preview::preview))
         .route("/membership", get(cluster::membership))
         .route("/nodes", get(cluster::nodes))
         .route("/nodes/{*key}", get(cluster::node_of_key))
@@ -84,6 +92,9 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/gossip", gossip::route())
         .route("/stats", get(cluster::stats))
         .route("/stats/commands", get(command_stats::command_stats))
+        .route("/stats/errors", get(errors::of_node))
+        .route("/errors", get(errors::of_cluster))
+        .merge(clients::routes())
         .route("/history", get(history::history))
         .route("/status", get(status::status))
         .route("/files", get(files::list))

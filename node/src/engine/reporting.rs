@@ -22,6 +22,7 @@ impl Driver {
     pub(super) fn refresh_status(&mut self) {
         if !self.refreshes.is_empty() {
             self.status.update_engine(self.id, &self.engine, self.disk.syncs());
+            self.status.recent_errors.update(self.id, &self.engine, self.clock.now().mono);
         }
         for shown in self.refreshes.drain(..) {
             // The receiver may be gone.

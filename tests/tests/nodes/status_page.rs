@@ -1,8 +1,13 @@
 //! The routes behind the status page. `tests/page.sh` checks the page itself in a browser.
 
-use std::net::SocketAddr;
+mod preview;
+mod reports;
+mod undo;
 
-use driftless_tests::cluster::{Cluster, until};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{SocketAddr, TcpStream};
+
+use driftless_tests::cluster::{Cluster, PATIENCE, until};
 use driftless_tests::http::{Kept, get, request};
 use driftless_tests::info::connect;
 use redis::Connection;
@@ -48,6 +53,17 @@ fn the_smallest_sample_misses_no_large_key() {
         let keys = [&found["keys"], &found["prefixes"][0]["keys"], &found["prefixes"][1]["keys"]];
         assert_eq!(keys, [5_108, 8, 100], "{found}");
     }
+}
+
+/// The first message that the page of a user gets.
+fn live(http: SocketAddr, login: &str) -> Value {
+    let mut stream = TcpStream::connect(http).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    // This version of HTTP has no chunks.
+    write!(stream, "GET /live HTTP/1.0\r\nauthorization: Bearer {login}\r\n\r\n").unwrap();
+    let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
+    let message = lines.find_map(|line| serde_json::from_str(line.strip_prefix("data: ")?).ok());
+    message.unwrap_or_default()
 }
 
 fn set(client: &mut Connection, key: &[u8], length: usize) {

@@ -38,6 +38,9 @@ struct Facts {
     /// The Unix time of the last flush that this node applied, from any node's client.
     #[serde(default)]
     flushed_ms: Option<u64>,
+    /// No flush from this Unix time on has lost a file that it had pinned.
+    #[serde(default)]
+    flushes_whole_from_ms: u64,
     #[serde(skip)]
     is_unsaved: bool,
 }
@@ -71,6 +74,16 @@ impl Ledger {
 
     pub(crate) fn flushed_ms(&self) -> Option<u64> {
         lock(&self.facts).flushed_ms
+    }
+
+    pub(super) fn flushes_whole_from_ms(&self) -> u64 {
+        lock(&self.facts).flushes_whole_from_ms
+    }
+
+    /// A file is deleted that it takes to undo the flush of this time.
+    pub(super) fn note_lost_flush(self: &Arc<Self>, WallTime(at): WallTime) {
+        let from = at + UNCERTAIN_MS;
+        self.change(|it| it.flushes_whole_from_ms = it.flushes_whole_from_ms.max(from));
     }
 
     /// A replica has applied a flush of this time.

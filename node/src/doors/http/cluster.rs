@@ -263,6 +263,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "history_from_ms": ledger.history_from_ms(),
         "flushes": ledger.flushes(),
         "flushed_ms": ledger.flushed_ms(),
+        "flushes_kept_from_ms": context.runtime_settings.retention().flushes_kept_from_ms(),
         "room": super::room::own_stats(context, &engines),
         "partitions_held": replicas().count(),
         "partitions_damaged": replicas().filter(|replica| replica.damaged).count(),

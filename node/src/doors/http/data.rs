@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::problem::Problem;
-use super::{body, key, names};
+use super::{body, key, keyspace, names};
 use crate::doors::context::Context;
 use crate::doors::session::{Sessions, with_ack};
 use crate::doors::text;
@@ -41,6 +41,8 @@ pub(super) struct Put {
 #[serde(deny_unknown_fields)]
 pub(super) struct Page {
     cursor: Option<u64>,
+    #[serde(default)]
+    keyspace: u8,
     /// It may be any bytes, so [`key::from_query`] reads it.
     #[serde(rename = "prefix")]
     _prefix: Option<String>,
@@ -139,12 +141,16 @@ pub(super) async fn keys(
     headers: HeaderMap,
     page: Result<Query<Page>, QueryRejection>,
 ) -> Result<Json<Value>, Problem> {
-    let Query(Page { cursor, count, .. }) =
+    let Query(Page { cursor, keyspace, count, .. }) =
         page.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+    let keyspace = keyspace::numbered(keyspace)?;
     let count = count.unwrap_or(PAGE).clamp(1, MOST_PAGE);
     let pattern = starts_with(&key::from_query(&uri, "prefix="));
     let mut session = sessions.session(&headers).await?;
-    let (cursor, found) = session.scan_page(cursor.unwrap_or(0), &pattern, count).await?;
+    keyspace::enter(&mut session, keyspace).await?;
+    let page = session.scan_page(cursor.unwrap_or(0), &pattern, count).await;
+    keyspace::leave(&mut session, keyspace).await?;
+    let (cursor, found) = page?;
     value::check_shown(found.iter().map(Vec::as_slice), sessions.bounds())?;
     let keys: Vec<_> = found.iter().map(|key| key::to_json(key)).collect();
     // JavaScript cannot represent all cursors as numbers.

@@ -12,13 +12,12 @@ use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::{Extension, Json};
 use driftless_core::command::{Counting, PLACE_BITS};
-use driftless_core::ids::KEYSPACES;
 use driftless_core::{Keyspace, PartitionId};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::key;
 use super::problem::Problem;
+use super::{key, keyspace};
 use crate::answer::Answer;
 use crate::doors::context::Context;
 use crate::doors::session::Sessions;
@@ -31,6 +30,8 @@ const KEYS: u64 = 2_000;
 const MOST_KEYS: u64 = 50_000;
 /// Keys in one pipeline. The pipe of a session has room for all their answers.
 const STEP: usize = 128;
+/// Longest name that fits into the head of a request, when it is percent-encoded.
+const MOST_NAME_BYTES: usize = 16 << 10;
 /// The places of SCAN in a partition: see [`driftless_core::store::Store::scan`].
 const PLACES: u64 = 1 << 40;
 
@@ -55,25 +56,18 @@ pub(super) async fn largest(
 ) -> Result<Json<Value>, Problem> {
     let Query(LargestQuery { keyspace, count, .. }) =
         query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
-    if keyspace >= KEYSPACES {
-        return Err(Problem::bad_request(format!("keyspace must be below {KEYSPACES}")));
-    }
+    let keyspace = keyspace::numbered(keyspace)?;
     let count = count.unwrap_or(KEYS).clamp(1, MOST_KEYS);
-    let partitions = partitions_of(&context, Keyspace(keyspace));
+    let partitions = partitions_of(&context, keyspace);
     let prefix = key::from_query(&uri, "prefix=");
 
     let mut session = sessions.session(&headers).await?;
-    if keyspace > 0 {
-        session.run_uncounted(&["SELECT", &keyspace.to_string()]).await?;
-    }
+    keyspace::enter(&mut session, keyspace).await?;
     let mut report = Sampler::new(&mut session, &prefix).run(&partitions, count).await;
-    if partitions != partitions_of(&context, Keyspace(keyspace)) {
+    if partitions != partitions_of(&context, keyspace) {
         report = Err(CommandError::Unavailable("TRYAGAIN a resharding has moved the keys".into()));
     }
-    // Later requests of the connection use this session too.
-    if keyspace > 0 {
-        session.run_uncounted(&["SELECT", "0"]).await?;
-    }
+    keyspace::leave(&mut session, keyspace).await?;
     report.map(Json).map_err(|error| match error {
         CommandError::Forbidden(_) => Problem::new(
             StatusCode::FORBIDDEN,
@@ -127,7 +121,11 @@ impl<'a> Sampler<'a> {
             let kind =
                 self.session.run_uncounted(&[&b"TYPE"[..], name]).await.ok().map(|it| it.to_json());
             let (key, length) = (key::to_json(tally::shown(name)), name.len());
-            largest.push(json!({"key": key, "key_length": length, "type": kind, "bytes": bytes}));
+            let mut row = json!({"key": key, "key_length": length, "type": kind, "bytes": bytes});
+            if tally::shown(name).len() < length && length <= MOST_NAME_BYTES {
+                row["whole_key"] = key::to_json(name);
+            }
+            largest.push(row);
         }
         report["largest"] = largest.into();
         Ok(report)

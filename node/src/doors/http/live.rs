@@ -12,7 +12,8 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use serde_json::{Value, json};
 
-use super::{Authenticated, command_stats, eventual, history, status};
+use super::rights::Right;
+use super::{Authenticated, command_stats, eventual, history, status, undo};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::doors::hang_up::HangUp;
@@ -42,6 +43,7 @@ pub(super) async fn live(
         last_event: 0,
         last_sample: 0,
         sees_slow_log: true,
+        sees_info: true,
     };
     let messages = stream::unfold((subscriber, true), |(mut subscriber, first)| async move {
         if !first {
@@ -72,12 +74,17 @@ struct Subscriber {
     last_sample: u64,
     /// False once the client was denied SLOWLOG, so that ACL LOG gets one entry only.
     sees_slow_log: bool,
+    /// The same for INFO, whose hits and evictions the page shows.
+    sees_info: bool,
 }
 
 impl Subscriber {
     /// The next message: the state of the cluster, with new events and samples.
     async fn state(&mut self) -> Value {
-        let (mut state, _) = status::gather(&self.context, &self.headers).await;
+        let (mut state, report) = status::gather(&self.context, &self.headers).await;
+        let nodes = state["nodes"].as_array().map_or(&[][..], Vec::as_slice);
+        let flushes = undo::recent(&self.context, nodes, &report.flushes);
+        state["undo"] = json!(flushes);
         state["eventual_layout"] = eventual::layout(&self.context.status.ring()).into();
         let events = self.context.status.events_after(self.last_event);
         self.last_event = events.last().map_or(self.last_event, |event| event.number);
@@ -94,9 +101,18 @@ impl Subscriber {
             state["commands"] =
                 command_stats::of_cluster(&self.context, &self.headers).await.into();
             state["slow_log"] = self.slow_log().await.into();
+            self.check_info().await;
         }
+        state["sees_info"] = self.sees_info.into();
         state["history"] = json!(samples);
         state
+    }
+
+    async fn check_info(&mut self) {
+        if self.sees_info {
+            let checked = Right::INFO.check(&self.sessions, &self.headers).await;
+            self.sees_info = !checked.is_err_and(|problem| problem.is_forbidden());
+        }
     }
 
     /// The newest entries of this node's slow log, if the client may read them.

@@ -36,9 +36,16 @@ pub(super) fn unlisted_flush<'a>(
     stats: impl Iterator<Item = &'a Value>,
     listed: &[FlushFacts],
 ) -> Option<String> {
+    let at = show(WallTime(unlisted_flush_ms(stats, listed)?));
+    Some(format!("keys were flushed at {at}, by a script or through a node that is down"))
+}
+
+/// The Unix time of that flush.
+pub(super) fn unlisted_flush_ms<'a>(
+    stats: impl Iterator<Item = &'a Value>,
+    listed: &[FlushFacts],
+) -> Option<u64> {
     let applied = stats.filter_map(|it| it["flushed_ms"].as_u64()).max()?;
     let is_listed = listed.last().is_some_and(|it| applied <= it.at_ms + SAME_FLUSH_MS);
-    let at = show(WallTime(applied));
-    (!is_listed)
-        .then(|| format!("keys were flushed at {at}, by a script or through a node that is down"))
+    (!is_listed).then_some(applied)
 }

@@ -1,7 +1,8 @@
 //! Requests to the HTTP doors of other nodes, for their statistics.
 //!
 //! Any process may listen at the address of a member that has just ended. So a request carries a
-//! signature that is good for one path of one node, and not the login of the client.
+//! signature that is good for one path of one node, and not the login of the client. The path of a
+//! report that quotes users has the time of the request too, so its signature expires.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,20 +12,21 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, Request, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, Request, StatusCode, Uri, header};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use driftless_core::NodeId;
 use futures_util::future::join_all;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::problem::Problem;
 use super::{Authenticated, cluster};
 use crate::doors::context::Context;
-use crate::net;
 use crate::tls::Tls;
+use crate::{clock, net};
 
 /// The header with the signature.
 const SIGNATURE: &str = "driftless-signature";
@@ -33,6 +35,10 @@ const SIGNATURE: &str = "driftless-signature";
 const TIMEOUT_MS: (u64, u64) = (700, 1_500);
 /// Largest answer.
 const MOST_BYTES: usize = 1 << 20;
+/// The query with the Unix time of a request, in milliseconds.
+const SIGNED_AT: &str = "signed_at=";
+/// How far that time may be from the clock of the node that gets the request.
+const SIGNED_WITHIN_MS: u64 = 5 * 60_000;
 
 /// A request of another member, or of an authenticated client.
 pub(super) struct MemberOrClient;
@@ -41,14 +47,49 @@ impl FromRequestParts<Arc<Context>> for MemberOrClient {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &Arc<Context>) -> Result<Self, Problem> {
-        let signature = parts.headers.get(SIGNATURE).and_then(|it| BASE64_STANDARD.decode(it).ok());
-        let path = parts.uri.path_and_query().map_or("", |path| path.as_str());
-        let guard = state.links.guard();
-        if signature.is_some_and(|signature| guard.allows_report(state.node, path, &signature)) {
+        if is_signed(state, &parts.uri, &parts.headers) {
             return Ok(Self);
         }
         Authenticated::from_request_parts(parts, state).await.map(|_| Self)
     }
+}
+
+/// The reports of the other nodes.
+pub(super) struct Gathered<Report> {
+    pub(super) reports: Vec<Report>,
+    /// The names of the nodes that gave none, such as those of older releases.
+    pub(super) missing: Vec<String>,
+}
+
+/// Whether another member has sent a request by [`gather`], and not long ago.
+pub(super) fn is_signed_lately(context: &Context, uri: &Uri, headers: &HeaderMap) -> bool {
+    let at = uri.query().and_then(|query| query.strip_prefix(SIGNED_AT)?.parse::<u64>().ok());
+    let is_recent = at.is_some_and(|at| at.abs_diff(clock::wall().0) <= SIGNED_WITHIN_MS);
+    is_recent && is_signed(context, uri, headers)
+}
+
+fn is_signed(context: &Context, uri: &Uri, headers: &HeaderMap) -> bool {
+    let signature = headers.get(SIGNATURE).and_then(|it| BASE64_STANDARD.decode(it).ok());
+    let path = uri.path_and_query().map_or("", |path| path.as_str());
+    signature.is_some_and(|it| context.links.guard().allows_report(context.node, path, &it))
+}
+
+/// Asks all other nodes for a report that quotes users. The caller has checked the client's rights.
+pub(super) async fn gather<Report: DeserializeOwned>(
+    context: &Context,
+    headers: &HeaderMap,
+    path: &str,
+) -> Gathered<Report> {
+    let path = format!("{path}?{SIGNED_AT}{}", clock::wall().0);
+    let mut answers = get_all(context, headers, &path).await;
+    let mut gathered = Gathered { reports: Vec::new(), missing: Vec::new() };
+    for node in context.status.members().into_keys().filter(|node| *node != context.node) {
+        match answers.remove(&node).flatten().and_then(|it| serde_json::from_value(it).ok()) {
+            Some(report) => gathered.reports.push(report),
+            None => gathered.missing.push(cluster::name(node)),
+        }
+    }
+    gathered
 }
 
 /// Sends `GET path` to all other nodes that are up. `headers` are those of the client.

@@ -27,6 +27,10 @@ impl Problem {
         self.status == StatusCode::SERVICE_UNAVAILABLE
     }
 
+    pub(super) fn is_forbidden(&self) -> bool {
+        self.status == StatusCode::FORBIDDEN
+    }
+
     pub(super) fn with_problems(self, problems: Vec<String>) -> Self {
         Self { problems, ..self }
     }

@@ -157,6 +157,17 @@ impl Browser {
         severe.map(|entry| entry["message"].as_str().unwrap_or_default().to_owned()).collect()
     }
 
+    /// Makes the window as high as the page, and saves a screenshot.
+    pub(crate) fn whole_picture(&self, place: &Path, name: &str, width: u32) {
+        let height = self.run("return Math.ceil(document.body.getBoundingClientRect().height)");
+        self.resize(width, height.as_u64().expect("a height is a number") as u32);
+        // The charts follow a change of size with the next frame.
+        self.run(
+            "return new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))",
+        );
+        self.picture(place, name);
+    }
+
     /// Saves a screenshot of the page.
     pub(crate) fn picture(&self, place: &Path, name: &str) {
         let picture = self.of_page("GET", "/screenshot", &Value::Null);

@@ -1,7 +1,9 @@
 //! Checks the web page of a cluster in a real browser, in each of its states, and the page of a
 //! simulated run. `tests/page.sh` finds the browser.
 
+mod answers;
 mod browser;
+mod portrait;
 mod tabs;
 mod trace;
 
@@ -24,6 +26,9 @@ struct Arguments {
     /// Directory for screenshots of the page
     #[arg(long, default_value = "target/page")]
     pictures: PathBuf,
+    /// Check nothing, and take status.png for the README from a cluster of this program
+    #[arg(long, value_name = "PROGRAM")]
+    portrait: Option<PathBuf>,
 }
 
 /// The exit code if the browser does not run.
@@ -35,11 +40,17 @@ const TELEPHONE: (u32, u32) = (390, 844);
 const LEADERLESS: &str = "partitions without a leader";
 
 fn main() -> ExitCode {
-    let pictures = Arguments::parse().pictures;
+    let Arguments { pictures, portrait } = Arguments::parse();
     let Some(browser) = Browser::start() else { return ExitCode::from(NO_BROWSER) };
+    if let Some(program) = portrait {
+        portrait::take(&browser, &program, &pictures);
+        return ExitCode::SUCCESS;
+    }
     browser.resize(SCREEN.0, SCREEN.1);
     trace::check(&browser, &pictures);
     empty_then_healthy_then_broken(&browser, &pictures);
+    state("with errors, clients, large keys and a flush");
+    answers::check(&browser, &pictures);
     the_last_backup(&browser, &pictures);
     whoever_has_no_password(&browser, &pictures);
     println!("the page is as it should be; pictures are in {}", pictures.display());

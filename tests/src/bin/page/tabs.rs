@@ -53,13 +53,19 @@ pub(crate) fn check(browser: &Browser, cluster: &Cluster, pictures: &Path) {
     for (name, check) in tabs {
         open(browser, name);
         check(browser, cluster);
-        browser.picture(pictures, name);
-        browser.resize(TELEPHONE.0, TELEPHONE.1);
-        let width = browser.run("return document.documentElement.scrollWidth");
-        assert_eq!(width, TELEPHONE.0, "nothing sticks out of {name} on a telephone");
-        browser.picture(pictures, &format!("{name}-telephone"));
-        browser.resize(SCREEN.0, SCREEN.1);
+        pictures_in_both_widths(browser, pictures, name);
     }
+}
+
+/// Takes pictures on a screen and on a telephone, and checks that the page fits their widths.
+pub(crate) fn pictures_in_both_widths(browser: &Browser, pictures: &Path, name: &str) {
+    for ((width, height), suffix) in [(SCREEN, ""), (TELEPHONE, "-telephone")] {
+        browser.resize(width, height);
+        browser.whole_picture(pictures, &format!("{name}{suffix}"), width);
+        let needed = browser.run("return document.documentElement.scrollWidth");
+        assert_eq!(needed, width, "nothing sticks out of {name}{suffix}");
+    }
+    browser.resize(SCREEN.0, SCREEN.1);
 }
 
 fn memory(browser: &Browser, _: &Cluster) {
@@ -90,7 +96,8 @@ fn overview(browser: &Browser, cluster: &Cluster) {
     });
     assert_eq!(shown[0], shown[1], "the tile and the legend agree");
     browser.until_text("#slowest", |text| text.contains("GETTTL"));
-    let fits = "return document.documentElement.scrollHeight <= innerHeight";
+    let fits = "return document.documentElement.scrollHeight
+        - document.querySelector('#newest-errors').offsetHeight <= innerHeight";
     assert_eq!(browser.run(fits), true, "the overview fits on a screen");
     let percentile =
         "return import('./page/measures.js').then((it) => it.percentile([0, 0, 3], .5))";
@@ -117,8 +124,8 @@ fn keys(browser: &Browser, _: &Cluster) {
     });
     browser.press(&format!("user:1{RETURN}"));
     browser.until_text("#found", |text| text.lines().count() == 10);
-    browser.press(TAB);
-    browser.press(TAB);
+    // The keyspace and the button of the form come first.
+    browser.press(&TAB.repeat(3));
     let key = browser.run(focus);
     let key = key.as_str().expect("a key has a name").to_owned();
     assert!(key.starts_with("user:1"), "{key}");
@@ -137,7 +144,7 @@ fn a_stream_is_a_table(browser: &Browser) {
     browser.until_text("#found", |text| text == "orders");
     browser.click("#found button");
     let shown = browser.until_text("#value table", |text| !text.is_empty());
-    assert_eq!(shown, "id\tfields of 2 entries\n2-1\titem plum\n1-1\titem pear count 2");
+    assert_eq!(shown, "id\tfields\n2-1\titem plum\n1-1\titem pear count 2");
 }
 
 fn nodes_and_partitions(browser: &Browser, cluster: &Cluster) {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use crate::answer::bytes_to_json;
+use crate::doors::http::excerpt::start_of;
 
 /// The number of keys, and of prefixes, in a report.
 const TOP: usize = 20;
@@ -102,11 +103,7 @@ impl Sum {
 
 /// The start of a name for a report. Text is cut between characters, so that it stays text.
 pub(super) fn shown(name: &[u8]) -> &[u8] {
-    let start = &name[..name.len().min(SHOWN_BYTES)];
-    match (str::from_utf8(name), str::from_utf8(start)) {
-        (Ok(_), Err(cut)) => &start[..cut.valid_up_to()],
-        _ => start,
-    }
+    start_of(name, SHOWN_BYTES)
 }
 
 #[cfg(test)]

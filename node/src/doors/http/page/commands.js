@@ -1,7 +1,7 @@
 // Statistics by command, and the slow log.
 
 import { bar, element, fill, find, remark, table } from "./dom.js";
-import { clock, count, duration, readable } from "./format.js";
+import { clock, commandName, count, duration, readable } from "./format.js";
 import { minus, percentile, plus, sum } from "./measures.js";
 
 /** @import { Column } from "./dom.js" */
@@ -70,7 +70,7 @@ class Period {
     const time = sum(this.rows.map((row) => row.total_us));
     /** @type {Column<Row>[]} */
     const columns = [
-      ["command", (row) => element("code", "", row.name.replace("|", " ").toUpperCase())],
+      ["command", (row) => element("code", "", commandName(row.name))],
       this.seconds ? ["calls/s", (row) => count(row.calls / this.seconds)] : ["calls", (row) => count(row.calls)],
       ["mean", (row) => duration(row.calls ? row.total_us / row.calls : null)],
       ["p50", (row) => duration(percentile(row.latency, 0.5)), "minor"],

@@ -1,6 +1,6 @@
 // Builds elements and fetches JSON. Data enters the page only as text, never as HTML.
 
-import { UNKNOWN, clock, percent } from "./format.js";
+import { UNKNOWN, clock, percent, readable } from "./format.js";
 
 /** @typedef {Node | string} Content */
 
@@ -42,8 +42,8 @@ export function fill(selector, ...children) {
 export const remark = (...children) => element("p", "faint", ...children);
 
 /**
- * A heading, the cell of a row, and classes: `text` aligns left, `wide` wraps, and `minor` is
- * hidden on a telephone.
+ * A heading, the cell of a row, and classes: `text` aligns left, `wraps` wraps too, `wide` also
+ * takes much room, and `minor` is hidden on a telephone.
  * @template Row
  * @typedef {[string, (row: Row) => Content | null | undefined, string?]} Column
  */
@@ -66,6 +66,18 @@ export function bar(share, mood = "") {
   return Object.assign(element("span", `bar ${mood}`, filled), { role: "img", title: percent(share) });
 }
 
+/** @param {string} tab */
+export const isShown = (tab) => !find(`[data-tab=${tab}]`).hidden;
+
+const KEYSPACES = 16;
+
+/** Offers all keyspaces in a list. @param {string} selector */
+export function keyspaceChoice(selector) {
+  const choice = /** @type {HTMLSelectElement} */ (find(selector));
+  for (let keyspace = 0; keyspace < KEYSPACES; keyspace++) choice.add(new Option(`keyspace ${keyspace}`, String(keyspace)));
+  return choice;
+}
+
 const HUES = [215, 28, 165, 275, 50, 190, 320, 95, 245, 130];
 
 /** The colour of a node, the same in all charts and tables. @param {string} node */
@@ -84,12 +96,21 @@ export const nodeLabel = (node) => withSwatch(colourOf(node), node);
 /** Adds a line to the top of a list, which keeps 200. @param {string} selector @param {number} at @param {string} text */
 export function log(selector, at, text) {
   const list = find(selector);
-  list.prepend(element("li", "", element("time", "", clock(at)), text));
+  list.prepend(element("li", "", element("time", "", clock(at)), readable(text)));
   list.children[200]?.remove();
 }
 
 /** The address of a path of this node. `fetch` refuses the login that the page's own may hold. @param {string} path */
 export const urlOf = (path) => new URL(path, location.origin + location.pathname);
+
+/** An error status of the node. */
+export class Refusal extends Error {
+  /** @param {string} detail @param {number} status */
+  constructor(detail, status) {
+    super(detail);
+    this.status = status;
+  }
+}
 
 /**
  * The JSON at a path of this node. Throws an error with a message for the user.
@@ -98,10 +119,11 @@ export const urlOf = (path) => new URL(path, location.origin + location.pathname
  */
 export async function get(path) {
   const response = await fetch(urlOf(path)).catch(() => Promise.reject(new Error("The node does not answer")));
-  const body = await response.json();
-  if (!response.ok) throw new Error(body.detail);
-  return body;
+  if (response.ok) return response.json();
+  // The error of a proxy is no JSON.
+  const problem = await response.json().catch(() => ({ detail: `The answer has status ${response.status}` }));
+  throw new Refusal(problem.detail, response.status);
 }
 
 /** @param {unknown} error */
-export const failure = (error) => remark(`${error instanceof Error ? error.message : error}.`);
+export const failure = (error) => remark(readable(`${error instanceof Error ? error.message : error}`).replace(/\.?$/, "."));

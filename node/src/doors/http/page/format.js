@@ -40,11 +40,17 @@ export function duration(us) {
 export const percent = (share) => share > 0 && share < 0.005 ? "<1%" : `${Math.round(share * 100)}%`;
 
 /** @param {number} seconds */
-export function ago(seconds) {
-  if (seconds >= 172800) return `${Math.floor(seconds / 86400)} days ago`;
-  if (seconds >= 7200) return `${Math.floor(seconds / 3600)} h ago`;
-  return seconds >= 120 ? `${Math.floor(seconds / 60)} min ago` : `${seconds} s ago`;
+export function span(seconds) {
+  if (seconds >= 172800) return `${Math.floor(seconds / 86400)} days`;
+  if (seconds >= 7200) return `${Math.floor(seconds / 3600)} h`;
+  return seconds >= 120 ? `${Math.floor(seconds / 60)} min` : `${seconds} s`;
 }
+
+/** @param {number} seconds */
+export const ago = (seconds) => `${span(seconds)} ago`;
+
+/** A command as users type it. @param {string} name */
+export const commandName = (name) => name.replace("|", " ").toUpperCase();
 
 /** @param {number} unixMs */
 export const clock = (unixMs) => new Date(unixMs).toLocaleTimeString([], { hourCycle: "h23" });
@@ -58,9 +64,12 @@ export const address = (host, port) => `${host.includes(":") ? `[${host}]` : hos
  * @param {Bytes} name
  */
 export function readable(name) {
-  if (typeof name === "string") return name.replace(/[\p{Cc}\p{Cf}]/gu, (it) => escaped(encodeURIComponent(it)));
+  if (typeof name === "string") return name.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (it) => escaped(encodeURIComponent(it)));
   return escaped(name.percent);
 }
+
+/** Like `readable`, but a text keeps its lines. @param {Bytes} text */
+export const readableLines = (text) => typeof text === "string" ? text.split("\n").map(readable).join("\n") : readable(text);
 
 /** @param {string} encoded */
 const escaped = (encoded) => encoded.replace(/%(..)/g, (_, hex) => {

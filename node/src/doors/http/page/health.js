@@ -1,7 +1,7 @@
 // The banner above every tab: whether the cluster is healthy, and what to do if it is not.
 
 import { element, fill, find, withSwatch } from "./dom.js";
-import { address, clock, several } from "./format.js";
+import { address, clock, readableLines, several } from "./format.js";
 
 /** @import { Member, State } from "./types.d.ts" */
 
@@ -78,6 +78,6 @@ function chip(node, isOwn) {
 
 /** A message of the node, which has its commands between backticks. @param {string} text */
 function sentence(text) {
-  const parts = text.replace(/^./, (first) => first.toUpperCase()).split("`");
+  const parts = readableLines(text).replace(/^./, (first) => first.toUpperCase()).split("`");
   return element("p", "", ...parts.map((part, at) => at % 2 ? element("code", "", part) : part));
 }

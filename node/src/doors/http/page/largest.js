@@ -1,18 +1,18 @@
 // The largest prefixes and keys. A sample costs the cluster some work, so the page takes one when
 // it opens, and more only on request.
 
-import { bar, element, failure, fill, find, get, remark, table } from "./dom.js";
+import { bar, element, failure, fill, find, get, keyspaceChoice, remark, table } from "./dom.js";
 import { bytes, clock, count, encoded, readable, roughly, several } from "./format.js";
+import { showValue } from "./value.js";
 
 /** @import { Bytes, Estimate, Largest } from "./types.d.ts" */
 
-const KEYSPACES = 16;
 /** The node cuts longer names. */
 const SHOWN_BYTES = 256;
 
 export class LargestKeys {
   #prefix = /** @type {HTMLInputElement} */ (find("#sample [name=prefix]"));
-  #keyspace = /** @type {HTMLSelectElement} */ (find("#sample [name=keyspace]"));
+  #keyspace = keyspaceChoice("#sample [name=keyspace]");
   #count = /** @type {HTMLSelectElement} */ (find("#sample [name=count]"));
   /** The bytes of a clicked prefix, which the field can only describe. @type {Bytes | null} */
   #clicked = null;
@@ -20,7 +20,6 @@ export class LargestKeys {
   #requests = 0;
 
   constructor() {
-    for (let keyspace = 0; keyspace < KEYSPACES; keyspace++) this.#keyspace.add(new Option(`keyspace ${keyspace}`, String(keyspace)));
     this.#prefix.oninput = () => { this.#clicked = null; };
     find("#sample").onsubmit = (event) => {
       event.preventDefault();
@@ -62,13 +61,13 @@ export class LargestKeys {
       ["share", (row) => bar(row.bytes / found.bytes), "text minor"],
     ], found.prefixes.slice(0, most));
     const keys = table([
-      ["key", (row) => element("span", "name", readable(row.key), row.key_length > SHOWN_BYTES ? "…" : ""), "wide"],
+      ["key", (row) => opener(row, keyspace), "wide"],
       ["type", (row) => row.type],
       ["memory", (row) => bytes(row.bytes)],
     ], found.largest.slice(0, 10));
     // Equal names may stand for different bytes, so the buttons are always new.
     find("#prefixes").replaceChildren(found.sampled ? prefixes(10) : "");
-    fill("#largest", found.sampled ? keys : "");
+    find("#largest").replaceChildren(found.sampled ? keys : "");
     if (!prefix) find("#top-prefixes").replaceChildren(...found.sampled ? [prefixes(5), remark(`${origin}, from ${method}.`)] : [remark(none)]);
   }
 
@@ -82,4 +81,16 @@ export class LargestKeys {
     };
     return button;
   }
+}
+
+/** A button that opens a key, unless its name is too long for that. @param {Largest["largest"][0]} row @param {string} keyspace */
+function opener({ key, key_length: length, whole_key: whole }, keyspace) {
+  const isCut = length > SHOWN_BYTES;
+  if (isCut && !whole) return element("span", "name", readable(key), "…");
+  const button = element("button", "name", readable(key), isCut ? "…" : "");
+  button.onclick = () => {
+    location.hash = "keys";
+    showValue(whole ?? key, keyspace);
+  };
+  return button;
 }

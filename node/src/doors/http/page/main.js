@@ -1,7 +1,10 @@
 // Puts the page together: the tabs, and the stream of messages from the node.
 
+import { showCache } from "./cache.js";
+import { Clients } from "./clients.js";
 import { Commands } from "./commands.js";
 import { fill, log, urlOf } from "./dom.js";
+import { RecentErrors } from "./errors.js";
 import { showHealth, showLoss } from "./health.js";
 import { KeyBrowser } from "./keys.js";
 import { LargestKeys } from "./largest.js";
@@ -10,6 +13,7 @@ import { showNodes } from "./nodes.js";
 import { showOverview } from "./overview.js";
 import { Partitions } from "./partitions.js";
 import { Timeline } from "./timeline.js";
+import { Flushes } from "./undo.js";
 
 /** @import { State } from "./types.d.ts" */
 
@@ -17,7 +21,10 @@ import { Timeline } from "./timeline.js";
 const SILENCE_MS = 6000;
 const RETRY_MS = 2000;
 
+const clients = new Clients();
 const commands = new Commands();
+const errors = new RecentErrors();
+const flushes = new Flushes();
 const keys = new KeyBrowser();
 const largest = new LargestKeys();
 const partitions = new Partitions();
@@ -31,6 +38,8 @@ function showTab() {
   const chosen = links.find((link) => link.hash === location.hash) ?? links[0];
   for (const link of links) link.ariaCurrent = link === chosen ? "page" : null;
   for (const tab of document.querySelectorAll("[data-tab]")) tab.toggleAttribute("hidden", `#${tab.getAttribute("data-tab")}` !== chosen.hash);
+  clients.refresh();
+  errors.refresh();
 }
 
 /** @param {State} state @param {State | null} before The previous message of the same connection. */
@@ -40,6 +49,10 @@ function show(state, before) {
   showHealth(state);
   showOverview(interval, present);
   showNodes(interval);
+  showCache(interval);
+  flushes.show(state);
+  errors.show(state, Boolean(present?.errors));
+  clients.show(state);
   timeline.show(state, present);
   commands.show(state);
   keys.show(state);

@@ -15,11 +15,14 @@ const POLICY: &str = "default-src 'none'; connect-src 'self'; script-src 'self';
                       img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// The files that the page loads.
-const FILES: [(&str, &str); 14] = [
+const FILES: &[(&str, &str)] = &[
     ("page.css", include_str!("page.css")),
+    ("cache.js", include_str!("cache.js")),
     ("chart.js", include_str!("chart.js")),
+    ("clients.js", include_str!("clients.js")),
     ("commands.js", include_str!("commands.js")),
     ("dom.js", include_str!("dom.js")),
+    ("errors.js", include_str!("errors.js")),
     ("format.js", include_str!("format.js")),
     ("health.js", include_str!("health.js")),
     ("keys.js", include_str!("keys.js")),
@@ -29,7 +32,10 @@ const FILES: [(&str, &str); 14] = [
     ("nodes.js", include_str!("nodes.js")),
     ("overview.js", include_str!("overview.js")),
     ("partitions.js", include_str!("partitions.js")),
+    ("report.js", include_str!("report.js")),
     ("timeline.js", include_str!("timeline.js")),
+    ("undo.js", include_str!("undo.js")),
+    ("value.js", include_str!("value.js")),
 ];
 
 /// `GET /`

@@ -1,5 +1,6 @@
 // The tiles of the overview, and the nodes that are nearest to trouble.
 
+import { hitRate } from "./cache.js";
 import { element, fill, find } from "./dom.js";
 import { UNKNOWN, ago, bytes, count, duration, percent } from "./format.js";
 import { unserved } from "./health.js";
@@ -15,6 +16,8 @@ export function showOverview(interval, present) {
   find("[data-number=errors] b").className = present?.errors ? "bad" : "";
   tile("reads", present && duration(percentile(present.read, 0.99)));
   tile("writes", present && duration(percentile(present.write, 0.99)));
+  showCacheTiles(interval);
+  tile("clients", count(sum(interval.state.nodes.map((node) => node.stats?.clients ?? 0))));
   showKeys(interval.state);
   showBackup(interval.state);
   showSlowestDisk(interval);
@@ -23,6 +26,18 @@ export function showOverview(interval, present) {
 
 /** @param {string} name @param {string | null} text */
 const tile = (name, text) => fill(`[data-number=${name}] b`, text ?? UNKNOWN);
+
+/** @param {Interval} interval */
+function showCacheTiles(interval) {
+  const isDenied = interval.state.sees_info === false;
+  const isKnown = !isDenied && interval.seconds > 0;
+  /** @param {"hits" | "misses" | "evicted"} field */
+  const rate = (field) => interval.totalRate((stats) => stats[field]);
+  tile("hits", isKnown ? hitRate(rate("hits"), rate("misses")) : null);
+  tile("evictions", isKnown ? count(rate("evicted")) : null);
+  fill("[data-number=hits] span", isDenied ? "hit rate needs +info" : "hit rate");
+  fill("[data-number=evictions] span", isDenied ? "evictions need +info" : "evictions/s");
+}
 
 /** Nobody counts the keys of a partition that is not served. @param {State} state */
 function showKeys(state) {

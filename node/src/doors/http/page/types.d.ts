@@ -19,6 +19,17 @@ export interface State {
   history: Sample[];
   commands?: Record<string, Record<string, CommandStats>>;
   slow_log?: [id: number, at: number, us: number, words: Bytes[], client: string][] | null;
+  /** A node may return with an older release, which lacks these. */
+  sees_info?: boolean;
+  undo?: Undo[];
+}
+
+/** A recent flush, and the command that undoes it. */
+export interface Undo {
+  at_ms: number;
+  sent: { node: number; command: string; keyspace: number; user: string; address: string } | null;
+  command: string | null;
+  remark: string | null;
 }
 
 export interface Placement {
@@ -41,6 +52,10 @@ export interface Stats {
   version: string;
   total_requests: number;
   errors: number;
+  hits: number;
+  misses: number;
+  evicted?: number;
+  expired: number;
   clients: number;
   cpu_ms?: number;
   keys: number;
@@ -108,11 +123,64 @@ export interface CommandStats {
 export interface Largest extends Estimate {
   exact: boolean;
   prefixes: (Estimate & { prefix: Bytes })[];
-  largest: { key: Bytes; key_length: number; type: string | null; bytes: number }[];
+  largest: { key: Bytes; key_length: number; whole_key?: Bytes; type: string | null; bytes: number }[];
 }
 
 export interface Estimate {
   keys: number;
   bytes: number;
   sampled: number;
+}
+
+/** `GET /keys/preview` */
+export interface Preview {
+  type: string;
+  length: number;
+  memory_bytes: number | null;
+  ttl_ms: number | null;
+  rows: Word[][];
+  eventual: boolean;
+  leader: string | null;
+  replicas: string[];
+}
+
+export interface Word {
+  start: Bytes;
+  more_bytes: number;
+}
+
+/** `GET /errors` */
+export interface Errors {
+  errors: ErrorKind[];
+  missing: string[];
+}
+
+export interface ErrorKind {
+  command: string | null;
+  text: Bytes;
+  age_ms: number;
+  count: number;
+  nodes: string[];
+}
+
+/** `GET /clients` */
+export interface ClientSummary {
+  total: ClientCounts;
+  age_ms: number;
+  libraries: ClientRow<string>[];
+  names: ClientRow<{ name: string; library: string; user: string }>[];
+  blocked: { node: string; address: string; name: string; command: string; keyspace: number; seconds: number }[];
+  missing: string[];
+}
+
+export interface ClientCounts {
+  clients: number;
+  blocked: number;
+  subscribed: number;
+  memory_bytes: number;
+}
+
+export interface ClientRow<Common> extends ClientCounts {
+  of: Common;
+  hosts: string[];
 }

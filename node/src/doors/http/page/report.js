@@ -1,0 +1,54 @@
+// A report on the cluster that costs the nodes some work, and needs a permission.
+
+import { Refusal, get, remark } from "./dom.js";
+
+/** @import { State } from "./types.d.ts" */
+
+/**
+ * Fetches a report again and again, but only while the user can see it.
+ * @template Body
+ */
+export class Report {
+  #path;
+  #everyMs;
+  #show;
+  #fail;
+  /** The time of the next request, by `performance.now()`. */
+  #due = 0;
+
+  /**
+   * @param {string} path @param {number} everyMs
+   * @param {(body: Body) => void} show @param {(error: unknown) => void} fail
+   */
+  constructor(path, everyMs, show, fail) {
+    this.#path = path;
+    this.#everyMs = everyMs;
+    this.#show = show;
+    this.#fail = fail;
+  }
+
+  async refresh() {
+    if (document.hidden || performance.now() < this.#due) return;
+    this.#due = Infinity;
+    try {
+      this.#show(await get(this.#path));
+    } catch (error) {
+      this.#fail(error);
+      // Each further request would count in ACL LOG.
+      if (error instanceof Refusal && error.status === 403) return;
+    }
+    this.#due = performance.now() + this.#everyMs;
+  }
+}
+
+/** Says which nodes a report lacks, and why. @param {string[]} missing @param {State | null} state */
+export function without(missing, state) {
+  /** @param {string} name */
+  const described = (name) => {
+    const node = state?.nodes.find((it) => it.node_id === name);
+    if (node && node.status !== "alive") return `${name} (${node.status})`;
+    if (node?.ports.http === 0) return `${name} (no HTTP port)`;
+    return node?.stats && node.stats.version !== state?.version ? `${name} (version ${node.stats.version})` : `${name} (no answer)`;
+  };
+  return missing.length ? Object.assign(remark(`Without ${missing.map(described).join(", ")}.`), { className: "warn" }) : "";
+}
