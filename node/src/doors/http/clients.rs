@@ -30,9 +30,9 @@ const NODE_ROWS: usize = 200;
 const CLUSTER_ROWS: usize = 50;
 /// A count is reused for this long at least.
 const LEAST_REUSE: Duration = Duration::from_secs(1);
-/// It is reused for a millisecond for this much of CLIENT LIST, which is about one client. So
+/// It is reused for a millisecond for this much of CLIENT LIST, a third of one client's line. So
 /// counting takes the same small share of a node's time, whatever the number of clients and pages.
-const BYTES_A_MILLISECOND: usize = 300;
+const BYTES_A_MILLISECOND: usize = 100;
 
 /// The last count of this node's clients.
 #[derive(Debug, Default)]
@@ -107,7 +107,9 @@ async fn count(context: &Context) -> Result<Counted, CommandError> {
     };
     let ports = context.status.members().get(&context.node).map(|member| member.ports);
     let origin = Origin { node: cluster::name(context.node), ports: ports.unwrap_or_default() };
-    let summary = Summary::of(&String::from_utf8_lossy(&list), &origin, NODE_ROWS);
     let reuse = Duration::from_millis((list.len() / BYTES_A_MILLISECOND) as u64);
+    // A long list would hold up the other clients of the doors.
+    let condense = move || Summary::of(&String::from_utf8_lossy(&list), &origin, NODE_ROWS);
+    let summary = tokio::task::spawn_blocking(condense).await.map_err(|_| CommandError::Unknown)?;
     Ok(Counted { summary, at: Instant::now(), reuse: reuse.max(LEAST_REUSE) })
 }

@@ -19,15 +19,21 @@ const LEAST_SHOWN: Duration = Duration::from_hours(1);
 /// Flushes within this time count as one, and so do the times of one flush at different nodes.
 const BURST_MS: u64 = WhichFlush::BURST_MS.unsigned_abs();
 
+const NO_HISTORY: &str = "It cannot be undone, because eventual keyspaces have no history.";
+/// A node knows from when on its files are complete, but older ones may happen to be there too.
+const OUT_OF_REACH: &str = "The running nodes may no longer have the keys from before it. If \
+                            driftless restore does not find them, load a backup.";
+const NOT_APPLIED: &str = "No running node has applied it so far.";
+
 /// A flush, and how to undo it.
 #[derive(Debug, Serialize)]
 pub(super) struct Undo {
     at_ms: u64,
     /// `None` if no running node has received it from a client.
     sent: Option<FlushFacts>,
-    /// `None` if it cannot be undone.
+    /// `None` unless the nodes have what it takes.
     command: Option<String>,
-    /// Why it cannot, or what the command does not bring back.
+    /// Why there is no command, or what it does not bring back.
     remark: Option<&'static str>,
 }
 
@@ -82,11 +88,11 @@ fn restore(context: &Context, goal: &str) -> String {
 }
 
 impl Past<'_> {
-    /// Why a flush cannot be undone. `keyspace` is that of a FLUSHDB.
+    /// Why no command is offered for a flush. `keyspace` is that of a FLUSHDB.
     fn obstacle(&self, at_ms: u64, keyspace: Option<Keyspace>) -> Option<&'static str> {
         let flushed = keyspace.map_or(KeyspaceSet::ALL, |it| KeyspaceSet::default().with(it));
         if flushed.iter().all(|it| self.ring.eventual_keyspaces().has(it)) {
-            return Some("Eventual keyspaces have no history: load a backup.");
+            return Some(NO_HISTORY);
         }
         let partitioning = self.ring.partitioning();
         let only = keyspace.and_then(|it| partitioning.whole(it));
@@ -98,9 +104,9 @@ impl Past<'_> {
         if is_kept {
             None
         } else if self.nodes.iter().any(|node| has_applied(&node["stats"], at_ms)) {
-            Some("The running nodes do not have the keys from before it: load a backup.")
+            Some(OUT_OF_REACH)
         } else {
-            Some("No running node has applied it.")
+            Some(NOT_APPLIED)
         }
     }
 

@@ -14,7 +14,7 @@ const NAMES: usize = 300;
 
 #[test]
 fn errors_and_clients_come_from_all_nodes_and_need_their_rights() {
-    let mut cluster = Cluster::start(3, &["--engines=2", "--patience-ms=30s"]);
+    let mut cluster = Cluster::start(3, &["--partitions=2", "--engines=2", "--patience-ms=30s"]);
     let clients = &mut [0, 1, 2].map(|at| connect(&cluster.url(at)).unwrap());
     until("the cluster serves", || cmd("SET").arg("text").arg("x").exec(&mut clients[0]).ok());
     errors_are_merged(&cluster, clients);

@@ -42,7 +42,7 @@ fn the_commands_of_the_page_undo_their_flushes() {
 }
 
 #[test]
-fn no_command_is_offered_once_the_files_are_gone() {
+fn no_command_is_offered_once_the_history_has_a_gap() {
     let mut cluster = Cluster::start(1, &["--retention-s=0", "--patience-ms=30s"]);
     flush(&cluster, 0);
     shown(&cluster, |last| last["command"].is_string());

@@ -12,7 +12,7 @@ const EVERY_MS = 2000;
 /** The node names one host more than this, so the page knows whether there are others. */
 const SHOWN_HOSTS = 3;
 const SHOWN_LIBRARIES = 12;
-const SHOWN_BLOCKED = 12;
+const SHOWN_BLOCKED = 8;
 
 export class Clients {
   /** @type {State | null} */

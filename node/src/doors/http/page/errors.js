@@ -16,7 +16,7 @@ const LATELY_MS = 60e3;
 const COLUMNS = [
   ["last", (kind) => ago(Math.floor(kind.age_ms / 1000)), "time"],
   ["command", (kind) => kind.command && element("code", "", commandName(kind.command)), "text minor"],
-  ["text", (kind) => element("span", "", element("code", "major faint", kind.command ? `${commandName(kind.command)} ` : ""), element("span", "name", readable(kind.text))), "wide"],
+  ["text", (kind) => element("span", "", element("code", "major faint", commandName(kind.command ?? "")), element("span", "name", readable(kind.text))), "wide"],
   ["count", (kind) => count(kind.count)],
   ["at", (kind) => kind.nodes.length > 2 ? `${kind.nodes.length} nodes` : kind.nodes.join(", "), "minor"],
 ];

@@ -28,7 +28,7 @@ export class Report {
   }
 
   async refresh() {
-    if (document.hidden || performance.now() < this.#due) return;
+    if (document.hidden || isCopying() || performance.now() < this.#due) return;
     this.#due = Infinity;
     try {
       this.#show(await get(this.#path));
@@ -39,6 +39,12 @@ export class Report {
     }
     this.#due = performance.now() + this.#everyMs;
   }
+}
+
+/** A new table would take away the text that the user has selected in the old one. */
+function isCopying() {
+  const selection = getSelection();
+  return selection?.isCollapsed === false && Boolean(selection.anchorNode?.parentElement?.closest("[data-tab]:not([hidden]) table"));
 }
 
 /** Says which nodes a report lacks, and why. @param {string[]} missing @param {State | null} state */

@@ -50,8 +50,7 @@ function withStorage(use) {
 /** @param {Undo} flush */
 function item(flush) {
   const command = flush.command ? element("pre", "", flush.command) : "";
-  const text = flush.command ? flush.remark : `This cannot be undone. ${flush.remark}`;
-  return element("li", "", element("p", "", ...described(flush), flush.command ? ". To undo it:" : "."), command, text ? remark(text) : "");
+  return element("li", "", element("p", "", ...described(flush), flush.command ? ". To undo it:" : "."), command, flush.remark ? remark(flush.remark) : "");
 }
 
 /** A flush in the words of `driftless status`. @param {Undo} flush */
