@@ -211,6 +211,41 @@ fn the_scenario_of_the_readme_replays() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
 }
 
+/// The first code block of a page below a line.
+fn block_below(page: &str, line: &str) -> Vec<String> {
+    let text = fs::read_to_string(root().join(page)).expect("the page exists");
+    let (_, below) = text.split_once(line).expect("the page has that line");
+    let block = below.split("```").nth(1).expect("a block follows");
+    block.lines().skip(1).map(str::to_owned).collect()
+}
+
+/// `tests/guide.sh` runs the commands of the guide.
+#[test]
+fn the_readme_deploys_with_the_commands_of_the_guide() {
+    let guide = fs::read_to_string(root().join("docs/deploy.md")).expect("there is a guide");
+    let commands = block_below("README.md", "## Run it on three machines\n");
+    assert!(commands.iter().any(|line| line.starts_with("driftless init ")), "{commands:?}");
+    let mut guide = guide.lines();
+    for command in commands.iter().filter(|line| !line.starts_with("cargo install ")) {
+        assert!(guide.any(|line| line == command), "the guide lacks `{command}` at that place");
+    }
+}
+
+#[test]
+fn the_manual_shows_the_configuration_of_haproxy_that_init_writes() {
+    let folder = std::env::temp_dir().join(format!("driftless-haproxy-{}", std::process::id()));
+    let mut init = Command::new(binary());
+    init.args(["init", "db1", "db2", "db3", "--dir"]).arg(&folder);
+    let output = init.output().expect("it starts");
+    assert!(output.status.success(), "{output:?}");
+    let written = fs::read_to_string(folder.join("haproxy.cfg"));
+    fs::remove_dir_all(&folder).expect("the folder can be removed");
+
+    let written = written.expect("init writes that file");
+    let settings: Vec<_> = written.lines().filter(|line| !line.trim().starts_with('#')).collect();
+    assert_eq!(block_below("docs/clients.md", "## Behind HAProxy\n"), settings);
+}
+
 #[test]
 fn the_readme_is_short_and_lists_the_manual() {
     let documents = documents();
