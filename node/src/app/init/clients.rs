@@ -10,7 +10,6 @@ use super::founding::APPLICATION_USER;
 use super::host::bracketed;
 use super::plan::{Node, Plan};
 use crate::app::Failure;
-use crate::app::connection_file::ConnectionFile;
 
 pub(super) const CONNECTION: &str = "connection.toml";
 const ALERTS: &str = include_str!("../../../packaging/alerts.yaml");
@@ -20,7 +19,7 @@ pub(super) fn write(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
     let trusted = folder.read(TRUSTED)?.expect("the authority has been read or created");
     let path = folder.path(TRUSTED)?;
     let ca_file = path.file_name().unwrap_or_default().to_string_lossy();
-    folder.put(CONNECTION, connection(plan, trusted)?, Access::Owner)?;
+    folder.put(CONNECTION, connection(plan, trusted), Access::Owner)?;
     folder.put("application.env", application(plan, &ca_file), Access::Owner)?;
     folder.put("haproxy.cfg", haproxy(plan, &ca_file), Access::Anybody)?;
     folder.put("prometheus.yaml", prometheus(plan, &ca_file), Access::Owner)?;
@@ -31,17 +30,19 @@ pub(super) fn write(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
 }
 
 /// It holds the authorities itself, so it works wherever it is copied.
-fn connection(plan: &Plan, trusted: String) -> Result<String, Failure> {
-    let file = ConnectionFile {
-        addresses: addresses(plan, plan.ports().redis),
-        user: Some("default".to_owned()),
-        password: Some(plan.secrets.password.clone()),
-        tls: Some(true),
-        cacert: Some(trusted),
-        ..ConnectionFile::default()
-    };
-    let head = "# For operators, with all rights. Give its path as --url, or in DRIFTLESS_URL.";
-    Ok(format!("{head}\n{}", toml::to_string(&file)?))
+fn connection(plan: &Plan, trusted: String) -> String {
+    let addresses = toml::Value::from(addresses(plan, plan.ports().redis));
+    let password = toml::Value::from(plan.secrets.password.as_str());
+    let trusted = toml::Value::from(trusted);
+    format!(
+        r#"# For operators, with all rights. Give its path as --url, or in DRIFTLESS_URL.
+addresses = {addresses}
+user = "default"
+password = {password}
+tls = true
+cacert = {trusted}
+"#
+    )
 }
 
 fn application(plan: &Plan, ca_file: &str) -> String {
