@@ -11,9 +11,11 @@ macro_rules! say {
 
 mod allocator;
 mod arguments;
+mod candidates;
 mod cli;
 mod cluster;
 mod config;
+mod connection_file;
 mod contact;
 mod demo;
 mod export;
@@ -22,16 +24,19 @@ mod health;
 mod help;
 mod hint;
 mod http;
+mod init;
 mod interactive;
 mod local;
 mod login;
 mod memory;
 mod migrate;
 mod moment;
+mod naming;
 mod older;
 mod outage;
 mod output;
 mod overview;
+mod own_node;
 mod prompt;
 mod reader;
 mod removed;
@@ -40,10 +45,12 @@ mod resp;
 mod restore;
 mod ring;
 mod secure;
+mod server;
 mod servers;
 mod show;
 mod signals;
 mod status;
+mod uri;
 
 use std::io::{self, IsTerminal as _, stdin, stdout};
 use std::os::unix::process::CommandExt as _;
@@ -94,6 +101,8 @@ enum Command {
         #[arg(long, env = "DRIFTLESS_ACCEPT_LOSS", value_parser = clap::builder::BoolishValueParser::new())]
         accept_loss: bool,
     },
+    /// Write the settings, secrets and certificates for a cluster on several machines
+    Init(Box<init::Init>),
     /// Begin a cluster whose founders wait with --founding explicit; takes the settings of `serve`
     Found(found::Found),
     /// Show and check settings without a node
@@ -213,6 +222,7 @@ pub(crate) fn main() -> ExitCode {
             Ok(())
         }
         Command::Config { command: ConfigCommand::Translate { file } } => config::translate(&file),
+        Command::Init(init) => init::run(&init),
         Command::Found(found) => found::run(found),
         Command::Follow(follow) => migrate::follow::run(&follow),
         Command::Compare(compare) => migrate::compare::run(&compare),
