@@ -120,6 +120,7 @@ pub enum ExtraInput {
     ClientUnreachable(ClientId),
     DiskRead(ReadToken, Vec<u8>),
     SentinelPorts(Vec<(NodeId, u16)>),
+    Zone(String),
 }
 
 impl ExtraInput {
@@ -134,6 +135,7 @@ impl ExtraInput {
             Self::ClientUnreachable(client) => turn.client_unreachable(client),
             Self::DiskRead(token, ref bytes) => turn.disk_read(token, bytes),
             Self::SentinelPorts(ref ports) => turn.sentinel_ports(ports),
+            Self::Zone(ref zone) => turn.zone(zone),
         }
     }
 }

@@ -95,6 +95,13 @@ impl Turn<'_> {
         self.engine.clients.router.sentinel_ports = ports.to_vec();
     }
 
+    /// Puts this node into another zone. The first engine asks the ring for that at its next
+    /// heartbeat, as after a start. Replicas then move as for any other change of the ring.
+    pub fn zone(&mut self, zone: &str) {
+        assert!(zone.len() <= crate::ring::ZONE_BYTES, "no node could read a longer name");
+        self.engine.ring.me.zone = zone.into();
+    }
+
     /// The driver has sent or dropped `count` more [shared parts](crate::SharedPart) of a client's
     /// replies. Until then they count as memory of clients.
     pub fn shared_sent(&mut self, client: ClientId, count: usize) {

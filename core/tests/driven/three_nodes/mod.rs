@@ -29,6 +29,7 @@ mod traffic;
 mod transactions;
 mod ttl;
 mod wait;
+mod zones;
 
 use driftless_core::config::Limits;
 use driftless_core::engine::describe_frames;
