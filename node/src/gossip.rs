@@ -87,8 +87,10 @@ impl Gossip {
                 updated = Some(Instant::now());
                 let sentinel_ports = self.status.sentinel_ports();
                 self.status.update_members(&self.cluster);
-                if sentinel_ports != self.status.sentinel_ports() {
-                    // Engines read them when they get the addresses.
+                let ring = self.status.ring();
+                let has_new_zone = self.status.machine_zone.update(self.node, &ring, &self.cluster);
+                if has_new_zone || sentinel_ports != self.status.sentinel_ports() {
+                    // Engines read both when they get the addresses.
                     sent.clear();
                 }
                 self.send_addresses(&mut sent);
@@ -195,10 +197,19 @@ pub(crate) fn about(ports: DoorPorts, name: Option<&str>, host: Option<&str>) ->
     [ports.to_bytes(), format!(" level={}{name}{host}", Level::SPOKEN.0).into_bytes()].concat()
 }
 
-/// Adds the Sentinel port, unless the longest names have left no room for it.
-pub(crate) fn with_sentinel_port(mut about: Vec<u8>, port: u16) -> Vec<u8> {
-    let word = format!(" sentinel={port}");
-    if port > 0 && about.len() + word.len() <= ABOUT_BYTES {
+/// Adds the Sentinel port, if there is one.
+pub(crate) fn with_sentinel_port(about: Vec<u8>, port: u16) -> Vec<u8> {
+    if port > 0 { with_word(about, &format!(" sentinel={port}")) } else { about }
+}
+
+/// Adds that this node knows the zone of its machine. Only the ring needs the name.
+pub(crate) fn with_machine_zone(about: Vec<u8>, zone: Option<&str>) -> Vec<u8> {
+    if zone.is_some() { with_word(about, " zoned=1") } else { about }
+}
+
+/// Adds a word, unless the longest names have left no room for it.
+fn with_word(mut about: Vec<u8>, word: &str) -> Vec<u8> {
+    if about.len() + word.len() <= ABOUT_BYTES {
         about.extend(word.bytes());
     }
     about

@@ -221,6 +221,9 @@ impl Node {
         let placement = placement(&settings.shared);
         let ring = first_ring(&settings, &placement);
         let status = Arc::new(NodeStatus::new(settings.node, ring, engines));
+        if let Some(zone) = settings.machine_zone(&extras) {
+            status.machine_zone.set(zone);
+        }
         let links = Links::new(
             &settings,
             found,

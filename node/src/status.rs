@@ -11,6 +11,7 @@ mod feeds;
 mod footprints;
 mod health;
 mod loading;
+mod machine_zone;
 mod names;
 mod progress;
 mod recent_errors;
@@ -74,6 +75,7 @@ pub struct NodeStatus {
     pub(crate) footprints: footprints::Footprints,
     pub(crate) loading: Loading,
     pub(crate) recent_errors: recent_errors::RecentErrors,
+    pub(crate) machine_zone: machine_zone::MachineZone,
     pub(crate) start: start::Start,
     /// As in INFO. It is set when the engines start.
     pub(crate) run_id: OnceLock<String>,
@@ -223,6 +225,7 @@ impl NodeStatus {
             footprints: footprints::Footprints::default(),
             loading: Loading::new(engines),
             recent_errors: recent_errors::RecentErrors::default(),
+            machine_zone: machine_zone::MachineZone::default(),
             start: start::Start::default(),
             run_id: OnceLock::new(),
             spare_cores: (0..engines).map(|_| AtomicU64::new(0)).collect(),

@@ -37,6 +37,9 @@ impl Inputs {
         if let Some(addresses) = self.addresses.take() {
             turn.give(&Input::Addresses(addresses.to_vec()));
             turn.give_extra(&ExtraInput::SentinelPorts(status.sentinel_ports()));
+            if let Some(zone) = status.machine_zone.wanted() {
+                turn.give_extra(&ExtraInput::Zone(zone));
+            }
         }
         if let Some(levels) = self.levels.take() {
             turn.give(&Input::Levels(levels.to_vec()));

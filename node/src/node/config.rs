@@ -121,7 +121,8 @@ fn about(settings: &Settings, extras: &Extras) -> Vec<u8> {
         inner.map(|it| extras.advertise_ports.outer(it));
     let (name, host) = (settings.own.node_id.as_deref(), extras.advertise_name.as_deref());
     let about = gossip::about(DoorPorts { clients, cluster, lines, http, grpc }, name, host);
-    gossip::with_sentinel_port(about, sentinel)
+    let about = gossip::with_sentinel_port(about, sentinel);
+    gossip::with_machine_zone(about, settings.machine_zone(extras))
 }
 
 /// The ports at which this node listens.
@@ -176,7 +177,7 @@ pub(crate) fn first_ring(settings: &Settings, placement: &Placement) -> Ring {
     if settings.membership.joined { first.for_newcomer() } else { first }
 }
 
-/// This node, as the ring should show it.
+/// This node, as the ring should show it. Gossip decides whether a `machine-zone` stays.
 pub(super) fn member(settings: &Settings, extras: &Extras) -> Member {
     let own = &settings.own;
     let zone = settings.machine_zone(extras).unwrap_or(&own.zone).to_owned();

@@ -58,6 +58,11 @@ pub(crate) fn announced_host(about: &[u8], address: SocketAddr) -> String {
     word(about, "host=").unwrap_or_else(|| address.ip().to_string())
 }
 
+/// Whether those words say that the node knows the zone of its machine.
+pub(super) fn announces_zone(about: &[u8]) -> bool {
+    word(about, "zoned=").is_some()
+}
+
 fn word(about: &[u8], prefix: &str) -> Option<String> {
     let mut words = str::from_utf8(about).ok()?.split_whitespace();
     words.find_map(|word| word.strip_prefix(prefix)).map(str::to_owned)

@@ -42,6 +42,8 @@ fn after_a_rollout_of_zones_the_loss_of_one_stops_no_partition() {
         client.progress();
     }
     let before = client.stop();
+    settled_in(&cluster, &[""; 4]);
+    assert_eq!(ring::number(&cluster, "moved"), 0, "nothing moves until all nodes have zones");
 
     let client = Counting::plain("later", cluster.url(2));
     restart_in(&mut cluster, 0, ZONES[0]);
@@ -57,6 +59,28 @@ fn after_a_rollout_of_zones_the_loss_of_one_stops_no_partition() {
     cluster.kill(3);
     Counting::plain("last", cluster.url(2)).progress();
     assert_eq!(missing(&cluster.url(2), KEYS), 0);
+}
+
+#[test]
+fn a_rollback_ends_all_zones_and_a_restart_ends_none() {
+    let mut cluster = Cluster::reserved(4);
+    cluster.set_founders(&["--partitions=8"]);
+    for (at, zone) in ZONES.into_iter().enumerate() {
+        cluster.set_variable(at, "DRIFTLESS_MACHINE_ZONE", zone);
+        cluster.restart(at);
+    }
+    let times_without = |cluster: &Cluster| -> usize {
+        (0..4).map(|at| cluster.log(at).matches("uses no zone").count()).sum()
+    };
+    settled_in(&cluster, &ZONES);
+    let at_the_founding = times_without(&cluster);
+    restart_in(&mut cluster, 1, ZONES[1]);
+    settled_in(&cluster, &ZONES);
+    assert_eq!(times_without(&cluster), at_the_founding);
+
+    restart_in(&mut cluster, 3, "");
+    settled_in(&cluster, &[""; 4]);
+    assert_eq!(times_without(&cluster), at_the_founding + 3);
 }
 
 #[test]
