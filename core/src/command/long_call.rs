@@ -263,7 +263,7 @@ impl LongCall {
     }
 
     fn end(self, reply: &mut Reply<'_>) -> Counted {
-        reply.raw(&self.reply);
+        reply.raw_owned(self.reply);
         if self.bound.is_spent() {
             reply.spend();
         }

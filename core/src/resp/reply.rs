@@ -413,6 +413,16 @@ impl<'a> Reply<'a> {
         }
     }
 
+    /// [`Reply::raw`] without a copy, if the buffer is empty and would have to grow.
+    pub(crate) fn raw_owned(&mut self, encoded: Vec<u8>) {
+        self.takes(encoded.len());
+        match &mut self.out {
+            Some(out) if out.is_empty() && out.capacity() < encoded.len() => **out = encoded,
+            Some(out) => out.extend_from_slice(&encoded),
+            None => {}
+        }
+    }
+
     #[inline]
     fn unsigned(&mut self, kind: u8, value: u64) {
         let Some(out) = &mut self.out else { return };

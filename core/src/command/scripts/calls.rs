@@ -177,6 +177,8 @@ pub(super) struct Caller {
     saved: usize,
     /// For a planted bug.
     pub(super) ignores_locks: bool,
+    /// The bound of the reply to one call.
+    most_answered: usize,
     /// Reused memory for a command, and for its answer.
     places: ArgsBuffer,
     words: Vec<u8>,
@@ -206,6 +208,7 @@ impl Caller {
             detour: Detour::default(),
             saved: 0,
             ignores_locks: false,
+            most_answered: MOST_MEMORY,
             places: ArgsBuffer::with_capacity(USUAL_WORDS),
             words: Vec::with_capacity(USUAL_BYTES),
             answer: Vec::with_capacity(USUAL_BYTES),
@@ -216,6 +219,13 @@ impl Caller {
     pub(super) fn note_key(&mut self, name: &[u8]) {
         if self.first_key.is_none() && self.envelope.partitioning.partitions() > 1 {
             self.first_key = Some(name.to_vec());
+        }
+    }
+
+    /// Builds no reply that the heap of the script could not take.
+    pub(super) fn fit_heap(&mut self, most_heap: usize) {
+        if self.envelope.level >= Level::RELEASE_0_6 {
+            self.most_answered = most_heap;
         }
     }
 
@@ -234,7 +244,7 @@ impl Caller {
         let mut words = core::mem::take(&mut self.words);
         let mut answer = core::mem::take(&mut self.answer);
         answer.clear();
-        let reply = &mut Reply::new(&mut answer, self.proto).within(MOST_MEMORY);
+        let reply = &mut Reply::new(&mut answer, self.proto).within(self.most_answered);
         let done = compose(run, &mut places, &mut words)
             .and_then(|()| self.carry_out(&places.args(&words), access, reply));
         let items = match done {
@@ -246,7 +256,7 @@ impl Caller {
             }
         };
         // An answer that has outgrown its bound was built up to there.
-        let built = if reply.is_spent() { MOST_MEMORY } else { answer.len() };
+        let built = if reply.is_spent() { self.most_answered } else { answer.len() };
         let bytes = words.len() + built + run.arguments().len() * VALUE_BYTES;
         run.charge(CALL_STEPS + items.saturating_mul(ITEM_STEPS) + (bytes / STEP_BYTES) as u64);
         self.log.end(&answer);

@@ -141,6 +141,7 @@ impl Script {
         }
         let loading = Loading { callback: None, arguments, redis: globals.running };
         let mut caller = Caller::new(envelope, user, *keyspace, (flags, only_reads), (seed, clock));
+        caller.fit_heap(most_heap);
         if keys > 0 {
             caller.note_key(args.at(3));
         }

@@ -134,6 +134,22 @@ fn the_heap_of_a_script_follows_the_result_limit() {
 }
 
 #[test]
+fn a_call_builds_no_reply_that_the_heap_of_its_script_could_not_take() {
+    let mut three = start(1, 0);
+    assert_eq!(three.ask(0, &["SET", "k", &"x".repeat(VALUE)]), "+OK\r\n");
+    let count = (40 << 20) / VALUE;
+    let call = format!(
+        "local keys = {{}} for at = 1, {count} do keys[at] = 'k' end \
+         return redis.pcall('MGET', unpack(keys))"
+    );
+    for first in ["", "redis.call('SET', 'other', 1)"] {
+        let reply = three.ask(0, &["EVAL", &format!("{first} {call}"), "1", "k"]);
+        assert_eq!(reply, "-ERR the answer would have more than 32 MB\r\n");
+    }
+    assert_equal(&three, 1);
+}
+
+#[test]
 fn the_writers_of_a_leader_leave_room_in_its_log_for_other_nodes() {
     let mut three = start(1, 0);
     let (first, other) = (leader(&three), (leader(&three) + 1) % 3);

@@ -106,6 +106,9 @@ const HUNGRY_SCRIPT: &str =
     "EVAL local\tt={}for\ti=1,50\tdo\tt[i]=redis.sha1hex(i):rep(25000)end 1 #";
 const CHANGING_VALUES: &str = "SET % <1> EX 900;APPEND % <9>;SET % <100> EX 900;SET % x EX 900";
 const WIDE_SCRIPT: &str = "EVAL return\tredis.call('MGET',unpack(KEYS)) 192 @64 @64 @64";
+/// The replies to these calls just fit into the heap of a script, and exceed it.
+const LARGEST_CALLS: &str = "EVAL redis.call('MGET',unpack(KEYS)) 30 @30;\
+                             EVAL redis.call('MGET',unpack(KEYS)) 60 @60";
 /// These four send the largest size that fits beside the ballast, and the largest of a request.
 const LARGEST_SCRIPT: &str = "EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 1 # <11264>;\
                               EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 1 # <15360>";
@@ -195,6 +198,7 @@ pub(crate) const AT_LIMITS: [&[Behaviour]; 3] = [
         redis("wide-writes", "MULTI;INCR n;MGET @64 @64 @64;EXEC;BITOP OR all @64", 100)
             .after(CONSENSUS),
         redis("wide-scripts", WIDE_SCRIPT, 100).after(CONSENSUS),
+        redis("largest-calls", LARGEST_CALLS, 100).after(CONSENSUS),
         redis("largest-results", "MULTI;INCR n;MGET @15;EXEC", 100).after(CONSENSUS),
     ],
 ];
