@@ -201,3 +201,10 @@ groups:
         annotations:
           summary: "{{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Replace the file. The node reloads it without a restart."
+      - alert: DriftlessRefusesClients
+        expr: driftless_clients_limit_reached > 0 or increase(driftless_clients_refused_total[2m]) > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is at its limit of clients"
+          description: "New clients are refused or wait. Find the application that leaks connections, or raise the limit that `driftless status` names."

@@ -142,7 +142,17 @@ impl Capacities {
         self.bound.map_or_else(Budget::default, |bound| Budget::of_process(bound.bytes))
     }
 
-    fn derived(&self) -> u64 {
+    /// `maxmemory`; 0: none.
+    pub(crate) fn max_memory(&self) -> u64 {
+        self.state().max_memory
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        self.state().policy
+    }
+
+    /// The limit of memory without `maxmemory`.
+    pub(crate) fn derived(&self) -> u64 {
         self.budget().share(Holder::Keys) as u64
     }
 

@@ -1,5 +1,6 @@
 //! The node of Driftless: sockets, files, threads and settings around the deterministic core.
 
+mod admission;
 pub mod answer;
 pub mod backup;
 pub mod bounds;
@@ -36,7 +37,6 @@ pub mod settings;
 pub mod status;
 #[doc(hidden)]
 pub mod system;
-mod throttle;
 pub mod tls;
 pub mod unicode;
 pub mod usage;

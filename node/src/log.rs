@@ -1,8 +1,10 @@
 //! The log of the process, as text or JSON on the standard error. If it cannot be written, it
-//! loses lines and counts them.
+//! loses lines and counts them. It also counts lines that repeat too often, and leaves them out.
 
 mod eviction;
+mod limit;
 mod queue;
+mod repeats;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, IsTerminal as _, Write, stderr, stdout};
@@ -17,7 +19,8 @@ use tracing_subscriber::reload::Handle;
 
 use crate::error::NodeError;
 pub(crate) use eviction::Eviction;
-use queue::{Queue, Sink};
+use limit::Limited;
+use queue::{Queue, Sink, Wakeup};
 
 /// How long a process that ends waits for the reader of its log.
 const LAST_LINES: Duration = Duration::from_secs(1);
@@ -39,13 +42,17 @@ pub fn start(format: LogFormat, level: &str) -> Result<(), NodeError> {
     let log = tracing_subscriber::fmt().with_writer(|| Lines).with_target(false);
     let started = match format {
         LogFormat::Text => {
-            let log = log.with_ansi(stderr().is_terminal());
+            let is_colored = stderr().is_terminal();
+            let log = log.with_ansi(is_colored);
+            let log =
+                log.map_event_format(|it| Limited { inner: it.with_ansi(is_colored), format });
             let log = log.with_env_filter(filter).with_filter_reloading();
             keep(log.reload_handle());
             log.try_init()
         }
         LogFormat::Json => {
-            let log = log.json().with_env_filter(filter).with_filter_reloading();
+            let log = log.json().map_event_format(|inner| Limited { inner, format });
+            let log = log.with_env_filter(filter).with_filter_reloading();
             keep(log.reload_handle());
             log.try_init()
         }
@@ -74,6 +81,7 @@ pub fn finish(last_words: Option<&str>) {
         let _ = stderr().write_all(line.as_bytes());
         return;
     }
+    limit::release_all();
     if !line.is_empty() {
         QUEUE.push(Sink::Error, line.as_bytes());
     }
@@ -117,7 +125,14 @@ fn write_lines() {
         Ok(())
     };
     loop {
-        QUEUE.write_next(&mut write, |lines| tracing::warn!(lines, "the log has lost lines"));
+        match QUEUE.wait() {
+            Wakeup::Alarm => limit::release_due(),
+            Wakeup::Line => {
+                QUEUE.write_next(&mut write, |lines| {
+                    tracing::warn!(lines, "the log has lost lines")
+                });
+            }
+        }
     }
 }
 

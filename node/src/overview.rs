@@ -61,6 +61,12 @@ pub struct NodeDetails {
     pub disk_bytes: Option<u64>,
     /// Bytes that they may take.
     pub disk_limit: Option<u64>,
+    /// Bytes that they really take, with the files that it keeps for restores and for other nodes.
+    #[serde(default)]
+    pub disk_total_bytes: Option<u64>,
+    /// The part of that which it keeps only for restores, and gives up if space runs out.
+    #[serde(default)]
+    pub disk_retained_bytes: Option<u64>,
     /// Its port for HTTP.
     #[serde(default)]
     pub http_port: Option<u16>,

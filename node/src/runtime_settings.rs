@@ -8,6 +8,7 @@ use std::time::Duration;
 use driftless_core::room::Policy;
 use tokio::sync::Semaphore;
 
+use crate::admission::{Admission, Limit};
 use crate::bounds::Bounds;
 use crate::capacity::Capacities;
 use crate::disk::Retention;
@@ -31,6 +32,7 @@ pub struct ClientLimits {
 pub struct RuntimeSettings {
     /// The limits of memory and disk.
     pub capacities: Capacities,
+    pub(crate) admission: Arc<Admission>,
     pub(crate) memory: Memory,
     pub(crate) messages: Messages,
     /// Set once the data directory is claimed.
@@ -60,6 +62,7 @@ impl RuntimeSettings {
         let (capacities, bounds) = (Capacities::new(settings), Bounds::of(settings));
         let engines = usize::from(settings.shared.engines);
         Self {
+            admission: Arc::new(Admission::new(engines)),
             memory: Memory::new(capacities.budget(), engines, bounds.request),
             messages: Messages::default(),
             retention: OnceLock::new(),
@@ -126,10 +129,20 @@ impl RuntimeSettings {
     /// Limits for the clients of one engine.
     pub fn client_limits(&self) -> ClientLimits {
         ClientLimits {
-            count: self.most_clients.load(Ordering::Relaxed).div_ceil(self.engines),
+            count: self.most_clients().div_ceil(self.engines),
             output_bytes: self.client_output_bytes.load(Ordering::Relaxed),
             command_bytes: self.bounds.request,
         }
+    }
+
+    /// The setting `max-clients`.
+    pub(crate) fn most_clients(&self) -> usize {
+        self.most_clients.load(Ordering::Relaxed)
+    }
+
+    /// The limit that keeps new clients out now.
+    pub(crate) fn reached_limit(&self) -> Option<Limit> {
+        self.admission.reached(self.client_limits().count)
     }
 
     /// Places for the clients of one port.

@@ -14,10 +14,11 @@ mod loading;
 mod names;
 mod progress;
 mod recent_errors;
+mod recent_events;
 mod replication;
 mod start;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -58,9 +59,6 @@ pub const UPDATE_EVERY: Span = Span::millis(200);
 /// The keyspace of HTTP, gRPC and lines.
 pub const KEYSPACE_OF_DOORS: Keyspace = Keyspace(0);
 
-/// Events that are kept.
-const MOST_EVENTS: usize = 200;
-
 /// The status of a node.
 #[derive(Debug)]
 pub struct NodeStatus {
@@ -89,7 +87,7 @@ pub struct NodeStatus {
     across: Mutex<BTreeMap<EngineId, AcrossCounts>>,
     members: Mutex<BTreeMap<NodeId, MemberFacts>>,
     hosts: Mutex<BTreeMap<NodeId, names::Host>>,
-    events: Mutex<VecDeque<RecentEvent>>,
+    events: recent_events::RecentEvents,
     changes: watch::Sender<()>,
     /// The last change of each partition, recorded only while there are watchers.
     changed: Mutex<BTreeMap<PartitionId, u64>>,
@@ -234,7 +232,7 @@ impl NodeStatus {
             across: Mutex::default(),
             members: Mutex::default(),
             hosts: Mutex::default(),
-            events: Mutex::default(),
+            events: recent_events::RecentEvents::default(),
             changes: watch::Sender::new(()),
             changed: Mutex::default(),
             stopping: AtomicBool::new(false),
@@ -385,17 +383,12 @@ impl NodeStatus {
 
     /// Records an event that an operator should see.
     pub fn record_event(&self, what: String) {
-        let mut events = lock(&self.events);
-        let number = events.back().map_or(1, |last| last.number + 1);
-        if events.len() == MOST_EVENTS {
-            events.pop_front();
-        }
-        events.push_back(RecentEvent { number, at: clock::wall().0, what });
+        self.events.record(what);
     }
 
     /// The events after number `number`, as far as they are kept.
     pub fn events_after(&self, number: u64) -> Vec<RecentEvent> {
-        lock(&self.events).iter().filter(|event| event.number > number).cloned().collect()
+        self.events.after(number)
     }
 
     /// The facts about each engine.

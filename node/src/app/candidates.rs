@@ -10,7 +10,7 @@ use driftless::answer::is_for_now;
 
 use super::hint::with_other_nodes;
 use super::http::is_denial;
-use super::resp::{Connection, is_silence};
+use super::resp::{Answer, Connection, is_silence};
 use super::server::Server;
 
 /// Time limit for each step of a look at a node. It allows for one lost packet of a handshake.
@@ -61,6 +61,19 @@ impl Candidates {
                 let connected = self.current.connect_within(patience);
                 connected.map_err(|error| with_other_nodes(error, host, *port))
             }
+        }
+    }
+
+    /// The same, but it begins like a probe, which a node lets in beyond its limit of clients.
+    pub(super) fn connect_beyond_limit(&mut self, patience: Duration) -> io::Result<Connection> {
+        self.search(Connection::uncounted)?;
+        let Server { host, port, .. } = &self.current;
+        let opened = self.current.access(patience).probe(host, *port);
+        let mut connection = opened.map_err(|error| with_other_nodes(error, host, *port))?;
+        // Without a login, nothing has been sent so far.
+        match connection.call(&["PING"])? {
+            Answer::Error(text) if text.starts_with("ERR ") => Err(io::Error::other(text)),
+            _ => Ok(connection.counted()),
         }
     }
 

@@ -310,8 +310,23 @@ pub(super) fn scanned(answer: Answer) -> Option<(String, Vec<Vec<u8>>)> {
 
 /// Connects to the first node that serves, which is in use from now on.
 fn connect_to_any(cli: &mut Cli) -> io::Result<Connection> {
-    let connection = cli.nodes.connect(PATIENCE)?;
+    let connection = if may_make_room(&cli.command) {
+        cli.nodes.connect_beyond_limit(PATIENCE)?
+    } else {
+        cli.nodes.connect(PATIENCE)?
+    };
     begin_session(cli, connection)
+}
+
+/// Whether an operator needs this command at a node that has too many clients.
+fn may_make_room(command: &[OsString]) -> bool {
+    let starts_with = |words: &[&str]| {
+        let mut pairs = command.iter().zip(words);
+        command.len() >= words.len() && pairs.all(|(given, word)| given.eq_ignore_ascii_case(word))
+    };
+    starts_with(&["CLIENT", "LIST"])
+        || starts_with(&["CLIENT", "KILL"])
+        || starts_with(&["CONFIG", "SET", "maxclients"])
 }
 
 /// Opens another connection to the node in use.

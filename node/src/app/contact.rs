@@ -55,6 +55,8 @@ impl Contact {
                 Ok(info) => info,
                 Err(error) => return self.reach_without_login(access, &error),
             };
+        // It may have taken the last place for clients, which the report would call a problem.
+        drop(connection);
         if let Some(reason) = info.get("driftless_unavailable") {
             return Err(Outage::of_lobby(reason).into());
         }

@@ -16,6 +16,8 @@ use super::status;
 
 /// Time limit for an answer. The node asks the other nodes meanwhile.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// Fewer retained bytes are not worth a line.
+const NOTABLE_BYTES: u64 = 1_000_000;
 
 /// The node to ask.
 #[derive(Debug, clap::Args)]
@@ -73,6 +75,16 @@ fn history_line(from_ms: u64) -> String {
     format!("history reaches back {span}, to {from}")
 }
 
+/// The part of the column `disk` that no node needs to run.
+fn retained_line(details: &[NodeDetails]) -> Option<String> {
+    let part = |it: &NodeDetails| {
+        let bytes = it.disk_retained_bytes.filter(|bytes| *bytes >= NOTABLE_BYTES)?;
+        Some(format!("{} at node {}", size(bytes), it.node))
+    };
+    let parts = details.iter().filter_map(part).collect::<Vec<_>>().join(", ");
+    (!parts.is_empty()).then(|| format!("disk kept for restores, until space runs out: {parts}"))
+}
+
 fn flush_line(
     FlushFacts { at_ms, node, command, keyspace, user, address, .. }: &FlushFacts,
 ) -> String {
@@ -109,6 +121,7 @@ fn show(report: &Report, output: &Output) {
         show_eventual(eventual, nodes);
     }
     nodes.iter().filter_map(backup_line).for_each(|line| say!("{}", without_controls(&line)));
+    retained_line(details).inspect(|line| say!("{line}"));
     history_from_ms.map(history_line).inspect(|line| say!("{line}"));
     for flush in flushes {
         output.quote("33", &flush_line(flush));
@@ -160,7 +173,7 @@ fn row(node: &NodeOverview, details: Option<&NodeDetails>) -> [String; 11] {
     let role = details.and_then(|it| it.role.clone()).filter(|role| role != "both");
     let disk = details.and_then(|it| {
         let limit = it.disk_limit.map(|limit| format!(" of {}", size(limit)));
-        Some(size(it.disk_bytes?) + &limit.unwrap_or_default())
+        Some(size(it.disk_total_bytes.or(it.disk_bytes)?) + &limit.unwrap_or_default())
     });
     let host = if node.host.contains(':') { format!("[{}]", node.host) } else { node.host.clone() };
     let unknown = || "-".to_owned();

@@ -62,6 +62,11 @@ impl Connection {
         Self { counting: Counting::Uncounted, ..self }
     }
 
+    /// Lets its further calls count again.
+    pub(crate) fn counted(self) -> Self {
+        Self { counting: Counting::Counted, ..self }
+    }
+
     /// Changes the time limit for each answer.
     pub(crate) fn set_patience(&self, patience: Duration) -> io::Result<()> {
         let socket = self.answers.socket();

@@ -25,7 +25,6 @@ use super::log_folder::{LogFolder, RETAINED};
 use super::names::file_name;
 use super::private::create_directory;
 use crate::clock;
-use crate::throttle::Throttle;
 pub(super) use ledger::LEDGER;
 pub(crate) use ledger::Ledger;
 pub(super) use pins::PINS;
@@ -40,7 +39,6 @@ pub struct Retention {
     pins: BTreeMap<PathBuf, Pins>,
     files: Mutex<Files>,
     pub(crate) ledger: Arc<Ledger>,
-    shortened: Throttle,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,6 +55,16 @@ pub(super) struct Policy {
 struct Files {
     by_deadline: BTreeMap<(WallTime, PathBuf), Retained>,
     bytes: u64,
+    /// The last measurement.
+    measured: DiskUse,
+}
+
+/// The bytes that the logs and snapshots of a node take on its disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct DiskUse {
+    /// All files, the retained ones included.
+    pub(crate) total: u64,
+    pub(crate) retained: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -129,24 +137,35 @@ impl Retention {
         lock(&self.files).bytes
     }
 
+    /// What the files took at the last call of [`Self::surplus`].
+    pub(crate) fn disk_use(&self) -> DiskUse {
+        lock(&self.files).measured
+    }
+
     /// Gives up the files that are too old or do not fit, for the caller to delete. The node's
     /// files may take `room` bytes of the volume, and those in use take `used`.
     pub(super) fn surplus(&self, room: u64, used: u64) -> Vec<PathBuf> {
         let (most, now) = (room.min(self.policy.limit).saturating_sub(used) / 2, clock::wall());
-        let (Files { by_deadline, bytes }, mut surplus) = (&mut *lock(&self.files), Vec::new());
+        let Files { by_deadline, bytes, measured } = &mut *lock(&self.files);
+        let mut surplus = Vec::new();
         while let Some(first) = by_deadline.first_entry() {
             let is_early = now < first.key().0;
             if is_early && *bytes <= most {
                 break;
             }
             let ((_, path), retained) = first.remove_entry();
-            if is_early && self.shortened.now().is_some() {
+            if is_early {
+                let others = tracing::field::Empty;
                 let seconds = now.0.saturating_sub(retained.removed_at.0) / 1_000;
                 if retained.pinned_until > Some(now) {
-                    tracing::warn!("retains less than flush-retention-s, for lack of disk space");
+                    tracing::warn!(
+                        others,
+                        "retains less than flush-retention-s, for lack of disk space"
+                    );
                 } else {
                     tracing::warn!(
                         seconds,
+                        others,
                         "retains less than retention-s, for lack of disk space"
                     );
                 }
@@ -155,6 +174,7 @@ impl Retention {
             self.note_loss(&retained);
             surplus.push(path);
         }
+        *measured = DiskUse { total: used + *bytes, retained: *bytes };
         surplus
     }
 
@@ -201,7 +221,7 @@ impl Retention {
     }
 
     fn add(&self, path: PathBuf, retained: Retained) {
-        let Files { by_deadline, bytes } = &mut *lock(&self.files);
+        let Files { by_deadline, bytes, .. } = &mut *lock(&self.files);
         let replaced = by_deadline.insert((self.deadline(&retained), path), retained);
         *bytes = *bytes + retained.bytes - replaced.map_or(0, |it| it.bytes);
     }

@@ -3,6 +3,7 @@
 
 mod body;
 mod catch_up;
+mod certificates;
 mod clients;
 mod cluster;
 mod command;
@@ -21,6 +22,7 @@ mod largest;
 mod live;
 mod lobby;
 mod lost;
+mod memory_settings;
 mod metrics;
 mod names;
 mod openapi;

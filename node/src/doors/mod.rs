@@ -6,6 +6,7 @@
 
 mod command;
 mod context;
+mod entrance;
 mod grpc;
 mod hang_up;
 mod http;
@@ -17,23 +18,24 @@ mod start_timeout;
 mod text;
 mod value;
 
-use std::future::{poll_fn, ready};
+use std::future::ready;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::mpsc;
 
 pub use context::Context;
 pub(crate) use lobby::{Cause, Door, Lobby};
 
 pub use crate::compat::doors::*;
 use crate::inbox::{Inbox, Note};
-use crate::net::{self, BoundPort, Claimant, Detached, Prelude, TcpStream};
-use crate::tls::{Incoming, Port};
+use crate::net::{self, BoundPort, Detached, Prelude};
+use crate::tls::Port;
 use crate::{clock, history};
 use context::Connection;
+use entrance::accept;
 
 /// Pause after the system has refused to accept a connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -155,65 +157,6 @@ impl Engines {
             let (place, in_cluster_mode) = (connection.place, self.in_cluster_mode);
             self.inboxes[at].push(Note::Client { stream, place, in_cluster_mode });
         }
-    }
-}
-
-/// Accepts connections at a door, as many at a time as its limit allows.
-fn accept<F: Future<Output = ()> + Send + 'static>(
-    context: &Arc<Context>,
-    port: Port,
-    bound: BoundPort,
-    serve: impl Fn(Connection) -> F + Send + Sync + 'static,
-) -> io::Result<()> {
-    let mut listener = bound.listen()?;
-    let claimant = if port == Port::Http { Claimant::Http } else { Claimant::Client };
-    let places = context.runtime_settings.places();
-    let most = context.runtime_settings.memory.most_connections().filter(|_| port != Port::Redis);
-    let memory = Arc::new(Semaphore::new(most.unwrap_or(Semaphore::MAX_PERMITS)));
-    let (context, serve) = (context.clone(), Arc::new(serve));
-    net::spawn(async move {
-        loop {
-            // Connections beyond the limit wait in the system's backlog.
-            let place = places.clone().acquire_owned().await;
-            let Ok(place) = place else { return };
-            let Ok(memory) = memory.clone().acquire_owned().await else { return };
-            match poll_fn(|task| listener.poll_accept(task)).await {
-                Ok(stream) if !net::may_keep(claimant, &stream) => (),
-                Ok(stream) => {
-                    // If the connection is broken already, its first read shows that.
-                    let _ = net::set_up_client(&stream, context.runtime_settings.keepalive());
-                    let (context, serve) = (context.clone(), serve.clone());
-                    net::spawn(async move {
-                        serve_accepted(&context, port, stream, place, &*serve).await;
-                        drop(memory);
-                    });
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
-            }
-        }
-    });
-    Ok(())
-}
-
-/// Serves a client, or accepts a node that has connected to a door.
-async fn serve_accepted<F: Future<Output = ()>>(
-    context: &Context,
-    port: Port,
-    stream: TcpStream,
-    place: OwnedSemaphorePermit,
-    serve: &impl Fn(Connection) -> F,
-) {
-    match context.tls.accept(port, stream).await {
-        Some(Incoming::Client(stream)) => {
-            if let Ok(connection) = Connection::new(stream, place) {
-                serve(connection).await;
-            }
-        }
-        Some(Incoming::Node(stream)) => context.links.accept_node(stream).await,
-        None => (),
     }
 }
 

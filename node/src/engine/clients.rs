@@ -2,6 +2,7 @@
 
 mod disconnects;
 mod ends;
+mod places;
 mod replay;
 mod replies;
 mod sockets;
@@ -23,12 +24,14 @@ use super::input_claim::InputClaim;
 use super::io_threads::IoThreads;
 use super::requests::{Halt, request_all, resume};
 use super::stream::Stream;
-use crate::inbox::{ReadyQueue, Token};
+use crate::admission::Counted;
+use crate::inbox::{Inbox, Token};
 use crate::log::Eviction;
 use crate::memory::{Claim, Pool};
-use crate::net::{self, Claimant, Prelude};
+use crate::net::Prelude;
 use crate::runtime_settings::ClientLimits;
 use disconnects::Disconnects;
+pub(super) use places::Places;
 use replay::Replay;
 
 /// For a larger command the parser's progress is kept, so that no byte is parsed twice.
@@ -45,6 +48,7 @@ const MOST_BYTES: usize = 1 << 20;
 #[derive(Debug)]
 pub(super) struct Clients {
     limits: ClientLimits,
+    places: Places,
     /// The node's memory for requests.
     pool: Arc<Pool>,
     pub(super) threads: IoThreads,
@@ -73,10 +77,9 @@ pub(super) struct Clients {
     taken: usize,
     /// The node is about to end, and the engine gets no more commands.
     pub(super) stopped: bool,
-    /// Bytes received and sent, and clients refused, since the start of the process.
+    /// Bytes received and sent since the start of the process.
     pub(super) received: u64,
     pub(super) sent: u64,
-    pub(super) refused: u64,
 }
 
 /// A client that has just connected.
@@ -120,6 +123,8 @@ struct Client {
     /// The parser's progress in a large command.
     partial: Option<Box<ArgsBuffer>>,
     replay: Option<Box<Replay>>,
+    /// Its place among the clients of the engine, if it needs one.
+    _counted: Option<Counted>,
     /// The client's share of the connection limit, if another thread has accepted it.
     _place: Option<OwnedSemaphorePermit>,
 }
@@ -131,7 +136,12 @@ enum Source {
 }
 
 impl Client {
-    fn new(connection: Connection, place: Option<OwnedSemaphorePermit>, claim: Claim) -> Self {
+    fn new(
+        connection: Connection,
+        counted: Option<Counted>,
+        place: Option<OwnedSemaphorePermit>,
+        claim: Claim,
+    ) -> Self {
         Self {
             input: InputClaim::new(claim, &connection),
             is_refused: false,
@@ -145,6 +155,7 @@ impl Client {
             needs: 0,
             partial: None,
             replay: None,
+            _counted: counted,
             _place: place,
         }
     }
@@ -180,12 +191,18 @@ impl Client {
 
 impl Clients {
     /// An engine without clients.
-    pub(super) fn new(limits: ClientLimits, pool: Arc<Pool>, threads: IoThreads) -> Self {
+    pub(super) fn new(
+        limits: ClientLimits,
+        places: Places,
+        pool: Arc<Pool>,
+        threads: IoThreads,
+    ) -> Self {
         Self {
             pool,
             disconnects: if threads.is_empty() { None } else { Disconnects::new() },
             threads,
             limits,
+            places,
             open: Slab::new(),
             args: ArgsBuffer::default(),
             opened: Vec::new(),
@@ -202,7 +219,6 @@ impl Clients {
             stopped: false,
             received: 0,
             sent: 0,
-            refused: 0,
         }
     }
 
@@ -220,27 +236,23 @@ impl Clients {
     }
 
     /// Adds a client, or refuses it if there are too many.
-    pub(super) fn open(&mut self, client: NewClient, ready_queue: &Arc<ReadyQueue>) {
+    pub(super) fn open(&mut self, client: NewClient, inbox: &Arc<Inbox>) {
+        let counted = match self.places.take(&client, self.limits.count) {
+            Ok(counted) => counted,
+            Err(limit) => return self.turn_away(client, limit, inbox),
+        };
         let NewClient { stream, place, in_cluster_mode, prelude } = client;
-        let has_file = || stream.socket().is_none_or(|it| net::may_keep(Claimant::Client, it));
-        let full = self.open.len() >= self.limits.count || !has_file();
         let entry = self.open.vacant_entry();
         let id = entry.key() as u32;
-        let waker = ready_queue.waker(Token::Client(id));
+        let waker = inbox.ready_queue().waker(Token::Client(id));
         if let Some(disconnects) = &mut self.disconnects {
             disconnects.open(id, stream.socket());
         }
-        let mut connection = Connection::new(stream, waker.clone());
-        if full {
-            self.refused += 1;
-            let _ = connection.send(b"-ERR max number of clients reached\r\n");
-            connection.close();
-            return;
-        }
+        let connection = Connection::new(stream, waker.clone());
         let owner = Arc::default();
         let [own, of_thread] = [(); 2].map(|()| self.pool.claim(Arc::clone(&owner)));
         let Ok(connection) = connection.relayed(&mut self.threads, of_thread) else { return };
-        entry.insert(Client::new(connection, place, own));
+        entry.insert(Client::new(connection, counted, place, own));
         self.opened.push((id, in_cluster_mode));
         if let Some(prelude) = prelude {
             self.begin_with(id, *prelude);

@@ -68,7 +68,12 @@ impl Driver {
             busy: self.busy,
             input_bytes: self.clients.received,
             output_bytes: self.clients.sent,
-            refused_clients: self.clients.refused,
+            // The node counts them, and readers add up all engines.
+            refused_clients: if self.id.0 == 0 {
+                self.runtime_settings.admission.refused()
+            } else {
+                0
+            },
             datagrams: self.inbox.datagrams(),
             process: self.process,
         }

@@ -62,7 +62,7 @@ use crate::status::NodeStatus;
 use acceptor::Acceptor;
 use arena::Arena;
 use batching::Batching;
-use clients::{Clients, NewClient};
+use clients::{Clients, NewClient, Places};
 use connection::READ_BYTES;
 use inputs::Inputs;
 use io_threads::Pace;
@@ -238,6 +238,7 @@ impl Driver {
         let settings = &parts.runtime_settings;
         let links = parts.engine.books().budget().share(Holder::Links);
         let peers = Peers::new(links, settings.bounds().result);
+        let places = Places::new(settings.admission.clone(), parts.id);
         Self {
             id: parts.id,
             engine: parts.engine,
@@ -254,7 +255,12 @@ impl Driver {
             batching: Batching::default(),
             // A simulation has one thread, which must not sleep.
             pace: (!threads.is_empty() && !cfg!(madsim)).then(Pace::default),
-            clients: Clients::new(settings.client_limits(), settings.memory.input.clone(), threads),
+            clients: Clients::new(
+                settings.client_limits(),
+                places,
+                settings.memory.input.clone(),
+                threads,
+            ),
             runtime_settings: parts.runtime_settings,
             peers,
             links: parts.links,
@@ -407,7 +413,7 @@ impl Driver {
                             in_cluster_mode,
                             prelude,
                         };
-                        self.clients.open(client, self.inbox.ready_queue());
+                        self.clients.open(client, &self.inbox);
                     }
                 }
                 Note::Addresses(addresses) => self.inputs.addresses = Some(addresses),
@@ -428,11 +434,11 @@ impl Driver {
                 Note::LocalClient { pipe, addresses } => {
                     let client =
                         NewClient::direct(Stream::Local { pipe, addresses: Some(addresses) });
-                    self.clients.open(client, self.inbox.ready_queue());
+                    self.clients.open(client, &self.inbox);
                 }
                 Note::OwnClient(pipe) => {
                     let client = NewClient::direct(Stream::Local { pipe, addresses: None });
-                    self.clients.open(client, self.inbox.ready_queue());
+                    self.clients.open(client, &self.inbox);
                 }
                 Note::Saves(saves) => self.inputs.saves = Some(saves),
                 Note::RefreshStatus(shown) => self.refreshes.push(shown),
@@ -447,7 +453,7 @@ impl Driver {
     fn accept(&mut self) -> bool {
         let Some(acceptor) = &mut self.acceptor else { return false };
         acceptor.accept(self.runtime_settings.keepalive(), |socket| {
-            self.clients.open(NewClient::direct(Stream::Socket(socket)), self.inbox.ready_queue());
+            self.clients.open(NewClient::direct(Stream::Socket(socket)), &self.inbox);
         })
     }
 

@@ -25,7 +25,6 @@ use super::secret::{Choice, Key, Purpose, SIGNATURE_BYTES, Secrets};
 use super::{Hello, HelloError, reach, versions};
 use crate::net::Stream;
 use crate::settings::{MOST_NODES, Settings};
-use crate::throttle::Throttle;
 use crate::tls::Tls;
 
 /// The secret of a node, and what the node asks of others.
@@ -39,7 +38,6 @@ pub struct Guard {
     signers: Mutex<BTreeMap<SocketAddr, Choice>>,
     /// The address of each node in its last handshake with a proof.
     addresses: Mutex<BTreeMap<NodeId, SocketAddr>>,
-    refusals: Throttle,
 }
 
 /// What a handshake has shown of the other side.
@@ -70,7 +68,6 @@ impl Guard {
             without_secret: Key::from_bytes(&settings.hash_secret().to_le_bytes()),
             signers: Mutex::default(),
             addresses: Mutex::default(),
-            refusals: Throttle::default(),
         }
     }
 
@@ -203,7 +200,8 @@ impl Guard {
 
     /// Logs that a connection or a datagram had no valid proof.
     pub(super) fn log_refusal(&self, from: SocketAddr) {
-        if let Some(others) = self.demands().then(|| self.refusals.now()).flatten() {
+        if self.demands() {
+            let others = tracing::field::Empty;
             tracing::warn!(%from, others, "refused a node without the secret of the cluster");
         }
     }

@@ -23,7 +23,6 @@ use super::discovery::lock;
 use super::secret::{Key, Purpose};
 use crate::net;
 use crate::settings::{RingSummary, Settings};
-use crate::throttle::Throttle;
 
 const PREFIX: &[u8] = b"DRFT\x02";
 
@@ -36,19 +35,13 @@ pub(super) struct Labels {
     seen: AtomicBool,
     /// When a dropped datagram last caused a handshake.
     probed_at: Mutex<Option<Instant>>,
-    dropped: Throttle,
 }
 
 impl Labels {
     pub(super) fn new(settings: &Settings) -> Self {
         let hash = Key::from_bytes(&settings.hash_secret().to_le_bytes()).sign(Purpose::Label, &[]);
         let digest = *hash.as_ref().first_chunk().expect("it has 32 bytes");
-        Self {
-            digest,
-            seen: AtomicBool::new(false),
-            probed_at: Mutex::default(),
-            dropped: Throttle::default(),
-        }
+        Self { digest, seen: AtomicBool::new(false), probed_at: Mutex::default() }
     }
 
     /// Notes the ring of another member.
@@ -118,7 +111,8 @@ impl Links {
 
     async fn identify_sender(self: Arc<Self>, from: SocketAddr) {
         let is_member = self.probe(from).await.is_ok_and(|theirs| !self.is_stranger(&theirs));
-        if !is_member && let Some(others) = self.labels.dropped.now() {
+        if !is_member {
+            let others = tracing::field::Empty;
             tracing::warn!(%from, others, "dropped gossip that is not labelled as this cluster's");
         }
     }

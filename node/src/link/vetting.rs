@@ -24,7 +24,6 @@ use crate::disk::Found;
 use crate::error::NodeError;
 use crate::inbox::Note;
 use crate::settings::{RingSummary, Settings};
-use crate::throttle::Throttle;
 use crate::{net, status};
 
 /// The words by which the error of a removed node can be recognized.
@@ -48,7 +47,6 @@ pub(super) struct Driver {
     changed: Notify,
     /// The nodes of other clusters that the log names.
     strangers: Mutex<BTreeSet<SocketAddr>>,
-    ignored: Throttle,
 }
 
 impl Driver {
@@ -68,7 +66,6 @@ impl Driver {
             questions: Mutex::default(),
             changed: Notify::new(),
             strangers: Mutex::default(),
-            ignored: Throttle::default(),
         }
     }
 }
@@ -251,9 +248,8 @@ impl Links {
                 }
             }
             Notice::Ignored(address) => {
-                if let Some(others) = self.vetting.ignored.now() {
-                    tracing::warn!(%address, others, "ignores a node that its peers do not lead to");
-                }
+                let others = tracing::field::Empty;
+                tracing::warn!(%address, others, "ignores a node that its peers do not lead to");
             }
             Notice::Holds(address) => {
                 tracing::info!(%address, "checks whether a calling cluster has lost its founders");

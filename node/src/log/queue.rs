@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Bytes of waiting lines: about 10,000 lines. Further ones are lost.
 const MOST_BYTES: usize = 1 << 20;
@@ -19,11 +19,18 @@ pub(super) enum Sink {
     Error,
 }
 
+/// Why the writer has woken up.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Wakeup {
+    Line,
+    Alarm,
+}
+
 /// Lines that wait to be written.
 #[derive(Debug)]
 pub(super) struct Queue {
     state: Mutex<State>,
-    /// A line was added.
+    /// A line was added, or the alarm was set.
     filled: Condvar,
     /// No line waits or is being written any more.
     emptied: Condvar,
@@ -37,11 +44,13 @@ struct State {
     lost: u64,
     /// The lost lines that the log has mentioned.
     mentioned: u64,
+    /// When the writer has to wake up, even without a line.
+    alarm: Option<Instant>,
 }
 
 impl Queue {
     pub(super) const fn new() -> Self {
-        let state = State { lines: VecDeque::new(), bytes: 0, lost: 0, mentioned: 0 };
+        let state = State { lines: VecDeque::new(), bytes: 0, lost: 0, mentioned: 0, alarm: None };
         Self { state: Mutex::new(state), filled: Condvar::new(), emptied: Condvar::new() }
     }
 
@@ -57,15 +66,42 @@ impl Queue {
         self.filled.notify_one();
     }
 
-    /// Waits for the next line and writes it. Once the writer has caught up after a loss, it calls
+    /// Wakes the writer at this time, unless an earlier alarm is set.
+    pub(super) fn set_alarm(&self, at: Instant) {
+        let mut state = self.lock();
+        state.alarm = Some(state.alarm.map_or(at, |set| set.min(at)));
+        self.filled.notify_one();
+    }
+
+    /// Waits for a line or the alarm.
+    pub(super) fn wait(&self) -> Wakeup {
+        let mut state = self.lock();
+        loop {
+            let now = Instant::now();
+            if state.alarm.take_if(|at| *at <= now).is_some() {
+                return Wakeup::Alarm;
+            }
+            if !state.lines.is_empty() {
+                return Wakeup::Line;
+            }
+            state = match state.alarm {
+                None => self.filled.wait(state).unwrap_or_else(PoisonError::into_inner),
+                Some(at) => {
+                    let woken = self.filled.wait_timeout(state, at - now);
+                    woken.unwrap_or_else(PoisonError::into_inner).0
+                }
+            };
+        }
+    }
+
+    /// Writes the next line, which must exist. Once the writer has caught up after a loss, it calls
     /// `mention` with the number of lost lines.
     pub(super) fn write_next(
         &self,
         write: impl FnOnce(Sink, &[u8]) -> io::Result<()>,
         mention: impl FnOnce(u64),
     ) {
-        let state = self.filled.wait_while(self.lock(), |state| state.lines.is_empty());
-        let next = state.unwrap_or_else(PoisonError::into_inner).lines.pop_front();
+        let next = self.lock().lines.pop_front();
         let (sink, line) = next.expect("only one thread takes lines out");
         let is_written = match write(sink, &line) {
             Ok(()) => true,

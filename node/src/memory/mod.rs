@@ -6,6 +6,7 @@ mod pool;
 mod recovery;
 mod watch;
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use driftless_core::EngineId;
@@ -29,6 +30,8 @@ pub(crate) struct Memory {
     pub(crate) input: Arc<Pool>,
     /// For the responses of HTTP, gRPC and the line protocol.
     responses: Arc<Pool>,
+    /// `maxmemory-clients`.
+    client_limit: AtomicU64,
     /// By engine: what it holds, and the clients that it has closed.
     engines: Mutex<Vec<(Held, u64)>>,
 }
@@ -43,6 +46,7 @@ impl Memory {
             budget,
             input: Pool::new(share, most),
             responses: Pool::new(budget.share(Holder::Responses), usize::MAX),
+            client_limit: AtomicU64::new(0),
             engines: Mutex::new(vec![<_>::default(); engines]),
         }
     }
@@ -54,10 +58,16 @@ impl Memory {
 
     /// Applies `maxmemory-clients`; 0: the shares of the budget.
     pub(crate) fn limit_clients(&self, bytes: u64) {
+        self.client_limit.store(bytes, Ordering::Relaxed);
         let most = usize::try_from(bytes).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX);
         for (holder, pool) in self.pools() {
             pool.set_share(self.budget.share(holder).min(most));
         }
+    }
+
+    /// The setting `maxmemory-clients`.
+    pub(crate) fn client_limit(&self) -> u64 {
+        self.client_limit.load(Ordering::Relaxed)
     }
 
     /// Takes the books of an engine.

@@ -4,7 +4,6 @@ use driftless_core::budget::{Heap, Held};
 use driftless_core::{Instant, Span};
 
 use crate::system::Bound;
-use crate::throttle::Throttle;
 use crate::usage::held_bytes;
 
 /// A process grows by at most about this many bytes in a millisecond.
@@ -13,8 +12,6 @@ const FASTEST_GROWTH: usize = 2 << 20;
 const APART_MS: (usize, usize) = (5, 1_000);
 /// Measuring takes at most this part of an engine's time.
 const TIME_PART: u32 = 10;
-
-static WARNINGS: Throttle = Throttle::new();
 
 /// The measurements of one engine.
 #[derive(Debug, Default)]
@@ -45,11 +42,12 @@ impl HeapWatch {
         let most = Span::millis((limit / 32 / FASTEST_GROWTH) as u64);
         self.due = now.plus(pause.max(cost.min(most)));
         let heap = heap?;
-        if heap.is_critical() && WARNINGS.now().is_some() {
+        if heap.is_critical() {
             tracing::warn!(
                 limit,
                 held = heap.held,
                 unbooked = heap.unbooked(),
+                others = tracing::field::Empty,
                 "is nearly out of memory: admits only small commands, and closes the largest clients"
             );
         }

@@ -37,16 +37,25 @@ pub fn reserve_files(engines: u8) -> Option<u64> {
 
 /// Whether a new connection may stay open.
 pub fn may_keep(claimant: Claimant, file: &impl AsFd) -> bool {
-    let Some(limit) = getrlimit(Resource::Nofile).current else { return true };
-    let number = u64::from(file.as_fd().as_raw_fd().unsigned_abs());
-    if number < bound(claimant, ENGINES.load(Ordering::Relaxed), limit) {
+    if has_file(claimant, file) {
         return true;
     }
     let refused = REFUSED.fetch_add(1, Ordering::Relaxed) + 1;
-    if refused.is_power_of_two() {
-        tracing::warn!(refused, limit, "refuses connections for lack of files: raise `ulimit -n`");
-    }
+    let limit = getrlimit(Resource::Nofile).current;
+    tracing::warn!(refused, limit, "refuses connections for lack of files: raise `ulimit -n`");
     false
+}
+
+/// The same question, without counting a refusal.
+pub(crate) fn has_file(claimant: Claimant, file: &impl AsFd) -> bool {
+    let Some(limit) = getrlimit(Resource::Nofile).current else { return true };
+    let number = u64::from(file.as_fd().as_raw_fd().unsigned_abs());
+    number < bound(claimant, ENGINES.load(Ordering::Relaxed), limit)
+}
+
+/// Whether the next connection would be refused.
+pub(crate) fn lacks_files(claimant: Claimant) -> bool {
+    !stderr().as_fd().try_clone_to_owned().is_ok_and(|next| has_file(claimant, &next))
 }
 
 /// Whether this process may make a connection now.

@@ -22,6 +22,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 pub use tokio::net::TcpStream;
 
 #[cfg(not(madsim))]
+pub(crate) use files::{has_file, lacks_files};
+#[cfg(not(madsim))]
 pub use files::{may_connect, may_keep, refused_connections, reserve_files};
 #[cfg(not(madsim))]
 pub use late::{bind_door, dial};
@@ -44,7 +46,7 @@ use sim::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(madsim)]
 pub use sim::{bind_door, dial, may_connect, may_keep, refused_connections, reserve_files};
 #[cfg(madsim)]
-pub(crate) use sim::{buffered, limit_received, watch_disconnect};
+pub(crate) use sim::{buffered, has_file, lacks_files, limit_received, watch_disconnect};
 
 pub use crate::compat::net::*;
 pub(crate) use crate::system::Buffered;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-/// The bytes that were read from a connection while its node was loading.
+/// The bytes that were read from a connection while its node was loading, or what they have shown.
 #[derive(Debug, Default)]
 pub(crate) struct Prelude {
     /// Commands that set the connection up, and that have had their replies. The engine runs them
@@ -13,6 +13,8 @@ pub(crate) struct Prelude {
     pub(crate) is_needed: VecDeque<bool>,
     /// The bytes behind them.
     pub(crate) unread: Vec<u8>,
+    /// The client is a probe that has got a place beyond the limit.
+    pub(crate) has_spare_place: bool,
 }
 
 impl Prelude {

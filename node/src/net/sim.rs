@@ -128,6 +128,16 @@ pub fn may_keep(_claimant: Claimant, _stream: &TcpStream) -> bool {
     true
 }
 
+/// Any connection has a file.
+pub(crate) fn has_file(_claimant: Claimant, _stream: &TcpStream) -> bool {
+    true
+}
+
+/// Files never run out.
+pub(crate) fn lacks_files(_claimant: Claimant) -> bool {
+    false
+}
+
 /// Any connection may be made.
 pub fn may_connect(_claimant: Claimant) -> bool {
     true

@@ -177,7 +177,7 @@ impl Saver {
         let mut writer = Writer::create_via(endpoint, &path, Format::of_name(&path), now.0)?;
         let mut moment = Moment::begin(answer, &mut writer)?;
         if let Some(remark) = moment.remark() {
-            tracing::warn!(file = name, "{remark}");
+            tracing::warn!(file = name, others = tracing::field::Empty, "{remark}");
         }
         let reserve = shares_volume.then(|| self.reserve());
         while moment.take(session.call(&Moment::NEXT).await?, &mut writer)? {

@@ -28,7 +28,6 @@ pub use crate::compat::tls::*;
 use crate::error::NodeError;
 use crate::net::{self, Hangups, MAGIC, Stream, TcpStream};
 use crate::settings::{ExtraFlags, Extras, Settings, TlsSettings};
-use crate::throttle::Throttle;
 use files::Configs;
 
 /// How long a connection may take to show its protocol. Nodes and TLS clients send first.
@@ -89,8 +88,6 @@ pub struct Tls {
     read: Stamps,
     /// Signals new certificates for the links between nodes.
     reloaded: Notify,
-    plain: Throttle,
-    failed: Throttle,
 }
 
 /// The protocol that the first bytes of a connection show.
@@ -116,8 +113,8 @@ impl Tls {
         let read = Stamps::of(&settings);
         let configs = files::load(&settings, &node_names)?;
         configs.check_as_client(settings.nodes && has_others)?;
-        let (configs, (reloaded, plain, failed)) = (Mutex::new(configs), Default::default());
-        Ok(Arc::new(Self { settings, node_names, configs, read, reloaded, plain, failed }))
+        let (configs, reloaded) = (Mutex::new(configs), Notify::new());
+        Ok(Arc::new(Self { settings, node_names, configs, read, reloaded }))
     }
 
     /// Warns if clients hold certificates of the nodes' authority, and nothing sets nodes apart.
@@ -164,7 +161,7 @@ impl Tls {
         match (is_node, self.settings.nodes, self.settings.doors) {
             (true, false, _) => return Some(Incoming::Node(Stream::Plain(stream))),
             (false, _, false) => return Some(Incoming::Client(Stream::Plain(stream))),
-            (true, true, _) | (false, _, true) => self.refuse(&protocol, is_node, port, &stream),
+            (true, true, _) | (false, _, true) => Self::refuse(&protocol, is_node, port, &stream),
         }
         if matches!(protocol, Protocol::Client) && stream.write_all(hint(port)).await.is_ok() {
             let _ = timeout(HINT_TIMEOUT, net::linger(stream)).await;
@@ -174,11 +171,12 @@ impl Tls {
 
     /// Logs a connection without TLS to a port that requires it. A connection without any bytes is
     /// harmless, such as a port check.
-    fn refuse(&self, protocol: &Protocol, is_node: bool, port: Port, stream: &TcpStream) {
+    fn refuse(protocol: &Protocol, is_node: bool, port: Port, stream: &TcpStream) {
         if matches!(protocol, Protocol::Unknown) {
             return;
         }
-        if let (Ok(peer), Some(others)) = (stream.peer_addr(), self.plain.now()) {
+        if let Ok(peer) = stream.peer_addr() {
+            let others = tracing::field::Empty;
             let who = if is_node { "node" } else { "client" };
             tracing::warn!(%peer, ?port, who, others, "refused a connection without TLS");
         }
@@ -205,9 +203,8 @@ impl Tls {
             Ok((true, stream)) => Some(Incoming::Node(stream)),
             Ok((false, stream)) => Some(Incoming::Client(stream)),
             Err(error) => {
-                if let Some(others) = self.failed.now() {
-                    tracing::warn!(%peer, ?port, %error, others, "TLS handshake failed");
-                }
+                let others = tracing::field::Empty;
+                tracing::warn!(%peer, ?port, %error, others, "TLS handshake failed");
                 None
             }
         }

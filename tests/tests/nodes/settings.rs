@@ -10,6 +10,8 @@ use driftless::settings::{ROWS, find};
 use driftless_tests::cluster::{Cluster, PATIENCE, binary, until};
 use redis::{Connection, ErrorKind};
 
+use crate::restore::{expect, run};
+
 fn connect(cluster: &Cluster) -> Connection {
     let client = redis::Client::open(cluster.url(0)).expect("the address is well formed");
     client.get_connection().expect("the node takes connections")
@@ -186,4 +188,22 @@ fn timeout_and_loglevel_take_effect_at_once() {
     let mut said = String::new();
     caller.read_to_string(&mut said).expect("the client is disconnected");
     assert_eq!(said, "{\"status\":\"OK\",\"message\":\"PONG\"}\n");
+}
+
+#[test]
+fn status_notes_memory_settings_that_differ() {
+    let cluster = Cluster::start_steady(3, &["--maxmemory=50mb"]);
+    let status = || Some(run(&cluster, &["status"], "")).filter(|(code, _)| *code == 0);
+    let (_, said) = until("there is no problem", status);
+    assert!(!said.contains("differ"), "{said}");
+    let mut operator = connect(&cluster);
+    set(&mut operator, "maxmemory", "1073741824");
+    set(&mut operator, "maxmemory-policy", "allkeys-lru");
+    set(&mut operator, "maxmemory-clients", "20971520");
+    let notes = [
+        "nodes differ in maxmemory: 1gb at node 1; 50mb at nodes 2, 3",
+        "nodes differ in maxmemory-policy: allkeys-lru at node 1; noeviction at nodes 2, 3",
+        "nodes differ in maxmemory-clients: 20mb at node 1; the default at nodes 2, 3",
+    ];
+    expect(until("there is still no problem", status), 0, &notes);
 }

@@ -4,6 +4,7 @@ mod half_close;
 mod loading;
 mod named;
 mod renewals;
+mod status;
 
 use std::fs;
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read as _, Write as _};

@@ -267,3 +267,24 @@ fn an_undo_fails_if_all_flushed_keys_were_eventual() {
     send(&cluster, "SET cart 1; SELECT 1; SET order 1; FLUSHALL");
     expect(undo(&cluster, &[]), 0, &["keyspace 0 is eventual", "1 of 1 keys"]);
 }
+
+#[test]
+fn status_counts_the_retained_files() {
+    let cluster = Cluster::start(1, &[&SMALL[..], &["--retention-s=1h"]].concat());
+    compact(&cluster, 3);
+    let bytes_in = |folder: &str| -> u64 {
+        let files = fs::read_dir(cluster.data_dir(0).join(folder)).unwrap();
+        let sizes =
+            files.filter_map(|file| file.ok()?.metadata().ok()).filter(fs::Metadata::is_file);
+        sizes.map(|it| it.len()).sum()
+    };
+    until("status shows what the files take", || {
+        let details = get(cluster.http_address(0), "/status").json()["details"][0].clone();
+        let (retained, total) =
+            (bytes_in("engine-0/retained"), details["disk_total_bytes"].as_u64()?);
+        let said = run(&cluster, &["status"], "").1;
+        let is_shown = said.contains(&format!("{} kB of 12 MB", total / 1_000))
+            && said.contains(&format!("{} kB at node 1", retained / 1_000));
+        (is_shown && total.abs_diff(retained + bytes_in("engine-0")) < 64 << 10).then_some(())
+    });
+}

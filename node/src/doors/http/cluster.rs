@@ -280,6 +280,10 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "latency": latency(&engines),
     });
     add_cpu(context, &mut stats);
+    stats["now_ms"] = crate::clock::wall().0.into();
+    stats["client_limit_reached"] = json!(context.runtime_settings.reached_limit());
+    stats["memory_settings"] = json!(super::memory_settings::MemorySettings::of(context));
+    stats["certificates"] = super::certificates::own_stats(context);
     if let Some(name) = &context.settings.own.node_id {
         stats["name"] = name.as_str().into();
     }

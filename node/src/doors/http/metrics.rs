@@ -85,6 +85,7 @@ pub(super) async fn metrics(
     let engines = context.status.engines();
     let mut page = Page(String::new());
     command_metrics(&mut page, &engines);
+    client_limit_metrics(&mut page, &context);
     latency_metrics(&mut page, &engines);
     key_metrics(&mut page, &engines);
     room_metrics(&mut page, &engines);
@@ -232,6 +233,18 @@ fn command_metrics(page: &mut Page, engines: &[EngineFacts]) {
     let refused = sum(|engine| engine.refused_clients);
     let help = "Clients refused because of the limit.";
     page.single("clients_refused_total", "counter", help, refused);
+}
+
+fn client_limit_metrics(page: &mut Page, Context { runtime_settings, .. }: &Context) {
+    page.single(
+        "clients_limit",
+        "gauge",
+        "The setting max-clients.",
+        runtime_settings.most_clients(),
+    );
+    let help = "1 while new clients are refused or wait, because too many are connected.";
+    let is_reached = runtime_settings.reached_limit().is_some();
+    page.single("clients_limit_reached", "gauge", help, u8::from(is_reached));
 }
 
 fn key_metrics(page: &mut Page, engines: &[EngineFacts]) {
@@ -506,6 +519,11 @@ fn process_metrics(page: &mut Page, context: &Context) {
         let help = "Bytes of the disk of the data directory.";
         page.single("disk_size_bytes", "gauge", help, volume.size);
     }
+    let disk = context.runtime_settings.retention().disk_use();
+    let help = "Bytes of all logs and snapshots on disk, the retained ones included.";
+    page.single("disk_used_bytes", "gauge", help, disk.total);
+    let help = "Bytes of the files that are retained only for restores.";
+    page.single("disk_retained_bytes", "gauge", help, disk.retained);
     let help = "Lines of the log that were lost, because it could not be written.";
     page.single("log_lines_lost_total", "counter", help, crate::log::lost_lines());
     let help = "Connections that were refused, because too many files were open.";

@@ -1,9 +1,11 @@
-//! The memory and the disk of this node, for `GET /stats` and `GET /status`.
+//! The room of this node in memory, on disk and for clients, for `GET /stats` and `GET /status`.
 
 use driftless_core::budget::{Holder, Report};
 use driftless_core::room::{Occupancy, Resource};
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
+use crate::admission::Limit;
 use crate::doors::context::Context;
 use crate::status::EngineFacts;
 
@@ -19,6 +21,7 @@ pub(super) fn memory(context: &Context, engines: &[EngineFacts]) -> Report {
 
 pub(super) fn own_stats(context: &Context, engines: &[EngineFacts]) -> Value {
     let report = memory(context, engines);
+    let disk = context.runtime_settings.retention().disk_use();
     let holder = |holder: Holder| {
         let (bytes, share) = (report.held.by(holder), report.budget.share(holder));
         (holder.name(), json!({"bytes": bytes, "share": share}))
@@ -34,10 +37,22 @@ pub(super) fn own_stats(context: &Context, engines: &[EngineFacts]) -> Value {
             "data_limit": room.data_limit(),
             "disk_bytes": room.used.files(),
             "disk_limit": room.disk,
+            // The files are measured less often than the engines report.
+            "disk_total_bytes": disk.total.max(room.used.files()),
+            "disk_retained_bytes": disk.retained,
             "full": full.map(Resource::name),
             "spared": context.status.catch_up.is_spared(),
         })
     })
+}
+
+/// The problem of a node that takes no new clients.
+pub(super) fn client_problem(node: u32, stats: &Value) -> Option<String> {
+    let remedy = Limit::deserialize(&stats["client_limit_reached"]).ok()?.remedy();
+    Some(format!(
+        "node {node} is at its limit of clients, so new ones are refused or wait: close idle \
+         connections, or {remedy}"
+    ))
 }
 
 /// The problem of a node, by the statistics that it has told.

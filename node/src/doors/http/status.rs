@@ -13,7 +13,9 @@ use serde_json::{Value, json};
 
 use super::catch_up::Reports;
 use super::problem::Problem;
-use super::{Authenticated, cluster, eventual, lost, past, peers, room};
+use super::{
+    Authenticated, certificates, cluster, eventual, lost, memory_settings, past, peers, room,
+};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::doors::session::has_password;
@@ -97,14 +99,19 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     notes.extend(status.ring().advice_on_prefixes(stats.values().flatten().flat_map(crossings)));
     notes.extend(members.iter().filter_map(|(node, member)| unchecked(*node, member)));
     notes.extend(stats.iter().filter_map(|(node, stats)| saturated(*node, stats.as_ref()?)));
+    notes.extend(memory_settings::notes(&status.ring(), &stats));
+    for expiry in certificates::expiries(&stats, clock::wall()) {
+        let list = if expiry.is_problem { &mut overview.problems } else { &mut notes };
+        list.push(expiry.text);
+    }
     if members.len() > 1 && context.tls.lacks_ca_for_http() {
         notes.push(format!(
             "node {} needs --tls-ca to ask other nodes for their state",
             context.node.0
         ));
     }
-    let flushes = past::flushes(stats.values().flatten());
-    notes.extend(past::unlisted_flush(stats.values().flatten(), &flushes));
+    let flushes = past::flushes(stats.values().flatten(), clock::wall());
+    notes.extend(past::unlisted_flush(stats.values().flatten(), clock::wall()));
     state["problems"] = json!(overview.problems);
     state["notes"] = json!(notes);
     let details = members.iter().map(|(node, member)| {
@@ -167,6 +174,8 @@ fn details(
         role: ring.member(node).map(|(member, _)| member.role.name().to_owned()),
         disk_bytes: bytes("disk_bytes"),
         disk_limit: bytes("disk_limit"),
+        disk_total_bytes: bytes("disk_total_bytes"),
+        disk_retained_bytes: bytes("disk_retained_bytes"),
         http_port: Some(member.ports.http).filter(|port| *port > 0),
         run_id: stats.and_then(|stats| stats["run_id"].as_str()).map(str::to_owned),
         history_from_ms: stats.and_then(|stats| stats["history_from_ms"].as_u64()),
@@ -205,9 +214,10 @@ fn overview(
     let eventual = serde_json::from_value(state["eventual"].clone()).unwrap_or_default();
     let mut problems = problems(&nodes, partitions, members, reports);
     problems.extend(reports.disk_problems());
-    problems.extend(
-        nodes.iter().zip(told).filter_map(|(it, told)| room::problem(it.node, &told["stats"])),
-    );
+    for (node, told) in nodes.iter().zip(told) {
+        problems.extend(room::problem(node.node, &told["stats"]));
+        problems.extend(room::client_problem(node.node, &told["stats"]));
+    }
     problems.extend(nodes.iter().filter_map(backup_problem));
     problems.extend(eventual_problems(&nodes, Option::as_ref(&eventual), reports));
     Overview {

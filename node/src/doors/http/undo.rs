@@ -48,7 +48,8 @@ struct Past<'a> {
 pub(super) fn recent(context: &Context, nodes: &[Value], listed: &[FlushFacts]) -> Vec<Undo> {
     let ring = context.status.ring();
     let past = Past { ring: &ring, nodes };
-    let unlisted = super::past::unlisted_flush_ms(nodes.iter().map(|it| &it["stats"]), listed);
+    let unlisted =
+        super::past::unlisted_flush_ms(nodes.iter().map(|it| &it["stats"]), clock::wall());
     let mut flushes: Vec<_> = listed.iter().collect();
     flushes.dedup_by(|later, first| {
         keyspace_of(later) == keyspace_of(first) && later.at_ms <= first.at_ms + BURST_MS

@@ -24,7 +24,7 @@ pub(super) struct Replay {
 impl Clients {
     /// Lets a new client begin with its prelude.
     pub(super) fn begin_with(&mut self, id: u32, prelude: Prelude) {
-        let Prelude { answered, is_needed, unread } = prelude;
+        let Prelude { answered, is_needed, unread, .. } = prelude;
         let client = &mut self.open[id as usize];
         let connection = client.connection.as_mut().expect("it has just connected");
         self.received += (answered.len() + unread.len()) as u64;

@@ -3,6 +3,7 @@
 mod buffers;
 pub(crate) mod client;
 mod hang_ups;
+pub(crate) mod limit;
 mod observers;
 mod process;
 mod topology;

@@ -84,7 +84,8 @@ fn full_disk() -> Stdio {
 
 #[test]
 fn a_node_serves_and_stops_whatever_happens_to_its_log() {
-    let arguments = ["--password", "right"];
+    // Only lines for debugging can fill a pipe, because other repeats are left out.
+    let arguments = ["--password", "right", "--log-level", "info,driftless::events=debug"];
     let mut closed_pipe = Node::start(&arguments, Stdio::piped);
     (closed_pipe.process.stdout, closed_pipe.process.stderr) = (None, None);
     for mut node in [Node::start(&arguments, full_disk), closed_pipe] {

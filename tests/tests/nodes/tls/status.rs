@@ -1,0 +1,68 @@
+//! What `status` says of nodes with TLS: certificates that expire, and the limit of clients.
+
+use std::time::Duration;
+
+use driftless::answer::Answer;
+use driftless::clock;
+use driftless_tests::cluster::until;
+use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use rustix::process::Signal;
+
+use super::{Authority, Pair, Place, arguments, config, connect, redis, start};
+use crate::connections::limit::{PROBLEM, tool};
+use crate::restore::expect;
+
+/// A certificate for a node that expires after some days.
+fn lasting(authority: &Authority, days: u64) -> Pair {
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    let end = Duration::from_secs(clock::wall().0 / 1_000 + days * 86_400);
+    params.not_after = date_time_ymd(1970, 1, 1) + end;
+    let cert = params.signed_by(&key, &authority.issuer).unwrap();
+    Pair { cert: cert.pem(), key: key.serialize_pem() }
+}
+
+#[test]
+fn a_certificate_is_noted_in_its_last_two_weeks() {
+    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let cluster = start(2, &arguments(&place, &authority, &lasting(&authority, 13)), &[]);
+    let ca = place.0.join("ca.pem").display().to_string();
+    let status = || tool(cluster.address(0), &["status", "--tls", "--cacert", &ca]);
+    until("it is noted, and no problem", || {
+        let (code, said) = status();
+        said.find("a certificate in tls-cert of node 2 expires at 2").filter(|_| code == 0)
+    });
+    arguments(&place, &authority, &lasting(&authority, 15));
+    (0..2).for_each(|at| cluster.signal(at, Signal::HUP));
+    until("the notes go", || Some(status()).filter(|it| it.0 == 0 && !it.1.contains("expires")));
+}
+
+#[test]
+fn tools_overtake_the_clients_that_wait_for_a_place() {
+    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let flags = arguments(&place, &authority, &authority.node());
+    let cluster = start(1, &flags, &["--max-clients=2", "--engines=1", "--password=right"]);
+    let (address, ca) = (cluster.address(0), place.0.join("ca.pem").display().to_string());
+    let status = || tool(address, &["status", "--tls", "--cacert", &ca, "--password=right"]);
+    until("there is no problem", || (status().0 == 0).then_some(()));
+
+    let (config, login) = (config(&authority, None, ""), ["AUTH", "right"]);
+    let ok = Answer::Simple("OK".to_owned());
+    let mut clients = Vec::new();
+    for _ in 0..2 {
+        let mut client = connect(address, &config).unwrap();
+        assert_eq!(redis(&mut client, &login), ok);
+        clients.push(client);
+    }
+    let mut waiting = connect(address, &config).unwrap();
+    expect(status(), 1, &[PROBLEM]);
+    let health: Vec<_> = ["health", "--password=right"]
+        .into_iter()
+        .chain(flags.iter().map(String::as_str))
+        .collect();
+    expect(tool(address, &health), 0, &[]);
+
+    clients.clear();
+    assert_eq!(redis(&mut waiting, &login), ok);
+    until("there is room", || (status().0 == 0).then_some(()));
+}
