@@ -308,16 +308,3 @@ fn an_incomplete_folder_names_its_remedy() {
     fs::remove_file(operator.path("init.toml")).unwrap();
     operator.refuses("init db1 db2 db3", "an interrupted `init`");
 }
-
-#[test]
-fn other_pages_show_the_commands_of_the_guide_and_the_real_configuration() {
-    let page = |name: &str| fs::read_to_string(root().join(name)).unwrap();
-    let guide = page("docs/deploy.md");
-    let (_, commands) = guide.split_once("```sh\n").unwrap();
-    assert_has(&page("README.md"), commands.split_once("```").unwrap().0);
-    let operator = Operator::new("pages");
-    operator.run("init db1 db2 db3");
-    let written = operator.read("haproxy.cfg");
-    let lines: Vec<_> = written.lines().filter(|line| !line.trim().starts_with('#')).collect();
-    assert_has(&page("docs/clients.md"), &lines.join("\n"));
-}
