@@ -283,7 +283,7 @@ impl Channels {
         let term = base.raft.term();
         if self.term != term {
             let events = core::mem::take(&mut self.events);
-            *self = Self { term, events, ..Self::default() };
+            *self = Self { term, events, held_up: self.held_up, ..Self::default() };
         }
         // Before the first entry of this term is committed, an earlier leader may still publish.
         let settled = base.raft.lease_age(now).is_some();
