@@ -141,13 +141,20 @@ impl Permits {
     }
 
     /// Returns the permits whose items have ended, and those that nobody wants any more.
-    pub(crate) fn end(&mut self, timing: &Timing, now: Instant, is_over: impl Fn(Purpose) -> bool) {
+    /// `resend_pause` is the time after which a leader repeats the appends of a catch-up.
+    pub(crate) fn end(
+        &mut self,
+        timing: &Timing,
+        resend_pause: Span,
+        now: Instant,
+        is_over: impl Fn(Purpose) -> bool,
+    ) {
         let ends = |purpose: &Purpose, permit: &mut Permit| {
             let unwanted_for = now.since(permit.wanted_at);
             let is_stale = match purpose {
                 Purpose::NextCommand(_) | Purpose::NextReply(_) => unwanted_for > fresh_for(timing),
-                // Its leader may pause for long between two tries.
-                Purpose::CatchUp(..) => unwanted_for > timing.patience,
+                // A permit that ended between two tries of the leader would never be used.
+                Purpose::CatchUp(..) => unwanted_for.0 > resend_pause.0 + timing.patience.0,
                 Purpose::Command(..) | Purpose::Reply(..) | Purpose::Report(_) => false,
             };
             is_stale || is_over(*purpose)
@@ -305,12 +312,25 @@ mod tests {
     }
 
     #[test]
+    fn the_permit_of_a_catch_up_outlasts_the_pause_of_its_leader() {
+        let permits = &mut Permits::default();
+        let timing = Timing::default();
+        let pause = Span(2 * timing.patience.0);
+        let steps = || [Step { class: Class::CatchUp, node: NodeId(1) }].into();
+        permits.want(Purpose::CatchUp(PartitionId(1), Index(7)), 100, steps, Instant(0));
+        permits.end(&timing, pause, Instant(pause.0), |_| false);
+        assert_eq!(sent(permits), [(1, Request::Want)]);
+        permits.end(&timing, pause, Instant(2 * pause.0), |_| false);
+        assert_eq!(sent(permits), [(1, Request::Return)]);
+    }
+
+    #[test]
     fn a_permit_that_nobody_wants_any_more_is_returned() {
         let permits = &mut Permits::default();
         want(permits);
         grant(permits, 1);
         sent(permits);
-        permits.end(&Timing::default(), Instant(0).plus(Span::millis(301)), |_| false);
+        permits.end(&Timing::default(), Span(0), Instant(0).plus(Span::millis(301)), |_| false);
         assert_eq!(sent(permits), [(1, Request::Return), (2, Request::Return)]);
         assert!(!permits.is_active());
     }

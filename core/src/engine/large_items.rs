@@ -80,8 +80,11 @@ impl LargeItems {
         // Reports leave before the permits that they take over from.
         report(resting, partitions, context);
         let mut permits = core::mem::take(&mut context.peers.rooms.permits);
-        let timing = &context.config.timing;
-        permits.end(timing, now, |purpose| is_over(purpose, partitions, context));
+        let config = context.config;
+        let timing = &config.timing;
+        let way = config.way_of(config.limits.in_flight_bytes as u64);
+        let resend_pause = Span(timing.resend_every.0 + way.0);
+        permits.end(timing, resend_pause, now, |purpose| is_over(purpose, partitions, context));
         if now >= self.repeat_at {
             self.repeat_at = now.plus(Span(timing.heartbeat_every.0 / 2));
             permits.repeat();

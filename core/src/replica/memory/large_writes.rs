@@ -58,8 +58,9 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> bool {
         let Some(before) = self.open_batch() else { return true };
-        let trails = append.commit > self.base.raft.log.last() && !append.entries.is_empty();
-        !trails || self.catches_up_in_turn(before, context)
+        let trails = append.commit > self.base.raft.log.last();
+        // A probe needs no turn, but asks for one: the entries follow its reply.
+        !trails || self.catches_up_in_turn(before, context) || append.entries.is_empty()
     }
 
     #[cold]
