@@ -100,6 +100,11 @@ impl Machines {
         if is_for_other_engines || boot != message.boot && frames(&message.bytes).any(is_blank) {
             return self.pool.give(message.bytes);
         }
+        // It may have been lost with its connection. Then its receiver learns of that only now.
+        let is_published = |frame| kind_of_frame(frame) == "Published";
+        if epoch != message.epoch && frames(&message.bytes).any(is_published) {
+            self.network.note_fault((from, to), at);
+        }
         self.plan_delivery(at, Message { boot, epoch, ..message });
     }
 
