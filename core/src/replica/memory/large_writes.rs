@@ -60,15 +60,21 @@ impl Replica {
         let Some(before) = self.open_batch() else { return true };
         let trails = append.commit > self.base.raft.log.last();
         // A probe needs no turn, but asks for one: the entries follow its reply.
-        !trails || self.catches_up_in_turn(before, context) || append.entries.is_empty()
+        !trails || self.catches_up_in_turn(before, append, context) || append.entries.is_empty()
     }
 
     #[cold]
-    fn catches_up_in_turn(&self, before: Index, context: &mut Context<'_>) -> bool {
+    fn catches_up_in_turn(
+        &self,
+        before: Index,
+        append: &AppendEntries<'_>,
+        context: &mut Context<'_>,
+    ) -> bool {
         let bytes = self.logged_parts();
         let large = context.large_item();
         // It asks early, so that the permit is usually there before an append has to go.
-        if bytes <= large / 2 || Flaw::LargeWritesCatchUpTogether.active(context.flaw) {
+        let is_small = bytes + append.entries.len() <= large / 2;
+        if is_small || Flaw::LargeWritesCatchUpTogether.active(context.flaw) {
             return true;
         }
         let config = context.config;
