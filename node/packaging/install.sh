@@ -11,6 +11,7 @@ umask 077
 folder=$(dirname -- "$0")
 etc=/etc/driftless
 installed=/usr/local/bin/driftless
+pinned='# The name of this machine is a loopback address here.'
 
 fail() {
     printf 'install.sh: %s\n' "$*" >&2
@@ -95,11 +96,24 @@ install_service() {
     put 644 "$folder/origin" "$etc/origin"
     install -m 600 -- "$folder/driftless.env" "$etc/driftless.env.new"
     if [ -n "$advertise" ]; then
-        printf '\n# The name of this machine is a loopback address here.\nDRIFTLESS_ADVERTISE=%s\n' \
-            "$advertise" >>"$etc/driftless.env.new"
+        printf '\n%s\nDRIFTLESS_ADVERTISE=%s\n' "$pinned" "$advertise" >>"$etc/driftless.env.new"
         echo "$host is a loopback address here, so other nodes will use $advertise"
     fi
     mv -f "$etc/driftless.env.new" "$etc/driftless.env"
+}
+
+# A machine whose name is a loopback address has its real one in the settings. That can change.
+follow_address() {
+    grep -q -x -F "$pinned" "$etc/driftless.env" || return 0
+    before=$(sed -n "/^$pinned\$/{n;s/^DRIFTLESS_ADVERTISE=//p;}" "$etc/driftless.env")
+    if [ -z "$before" ] || ip -o route get "$before" 2>/dev/null | grep -q '^local '; then
+        return 0
+    fi
+    advertise=$(own_address)
+    [ -n "$advertise" ] || return 0
+    sed -i "/^$pinned\$/{n;s/=.*/=$advertise/;}" "$etc/driftless.env"
+    echo "this machine no longer has $before, so other nodes will use $advertise"
+    needs_restart=address
 }
 
 start() {
@@ -140,6 +154,7 @@ elif ! cmp -s "$folder/origin" "$etc/origin"; then
         "stop it, and move $etc and /var/lib/private/driftless away"
 elif ! cmp -s "$folder/driftless.env" "$etc/driftless.env"; then
     echo "keeps the settings in $etc/driftless.env"
+    follow_address
 fi
 
 [ -z "$program" ] || install_program

@@ -71,6 +71,10 @@ struct Later {
     /// Write folders for further hosts, which join the cluster
     #[arg(long)]
     add: bool,
+    /// Leave hosts out of the files for clients, and of later steps
+    #[arg(long, conflicts_with_all = ["found", "add", "renew", "new_authority"])]
+    #[arg(conflicts_with_all = ["zones", "proxy", "days"])]
+    remove: bool,
     /// Write a new certificate for each node
     #[arg(long, conflicts_with_all = ["hosts", "add", "new_authority"])]
     renew: bool,
@@ -84,6 +88,7 @@ pub(super) fn run(wanted: &Init) -> Result<(), Failure> {
     match wanted.later {
         Later { found: true, .. } => founding::run(root),
         Later { add: true, .. } => add(wanted),
+        Later { remove: true, .. } => remove(wanted),
         Later { renew: true, .. } => renew(wanted),
         Later { new_authority: true, .. } => replace_authority(root),
         Later { .. } => create(wanted),
@@ -123,6 +128,17 @@ fn add(wanted: &Init) -> Result<(), Failure> {
     plan.write(&mut folder)?;
     let written = folder.commit()?;
     advice::after_addition(&wanted.dir, &plan, added, &written);
+    Ok(())
+}
+
+fn remove(wanted: &Init) -> Result<(), Failure> {
+    let mut folder = Folder::open(&wanted.dir)?;
+    let mut plan = Plan::read(&folder)?;
+    let removed = plan.remove(&wanted.hosts)?.to_vec();
+    clients::write(&mut folder, &plan)?;
+    plan.write(&mut folder)?;
+    let written = folder.commit()?;
+    advice::after_removal(&wanted.dir, &removed, &written);
     Ok(())
 }
 

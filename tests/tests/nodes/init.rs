@@ -308,3 +308,20 @@ fn an_incomplete_folder_names_its_remedy() {
     fs::remove_file(operator.path("init.toml")).unwrap();
     operator.refuses("init db1 db2 db3", "an interrupted `init`");
 }
+
+#[test]
+fn a_removed_host_leaves_all_later_files_but_keeps_its_number() {
+    let operator = Operator::new("removal");
+    operator.run("init db1 db2 db3");
+    operator.refuses("init --remove db9", "has no host db9");
+    operator.refuses("init --remove db1 db2 db3", "no host left");
+    assert_has(&operator.run("init --remove db3"), "ring drain 3");
+    assert!(!operator.run("init --renew").contains("db3"));
+    operator.run("init --add db4");
+    for name in ["connection.3.toml", "haproxy.3.cfg", "prometheus.3.yaml", "db4/driftless.env"] {
+        let text = operator.read(name);
+        assert!(text.contains("db2:") && !text.contains("db3:"), "{name}: {text}");
+    }
+    assert_has(&operator.read("db4/driftless.env"), "NODE_NUM=4\n");
+    assert_has(&operator.read("db4/driftless.env"), "TOTAL_NODES=3\n");
+}

@@ -31,6 +31,22 @@ pub(super) fn after_founding(connection: &Path) {
     say!("  driftless cli set greeting hello\n  driftless status");
 }
 
+pub(super) fn about_second_founding(mark: &Path) {
+    say!("This cluster is founded already, so nothing was done.");
+    say!("If its nodes wait for a founding, their data is missing: mount their volumes.");
+    say!("To begin anew without any key, delete {} and repeat this command.", mark.display());
+}
+
+pub(super) fn after_removal(root: &Path, removed: &[Node], written: &[PathBuf]) {
+    say!("The cluster itself is unchanged. Unless you have done so, take each node out of it:");
+    for Node { number, host, .. } in removed {
+        say!("  driftless ring drain {number} --wait");
+        say!("  ssh -t {} sudo systemctl disable --now driftless", host.name());
+        say!("  driftless ring remove {number}");
+    }
+    list_shared(root, written);
+}
+
 pub(super) fn after_addition(root: &Path, plan: &Plan, added: &[Node], written: &[PathBuf]) {
     say!("Install each new node. It joins the cluster by itself:");
     print_installation(root, added, Some(&program()));
@@ -40,10 +56,11 @@ pub(super) fn after_addition(root: &Path, plan: &Plan, added: &[Node], written: 
     if plan.replicas(nodes) == 5 && nodes - added.len() < 5 {
         say!("\nFive replicas survive the loss of two machines. Once the nodes have joined:");
         say!("  driftless ring set factor 5 --wait");
-    } else {
+    } else if nodes < 5 {
+        // With more nodes, only the cluster knows its factor.
         note_weaknesses(plan);
     }
-    if let [only] = plan.founders()
+    if let [only] = plan.founders()[..]
         && nodes - added.len() == 1
     {
         let peer = added[0].host.for_nodes(plan.ports().gossip);

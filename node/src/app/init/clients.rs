@@ -16,7 +16,7 @@ const ALERTS: &str = include_str!("../../../packaging/alerts.yaml");
 
 /// Writes the files that have changed.
 pub(super) fn write(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
-    let trusted = folder.read(TRUSTED)?.expect("the authority has been read or created");
+    let trusted = folder.read(TRUSTED)?.ok_or_else(|| format!("the folder lacks {TRUSTED}"))?;
     let path = folder.path(TRUSTED)?;
     let ca_file = path.file_name().unwrap_or_default().to_string_lossy();
     folder.put(CONNECTION, connection(plan, trusted), Access::Owner)?;

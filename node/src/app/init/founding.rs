@@ -21,7 +21,7 @@ pub(super) const APPLICATION_USER: &str = "app";
 /// by `CLIENT LIST`, and clients of Sentinel and Redis Cluster ask for roles and replicas.
 const APPLICATION_RULES: &str = "on ~* &* +@all -@admin -flushall -flushdb -swapdb -script|flush \
     -function|flush -function|restore +client|list +role +cluster|replicas +cluster|slaves";
-/// Shows that the set-up is complete, so a user that is missing has been deleted on purpose.
+/// Shows that the cluster exists. A second founding would hide missing volumes behind an empty one.
 const DONE: &str = "founded";
 /// Time limit for one answer.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -32,21 +32,19 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub(super) fn run(root: &Path) -> Result<(), Failure> {
     let mut folder = Folder::open(root)?;
     let plan = Plan::read(&folder)?;
-    let outcome = order(&folder, &plan)?;
-    say!("{outcome}");
-    let is_new = outcome.starts_with("founded");
-    if is_new || !folder.has(DONE)? {
-        set_up_patiently(&folder, &plan).map_err(|error| {
-            format!("cannot create the user for applications: {error}; repeat this command")
-        })?;
-        say!("the user `{APPLICATION_USER}` exists for applications");
+    if folder.has(DONE)? {
+        advice::about_second_founding(&folder.path(DONE)?);
+        return Ok(());
     }
+    say!("{}", order(&folder, &plan)?);
+    set_up_patiently(&folder, &plan).map_err(|error| {
+        format!("cannot create the user for applications: {error}; repeat this command")
+    })?;
+    say!("the user `{APPLICATION_USER}` exists for applications");
     let connection = folder.path(clients::CONNECTION)?;
-    if !folder.has(DONE)? {
-        let text = "`driftless init --found` has set this cluster up.\n";
-        folder.put(DONE, text.to_owned(), Access::Anybody)?;
-        folder.commit()?;
-    }
+    let text = "`driftless init --found` has set this cluster up.\n";
+    folder.put(DONE, text.to_owned(), Access::Anybody)?;
+    folder.commit()?;
     advice::after_founding(&connection);
     Ok(())
 }
@@ -79,9 +77,9 @@ fn set_up_patiently(folder: &Folder, plan: &Plan) -> Result<(), Failure> {
     let cacert = Some(Pem::file(&folder.path(TRUSTED)?));
     let secure = Secure { tls: true, cacert, ..Secure::default() };
     let deadline = Instant::now() + SERVES_WITHIN;
-    let mut founders = plan.founders().iter().cycle();
+    let mut nodes = plan.nodes().iter().cycle();
     loop {
-        let host = &founders.next().expect("a cluster has a founder").host;
+        let host = &nodes.next().expect("a cluster has a node").host;
         let port = plan.ports().redis;
         let connection = Connection::open_secure(&secure, host.name(), port, PATIENCE);
         let Err(error) = connection.and_then(|mut it| set_up(&mut it, plan)) else { return Ok(()) };

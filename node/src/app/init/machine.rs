@@ -46,7 +46,8 @@ fn settings(plan: &Plan, node: &Node) -> String {
             file.set("replication-factor", &replicas);
         }
         file.set("partitions", &plan.partitions);
-        let zones: Vec<_> = plan.founders().iter().filter_map(|it| it.zone.as_deref()).collect();
+        let zones: Vec<_> =
+            plan.founders().into_iter().filter_map(|it| it.zone.as_deref()).collect();
         file.set("zones", &zones.join(","));
     }
     file.set("zone", &node.zone.as_deref().unwrap_or_default());

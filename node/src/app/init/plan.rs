@@ -29,6 +29,9 @@ pub(super) struct Plan {
     proxies: Vec<String>,
     pub(super) secrets: Secrets,
     nodes: Vec<Node>,
+    /// Their numbers are never used again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    removed: Vec<Node>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -40,7 +43,7 @@ pub(super) struct Secrets {
     pub(super) metrics_token: String,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Node {
     pub(super) number: usize,
@@ -71,6 +74,7 @@ impl Plan {
                 metrics_token: random_hex(SECRET_BYTES)?,
             },
             nodes: Vec::new(),
+            removed: Vec::new(),
         })
     }
 
@@ -102,13 +106,27 @@ impl Plan {
             if let Some(problem) = self.nodes.iter().find_map(|it| host.conflict(&it.host)) {
                 return Err(problem);
             }
-            let number = self.nodes.last().map_or(1, |last| last.number + 1);
+            let number = self.all().map(|node| node.number + 1).max().unwrap_or(1);
             self.nodes.push(Node { number, host: host.clone(), zone: zones.get(at).cloned() });
         }
         if self.founders == 0 {
             self.founders = self.nodes.len();
         }
         Ok(())
+    }
+
+    /// Takes hosts out of all files that are written from now on. Returns their nodes.
+    pub(super) fn remove(&mut self, hosts: &[Host]) -> Result<&[Node], String> {
+        let before = self.removed.len();
+        for name in hosts.iter().map(Host::name) {
+            let at = self.nodes.iter().position(|node| node.host.name() == name);
+            let at = at.ok_or_else(|| format!("the cluster has no host {name}"))?;
+            self.removed.push(self.nodes.remove(at));
+        }
+        if self.nodes.is_empty() {
+            return Err("the cluster would have no host left".to_owned());
+        }
+        Ok(&self.removed[before..])
     }
 
     pub(super) fn add_proxies(&mut self, names: &[String]) {
@@ -123,8 +141,15 @@ impl Plan {
         &self.nodes
     }
 
-    pub(super) fn founders(&self) -> &[Node] {
-        &self.nodes[..self.founders]
+    /// In order, also those that have been removed.
+    pub(super) fn founders(&self) -> Vec<&Node> {
+        let mut founders: Vec<_> = self.all().filter(|it| it.number <= self.founders).collect();
+        founders.sort_by_key(|node| node.number);
+        founders
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().chain(&self.removed)
     }
 
     pub(super) fn proxies(&self) -> &[String] {
@@ -151,14 +176,14 @@ impl Plan {
 
     /// Checks a file that an operator may have edited.
     fn check(&self) -> Result<(), String> {
-        let zones = self.nodes.iter().filter_map(|node| node.zone.as_ref());
+        let zones = self.all().filter_map(|node| node.zone.as_ref());
         for name in zones.chain([&self.cluster, &self.id]) {
             label(name)?;
         }
         for name in &self.proxies {
             host::name(name)?;
         }
-        if !(1..=self.nodes.len()).contains(&self.founders) {
+        if self.nodes.is_empty() || self.founders == 0 || self.founders().len() != self.founders {
             return Err("it does not list all founders".to_owned());
         }
         if self.first_port > PortLayout::HIGHEST_FIRST {

@@ -83,6 +83,17 @@ fn applications_can_neither_flush_nor_configure() {
 }
 
 #[test]
+fn missing_volumes_lead_to_no_second_founding() {
+    let operator = Operator::new("second");
+    operator.run(&format!("init {} --first-port {}", HOSTS[0], ports_in_a_row(1)));
+    let node = operator.start(HOSTS[0], "node.pem", "ca.pem");
+    assert_has(&operator.run("init --found"), "founded a cluster");
+    drop(node);
+    // No node answers, so an order would fail.
+    assert_has(&operator.run("init --found"), "mount their volumes");
+}
+
+#[test]
 fn a_cluster_grows_and_outlives_the_key_of_its_authority() {
     let (operator, mut nodes) = found("growth", "--zones a,b,c");
     assert_has(&operator.ask_as_application("set greeting hello"), "OK");
