@@ -99,7 +99,7 @@ impl Entrance {
         }
     }
 
-    /// Lets a probe pass, and any other client wait for a place.
+    /// Lets a probe pass. Any other client waits for a place, or is refused.
     async fn admit_surplus(
         &self,
         stream: TcpStream,
@@ -115,7 +115,11 @@ impl Entrance {
         if let Some(place) = place {
             return Connection::new(stream, place).ok();
         }
-        if admission.has_room_to_wait() {
+        // Redis tells a surplus client so behind TLS too. A mixed port cannot know its protocol.
+        let expects_error = self.port == Port::Redis
+            && matches!(stream, Stream::Tls(_))
+            && !self.context.settings.own.mixed_port;
+        if !expects_error && admission.has_room_to_wait() {
             drop(look);
             let place = admission.await_place(&self.places, Limit::MaxClients).await;
             return Connection::new(stream, place).ok();

@@ -38,7 +38,7 @@ fn a_certificate_is_noted_in_its_last_two_weeks() {
 }
 
 #[test]
-fn tools_overtake_the_clients_that_wait_for_a_place() {
+fn a_full_node_refuses_clients_but_not_tools() {
     let (place, authority) = (Place::new(), Authority::new("ours"));
     let flags = arguments(&place, &authority, &authority.node());
     let cluster = start(1, &flags, &["--max-clients=2", "--engines=1", "--password=right"]);
@@ -54,7 +54,9 @@ fn tools_overtake_the_clients_that_wait_for_a_place() {
         assert_eq!(redis(&mut client, &login), ok);
         clients.push(client);
     }
-    let mut waiting = connect(address, &config).unwrap();
+    let mut surplus = connect(address, &config).unwrap();
+    let refusal = Answer::Error("ERR max number of clients reached".to_owned());
+    assert_eq!(redis(&mut surplus, &login), refusal);
     expect(status(), 1, &[PROBLEM]);
     let health: Vec<_> = ["health", "--password=right"]
         .into_iter()
@@ -63,6 +65,6 @@ fn tools_overtake_the_clients_that_wait_for_a_place() {
     expect(tool(address, &health), 0, &[]);
 
     clients.clear();
-    assert_eq!(redis(&mut waiting, &login), ok);
     until("there is room", || (status().0 == 0).then_some(()));
+    assert_eq!(redis(&mut connect(address, &config).unwrap(), &login), ok);
 }
