@@ -51,6 +51,11 @@ impl Candidates {
         Self { current, keyspace, listed }
     }
 
+    /// Whether the next run of a tool may choose another node.
+    pub(super) fn are_several(&self) -> bool {
+        self.listed.len() > 1
+    }
+
     /// Logs in at the first node that serves. If none does, one that answers may serve soon.
     pub(super) fn connect(&mut self, patience: Duration) -> io::Result<Connection> {
         match self.search(|it| it)? {

@@ -315,6 +315,13 @@ fn connect_to_any(cli: &mut Cli) -> io::Result<Connection> {
     } else {
         cli.nodes.connect(PATIENCE)?
     };
+    let is_config = cli.command.first().is_some_and(|name| name.eq_ignore_ascii_case("config"));
+    if is_config && cli.nodes.are_several() {
+        let address = cli.nodes.current.address();
+        eprintln!(
+            "driftless: asks {address}. Most settings are those of one node: -h names another"
+        );
+    }
     begin_session(cli, connection)
 }
 

@@ -10,6 +10,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use clap::builder::{StringValueParser, TypedValueParser as _};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
@@ -37,7 +38,7 @@ pub(super) struct ClusterFlags {
     #[arg(short = 'u', long, env = VARIABLE, hide_env_values = true, value_name = "URL|FILE")]
     url: Option<String>,
     /// Host of any node [default: 127.0.0.1]
-    #[arg(short = 'h', long)]
+    #[arg(short = 'h', long, value_parser = StringValueParser::new().map(without_brackets))]
     host: Option<String>,
     /// Port for Redis clients [default: 6379]
     #[arg(short = 'p', long)]
@@ -239,6 +240,12 @@ impl Named {
             }
         })
     }
+}
+
+/// An IPv6 address may be written as in a URL.
+fn without_brackets(host: String) -> String {
+    let inner = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    inner.map(str::to_owned).unwrap_or(host)
 }
 
 fn is_same_host(one: &str, other: &str) -> bool {

@@ -102,7 +102,7 @@ impl Connection {
         put_command(&mut self.buffer, command);
         self.answers.stream.write_all(&self.buffer)?;
         self.answers.stream.flush()?;
-        self.answers.next()
+        self.answers.next().map_err(name_silence)
     }
 
     /// Sends a command again and again, with up to `most` unanswered, until `take` returns false.
@@ -296,6 +296,15 @@ impl Answers {
 /// Whether a time limit has run out.
 pub(crate) fn is_silence(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
+}
+
+/// The system calls a socket's timeout "Resource temporarily unavailable".
+pub(super) fn name_silence(error: io::Error) -> io::Error {
+    if error.kind() == io::ErrorKind::WouldBlock {
+        io::Error::new(error.kind(), "no reply in time")
+    } else {
+        error
+    }
 }
 
 fn accepted(answer: Answer) -> io::Result<Answer> {

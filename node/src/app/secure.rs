@@ -229,7 +229,7 @@ impl Secure {
         let name = ServerName::try_from(name).map_err(io::Error::other)?;
         let mut session = ClientConnection::new(rules, name).map_err(io::Error::other)?;
         while session.is_handshaking() {
-            session.complete_io(&mut stream)?;
+            session.complete_io(&mut stream).map_err(super::resp::name_silence)?;
         }
         Ok(Link::Secured(Session(Arc::new(Mutex::new(session))), stream))
     }
