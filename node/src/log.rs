@@ -129,7 +129,7 @@ fn write_lines() {
             Wakeup::Alarm => limit::release_due(),
             Wakeup::Line => {
                 QUEUE.write_next(&mut write, |lines| {
-                    tracing::warn!(lines, "the log has lost lines")
+                    tracing::warn!(lines, "the log has lost lines");
                 });
             }
         }
