@@ -71,10 +71,10 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> bool {
         let bytes = self.logged_parts();
-        let large = context.large_item();
+        // A batch shows only with its first part, so the second one cannot have a permit yet.
+        let large = context.large_item().max(append.entries.len());
         // It asks early, so that the permit is usually there before an append has to go.
-        let is_small = bytes + append.entries.len() <= large / 2;
-        if is_small || Flaw::LargeWritesCatchUpTogether.active(context.flaw) {
+        if bytes <= large / 2 || Flaw::LargeWritesCatchUpTogether.active(context.flaw) {
             return true;
         }
         let config = context.config;
