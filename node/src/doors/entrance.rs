@@ -28,7 +28,7 @@ pub(super) fn accept<F: Future<Output = ()> + Send + 'static>(
     let serve = Arc::new(serve);
     net::spawn(async move {
         loop {
-            let stream = match poll_fn(|task| listener.poll_accept(task)).await {
+            let mut stream = match poll_fn(|task| listener.poll_accept(task)).await {
                 Ok(stream) => stream,
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
@@ -37,7 +37,7 @@ pub(super) fn accept<F: Future<Output = ()> + Send + 'static>(
                 }
             };
             // While this connection waits here, later ones wait in the system's backlog.
-            let Some(pass) = entrance.pass_for(&stream).await else { continue };
+            let Some(pass) = entrance.pass_for(&mut stream).await else { continue };
             let memory = entrance.admission().await_place(&memory, Limit::Memory).await;
             let (entrance, serve) = (entrance.clone(), serve.clone());
             net::spawn(async move {
@@ -72,7 +72,8 @@ impl Entrance {
         &self.context.runtime_settings.admission
     }
 
-    async fn pass_for(&self, stream: &TcpStream) -> Option<Pass> {
+    /// A shared reference would not do, because the streams of madsim are not `Sync`.
+    async fn pass_for(&self, stream: &mut TcpStream) -> Option<Pass> {
         let admission = self.admission();
         let claimant = if self.port == Port::Http { Claimant::Http } else { Claimant::Client };
         if !net::may_keep(claimant, stream) {
