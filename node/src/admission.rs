@@ -163,7 +163,8 @@ impl Admission {
     /// Counts and logs a client that is refused.
     pub(crate) fn note_refusal(&self, peer: &str, limit: Limit) {
         self.refused.fetch_add(1, Ordering::Relaxed);
-        let (remedy, others) = (limit.remedy(), tracing::field::Empty);
+        let remedy = limit.remedy();
+        let others = tracing::field::Empty;
         tracing::warn!(%peer, others, "refused a client, because too many are connected: {remedy}");
     }
 

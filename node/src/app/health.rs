@@ -49,7 +49,8 @@ pub(super) fn check(Health { caught_up, after_catch_up, node }: Health) -> Resul
     let node = OwnNode::of(Given::new(*node.flags, node.extra).or_installed())?;
     let Named { mut addresses, secure, .. } = node.named();
     let Address { host, port } = addresses.remove(0);
-    let (usual, flags) = (node.usual_ports(), node.flags);
+    let usual = node.usual_ports();
+    let flags = node.flags;
     let access = Access { secure: &secure, login: &Login::default(), patience: PATIENCE };
     let http = HttpPort {
         // Beside another Redis port, the usual HTTP port may be that of another node.

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 /// Time between two lines of a kind, after its burst.
 const APART: Duration = Duration::from_secs(10);
-/// Kinds that are told apart. Beyond that, all further subjects of a site count as one.
+/// The log counts this many kinds separately. After that, new kinds of one site share a count.
 const MOST_KINDS: usize = 16_384;
 
 /// The lines that count as repeats of each other.

@@ -186,7 +186,8 @@ fn tells_text(command: &[Vec<u8>]) -> bool {
 
 /// Whether a command only reads, or only concerns its own connection.
 fn is_repeatable(command: &[Vec<u8>]) -> bool {
-    let (mut bytes, mut buffer) = (Vec::new(), ArgsBuffer::default());
+    let mut bytes = Vec::new();
+    let mut buffer = ArgsBuffer::default();
     put_command(&mut bytes, command);
     parse(&bytes, &mut buffer, usize::MAX).is_ok()
         && resolve(&buffer.args(&bytes)).is_ok_and(|spec| {

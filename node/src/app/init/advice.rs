@@ -8,7 +8,8 @@ use super::host::bracketed;
 use super::plan::{Node, Plan};
 
 pub(super) fn after_creation(root: &Path, plan: &Plan) {
-    let (nodes, ports) = (plan.nodes().len(), plan.ports());
+    let nodes = plan.nodes().len();
+    let ports = plan.ports();
     say!(
         "Wrote the folder {} for {}: {}, {}, {} of each key.",
         root.display(),

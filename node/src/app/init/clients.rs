@@ -58,7 +58,8 @@ REDIS_URL=rediss://{APPLICATION_USER}:{password}@{host}:{port}
 }
 
 fn haproxy(plan: &Plan, ca_file: &str) -> String {
-    let (ports, port) = (plan.ports(), plan.proxy_port());
+    let ports = plan.ports();
+    let port = plan.proxy_port();
     let mut names = plan.nodes().iter().map(|it| it.host.name());
     let has_ipv6 =
         names.any(|it| it.contains(':')) || plan.proxies().iter().any(|it| it.contains(':'));

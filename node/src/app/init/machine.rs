@@ -68,7 +68,8 @@ fn settings(plan: &Plan, node: &Node) -> String {
 }
 
 fn network(file: &mut Variables, plan: &Plan, node: &Node) {
-    let (host, ports) = (&node.host, plan.ports());
+    let host = &node.host;
+    let ports = plan.ports();
     file.explain("All nodes have the same ports.");
     file.set("bind", &bind(plan, node));
     let address = host.address().map(|it| it.to_string()).unwrap_or_default();
@@ -132,7 +133,8 @@ impl Variables {
 
     /// An empty value leaves the setting out.
     fn set(&mut self, setting: &str, value: &impl ToString) {
-        let (variable, mut value) = (find(setting).variable, value.to_string());
+        let variable = find(setting).variable;
+        let mut value = value.to_string();
         if !value.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-,:/[]".contains(&it)) {
             for special in ['\\', '"', '$', '`'] {
                 value = value.replace(special, &format!("\\{special}"));

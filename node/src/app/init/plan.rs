@@ -99,7 +99,8 @@ impl Plan {
             return Err("the other nodes have no zones: leave --zones out".to_owned());
         }
         if has_zones && zones.len() != hosts.len() {
-            let (hosts, zones) = (hosts.len(), zones.len());
+            let hosts = hosts.len();
+            let zones = zones.len();
             return Err(format!("--zones needs one zone for each host: {hosts}, not {zones}"));
         }
         for (at, host) in hosts.iter().enumerate() {
