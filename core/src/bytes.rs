@@ -165,7 +165,11 @@ pub fn checksum(seed: u32, bytes: &[u8]) -> u32 {
 /// A few large buffers, kept for reuse. To fill a megabyte of new memory takes a turn milliseconds,
 /// for its page faults.
 #[derive(Debug, Default)]
-pub(crate) struct BufferPool(Vec<Vec<u8>>);
+pub(crate) struct BufferPool {
+    kept: Vec<Vec<u8>>,
+    /// The largest capacity that the memory of the engine allows for.
+    largest: usize,
+}
 
 impl BufferPool {
     /// The number of buffers that are kept, at most.
@@ -173,18 +177,23 @@ impl BufferPool {
     /// The capacities of these buffers.
     const SIZES: RangeInclusive<usize> = 256 << 10..=2 << 20;
 
+    /// A pool for buffers of at most `largest` bytes. The default pool keeps none.
+    pub(crate) fn up_to(largest: usize) -> Self {
+        Self { kept: Vec::new(), largest }
+    }
+
     /// An empty buffer with room for `bytes`, and for at most twice as many.
     pub(crate) fn take(&mut self, bytes: usize) -> Vec<u8> {
-        let fit = self.0.iter().position(|kept| (bytes..=2 * bytes).contains(&kept.capacity()));
-        fit.map_or_else(|| Vec::with_capacity(bytes), |at| self.0.remove(at))
+        let fit = self.kept.iter().position(|kept| (bytes..=2 * bytes).contains(&kept.capacity()));
+        fit.map_or_else(|| Vec::with_capacity(bytes), |at| self.kept.remove(at))
     }
 
     /// Takes the memory of a buffer, if its size is worth keeping.
     pub(crate) fn offer(&mut self, buffer: &mut Vec<u8>) {
-        if Self::SIZES.contains(&buffer.capacity()) {
+        if Self::SIZES.contains(&buffer.capacity()) && buffer.capacity() <= self.largest {
             buffer.clear();
-            self.0.insert(0, core::mem::take(buffer));
-            self.0.truncate(Self::MOST);
+            self.kept.insert(0, core::mem::take(buffer));
+            self.kept.truncate(Self::MOST);
         }
     }
 }
@@ -203,8 +212,8 @@ mod tests {
 
     #[test]
     fn a_pool_keeps_the_latest_large_buffers_and_returns_them_empty() {
-        let mut pool = BufferPool::default();
-        for size in [1_000_001, 1_000_002, 1_000_003, 10, 3_000_000] {
+        let mut pool = BufferPool::up_to(1_500_000);
+        for size in [1_000_001, 1_000_002, 1_000_003, 10, 1_500_001, 3_000_000] {
             pool.offer(&mut alloc::vec![7; size]);
         }
         let taken = [5, 1_000_000, 1_000_000, 1_000_000].map(|bytes| pool.take(bytes));

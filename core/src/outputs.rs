@@ -282,6 +282,11 @@ impl Buffers {
         &mut self.numbered[at]
     }
 
+    /// Frees the buffers that [`Buffers::drain_sharing`] has kept, beyond this many bytes.
+    pub fn trim_spare(&mut self, bytes: usize) {
+        self.spare.truncate(bytes / SPARE_BYTES);
+    }
+
     /// Own bytes in one buffer.
     pub(crate) fn len(&self, id: u32) -> usize {
         self.numbered.get(id as usize).map_or(0, Vec::len)
@@ -332,10 +337,10 @@ impl Buffers {
         self.filled.iter().map(|&id| (id, self.numbered[id as usize].as_slice()))
     }
 
-    /// Forgets the bytes of one buffer.
+    /// Forgets the bytes of one buffer. Its memory goes too, because no driver will see it.
     pub(crate) fn drop_buffer(&mut self, id: u32) {
         if let Some(buffer) = self.numbered.get_mut(id as usize) {
-            buffer.clear();
+            *buffer = Vec::new();
             self.shared.remove(&id);
             self.filled.retain(|&filled| filled != id);
         }

@@ -28,6 +28,8 @@ const PARTS: usize = 32;
 const RESULTS: usize = 24;
 /// An item is large if it has more than this part of the allowance. The shares take smaller ones.
 const LARGE_PART: usize = 4;
+/// A spare buffer has at most this part of its engine's share of links.
+const SPARE_PART: usize = 8;
 
 /// Something whose memory grows with clients, data, partitions or time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,6 +154,13 @@ impl Budget {
         self.allowance(engines) / LARGE_PART
     }
 
+    /// The largest empty buffer that an engine with this budget keeps for reuse. No holder counts
+    /// such buffers, so their sum must not grow with the number of engines.
+    #[inline]
+    pub fn spare_buffer(&self) -> usize {
+        self.share(Holder::Links) / SPARE_PART
+    }
+
     /// The memory that a process can use beside these keys, before its heap is critical. More keys
     /// than their share count as that share, because an operator who raises `maxmemory` still
     /// expects commands to work.
@@ -181,6 +190,12 @@ mod tests {
     fn keys_get_half_of_the_memory_beside_the_base() {
         let keys = |mb: u64| Budget::of_process(mb << 20).of_engine(4).share(Holder::Keys) >> 20;
         assert_eq!([64, 300, 8_256].map(keys), [8, 118, 4_096]);
+    }
+
+    #[test]
+    fn more_engines_keep_smaller_spare_buffers() {
+        let spare = |engines| Budget::of_process(256 << 20).of_engine(engines).spare_buffer() >> 10;
+        assert_eq!([1, 4].map(spare), [768, 192]);
     }
 
     #[test]

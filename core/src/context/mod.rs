@@ -56,8 +56,6 @@ use work::free_apart;
 
 /// How far the chunks of moves may fall behind their schedule and catch up. Timers are not exact.
 const PACE_SLACK: Span = Span::millis(20);
-/// Reused memory of this size is always kept.
-const SCRATCH_KEPT: usize = 2 << 20;
 
 /// The surroundings of a partition during a turn.
 pub(crate) struct Context<'a> {
@@ -213,7 +211,8 @@ impl Context<'_> {
     /// Frees the reused memory if one large item has grown it, since no holder counts it.
     #[inline]
     pub(crate) fn trim_scratch(&mut self) {
-        if self.scratch.capacity() > self.sessions.room.portion().max(SCRATCH_KEPT) {
+        self.sessions.free_lost_answer();
+        if self.scratch.capacity() > self.books.budget().spare_buffer() {
             let large = core::mem::take(self.scratch);
             free_apart(Vec::from([large]), self.link_share(), &mut self.out.work);
         }

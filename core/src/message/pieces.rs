@@ -289,6 +289,10 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
+    pub(crate) fn with_pool(pool: BufferPool) -> Self {
+        Self { pool, ..Self::default() }
+    }
+
     fn line(&mut self, node: NodeId) -> &mut Line {
         let at = node.0 as usize;
         if at >= self.by_node.len() {

@@ -11,6 +11,14 @@ use crate::session::{Client, ClientShare, Kind, Sessions, Slot, State};
 const KEEP_BYTES: usize = 4 << 10;
 
 impl Sessions {
+    /// Ends a turn: frees a large answer whose client has left, or wants none.
+    #[inline]
+    pub(crate) fn free_lost_answer(&mut self) {
+        if self.lost.capacity() > KEEP_BYTES {
+            self.lost = Vec::new();
+        }
+    }
+
     /// The short way of [`Sessions::answer`], for an answer that is no error and leaves at once.
     /// For any other one, it does nothing and returns false.
     #[inline(always)]

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use driftless_core::budget::Budget;
 use driftless_core::config::Fsync;
 use driftless_core::extra::{DiskRead, SyncedEnd};
 use driftless_core::latency::Histogram;
@@ -30,7 +31,7 @@ const MERGE_BYTES: usize = 256 << 10;
 const WRITEBACK_BYTES: u64 = 1 << 20;
 /// Empty batches kept for reuse.
 const SPARE: usize = 4;
-/// A larger buffer is freed after use.
+/// A larger buffer is freed after use, however much memory there is.
 const KEEP_BYTES: usize = 8 << 20;
 /// How often the worker looks at the volume and the files, which other programs may change.
 const ROOM_EVERY: Duration = Duration::from_millis(500);
@@ -62,6 +63,8 @@ pub struct DiskQueue {
     has_sibling: bool,
     /// Whether the calling thread writes the log, and leaves only its syncs to the worker.
     writes_at_once: bool,
+    /// The capacity of the largest batch that is reused.
+    spare_bytes: usize,
 }
 
 #[derive(Debug, Default)]
@@ -83,7 +86,7 @@ struct State {
 impl DiskQueue {
     /// An empty queue.
     pub fn new(disk: Box<dyn Disk>) -> Arc<Self> {
-        Arc::new(Self::in_order(disk))
+        Arc::new(Self::in_order(disk, KEEP_BYTES))
     }
 
     /// The queues for [`driftless_core::Recovery::with_overlapping_syncs`].
@@ -91,11 +94,13 @@ impl DiskQueue {
         disk: Box<dyn Disk>,
         fsync: Fsync,
         log_end: Arc<LogEnd>,
+        budget: &Budget,
     ) -> Arc<Self> {
+        let in_order = |disk| Self::in_order(disk, budget.spare_buffer().min(KEEP_BYTES));
         let (second, reading) = (disk.second_handle(), Mutex::new(disk.second_handle()));
-        let log = Self { log_end, reading, ..Self::in_order(disk) };
+        let log = Self { log_end, reading, ..in_order(disk) };
         let Some(second) = second else { return Arc::new(log) };
-        let snapshots = Some(Arc::new(Self { has_sibling: true, ..Self::in_order(second) }));
+        let snapshots = Some(Arc::new(Self { has_sibling: true, ..in_order(second) }));
         Arc::new(Self {
             snapshots,
             has_sibling: true,
@@ -109,7 +114,7 @@ impl DiskQueue {
         self.snapshots.as_ref()
     }
 
-    fn in_order(mut disk: Box<dyn Disk>) -> Self {
+    fn in_order(mut disk: Box<dyn Disk>, spare_bytes: usize) -> Self {
         let (log_end, state, work, idle, reports_unsynced, level) = Default::default();
         let room = AtomicU64::new(disk.room().unwrap_or(u64::MAX));
         let guard = disk.guard();
@@ -128,6 +133,7 @@ impl DiskQueue {
             reading: Mutex::new(None),
             has_sibling: false,
             writes_at_once,
+            spare_bytes,
         }
     }
 
@@ -402,7 +408,7 @@ impl DiskQueue {
     }
 
     fn recycle(&self, mut batch: DiskBatch) {
-        if batch.bytes.capacity() > KEEP_BYTES {
+        if batch.bytes.capacity() > self.spare_bytes {
             return;
         }
         batch.clear();

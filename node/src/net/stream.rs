@@ -34,7 +34,8 @@ pub struct TlsStream {
 #[derive(Debug)]
 pub struct Detached {
     tcp: super::DetachedSocket,
-    session: Option<Connection>,
+    /// Boxed, because each note to an engine is as large as the largest.
+    session: Option<Box<Connection>>,
     /// What was read from it before, if it is that of a Redis client.
     pub(crate) prelude: Option<Box<Prelude>>,
 }
@@ -43,7 +44,7 @@ pub struct Detached {
 pub fn detach(stream: Stream) -> io::Result<Detached> {
     let (tcp, session) = match stream {
         Stream::Plain(tcp) => (tcp, None),
-        Stream::Tls(tls) => (tls.tcp, Some(tls.session)),
+        Stream::Tls(tls) => (tls.tcp, Some(Box::new(tls.session))),
     };
     Ok(Detached { tcp: super::detach_socket(tcp)?, session, prelude: None })
 }
@@ -53,7 +54,7 @@ pub fn attach(detached: Detached) -> io::Result<Stream> {
     let tcp = super::attach_socket(detached.tcp)?;
     Ok(match detached.session {
         None => Stream::Plain(tcp),
-        Some(session) => Stream::Tls(Box::new(TlsStream { tcp, session })),
+        Some(session) => Stream::Tls(Box::new(TlsStream { tcp, session: *session })),
     })
 }
 

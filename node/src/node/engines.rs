@@ -187,7 +187,8 @@ impl StartingEngine {
         links.check_member(id, engine.ring())?;
         let log_end = status.log_ends[usize::from(id.0)].clone();
         log_end.begin(engine.padding());
-        let disk = DiskQueue::overlapping(self.disk, settings.own.fsync, log_end);
+        let budget = engine.books().budget();
+        let disk = DiskQueue::overlapping(self.disk, settings.own.fsync, log_end, budget);
         start_disk(id, &disk, &inbox).map_err(NodeError::system("starting a thread"))?;
         // The lobby has the clients until all engines have recovered.
         let listener = self.port.map(|port| port.listen_after(status.loading.ended())).transpose();

@@ -48,6 +48,8 @@ use crate::ring::Level;
 use crate::store::Store;
 use crate::time::WallTime;
 
+/// The largest buffer of a call that the next call reuses.
+const REUSED_BYTES: usize = 64 << 10;
 /// Steps that a call counts by itself, and for each item that it visits or key that it saves.
 const CALL_STEPS: u64 = 100;
 pub(super) const ITEM_STEPS: u64 = 20;
@@ -269,8 +271,11 @@ impl Caller {
             }
         }
         self.places = places;
-        self.words = words;
-        self.answer = answer;
+        // The heap has its own copy of each, so large ones would stay twice until the script ends.
+        let reused =
+            |bytes: Vec<u8>| if bytes.capacity() > REUSED_BYTES { Vec::new() } else { bytes };
+        self.words = reused(words);
+        self.answer = reused(answer);
         Ok(())
     }
 

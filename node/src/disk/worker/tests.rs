@@ -116,7 +116,8 @@ fn the_log_waits_for_no_snapshot_and_a_report_for_no_sync() {
     let file = FileId::Snapshot { partition: PartitionId(1), index: Index(1), second: false };
     for (fsync, order) in [(Fsync::Always, [2, 3, 1]), (Fsync::Never, [3, 2, 1])] {
         let (notes, mut batch, mut done) = (Notes::default(), DiskBatch::default(), Vec::new());
-        let queue = DiskQueue::overlapping(Box::new(notes.clone()), fsync, Arc::default());
+        let disk = Box::new(notes.clone());
+        let queue = DiskQueue::overlapping(disk, fsync, Arc::default(), &Budget::default());
         batch.write(file, 0, b"chunk");
         batch.ops.push(DiskOp::Sync { file, token: SyncToken(1) });
         batch.ops.push(DiskOp::Sync { file: LOG, token: SyncToken(2) });

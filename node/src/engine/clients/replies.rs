@@ -12,6 +12,8 @@ use crate::memory::Messages;
 
 /// A client keeps no larger buffer for answers.
 const KEEP_REPLY_BYTES: usize = 4 << 10;
+/// The larger ones serve all clients, and together have the size of this many spare buffers.
+const SPARE_BUFFERS: usize = 4;
 
 impl Clients {
     /// Sends answers, and messages in channels. `messages` are those of the other engines, if any.
@@ -40,6 +42,7 @@ impl Clients {
             }
             self.reply(id, bytes.len(), engine, |connection| connection.send_buffer(bytes));
         });
+        replies.trim_spare(SPARE_BUFFERS * engine.books().budget().spare_buffer());
     }
 
     /// Sends `length` bytes to one client.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use driftless::answer::Answer;
+use driftless::system::memory_of;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::info::Info;
 
@@ -105,4 +106,19 @@ fn the_send_buffers_of_stalled_subscribers_stay_small_and_count() {
     for subscriber in &mut subscribers {
         assert!((0..10).all(|_| subscriber.answer().1 > message.len()));
     }
+}
+
+#[test]
+fn a_reply_that_nobody_gets_is_freed() {
+    let (cluster, mut client) = node(&["--engines", "1"]);
+    let resident = || memory_of(cluster.process(0)).expect("it runs").resident;
+    let value = "x".repeat(1 << 20);
+    client.run(&["SET", "page", &value]);
+    let before = resident();
+    client.send(&encoded(&["CLIENT", "REPLY", "OFF"]));
+    client.send(&encoded(&[&["MGET"][..], &["page"; 15]].concat()));
+    let script = "local page = redis.call('GET', KEYS[1]) return page:rep(15)";
+    client.send(&encoded(&["EVAL", script, "1", "page"]));
+    client.run(&["CLIENT", "REPLY", "ON"]);
+    until("the memory is back", || (resident() < before + (12 << 20)).then_some(()));
 }
