@@ -19,6 +19,11 @@ pub fn describe_allocator(settle: impl Fn() -> Option<usize> + Send + Sync + 'st
     _ = ALLOCATOR.set(Box::new(settle));
 }
 
+/// The bytes that this process may use, if known: the least of its limits.
+pub fn memory_limit() -> Option<u64> {
+    system::memory_limit().map(|bound| bound.bytes)
+}
+
 /// The bytes of this process that count towards a limit, if known. With `settles`, it takes the
 /// time to leave out freed memory.
 pub(crate) fn held_bytes(counted: Counted, settles: bool) -> Option<usize> {

@@ -6,6 +6,11 @@
 //! **Invariant: a node never aborts for lack of memory.** It says what it lacks, and exits.
 #![expect(unsafe_code, reason = "an allocator works with raw pointers")]
 
+// A program of the tests includes this file by its path, so the path of the module is explicit.
+#[cfg(feature = "mimalloc")]
+#[path = "allocator/fast.rs"]
+mod fast;
+
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::io::{self, Write as _};
 use std::sync::LazyLock;
@@ -50,7 +55,7 @@ unsafe impl GlobalAlloc for Allocator {
             if *USES_SYSTEM {
                 counted(System.alloc_zeroed(layout), layout)
             } else {
-                Fast.alloc_zeroed(layout)
+                fast::alloc_zeroed(layout)
             }
         };
         checked(block, layout.size())
@@ -78,7 +83,7 @@ unsafe impl GlobalAlloc for Allocator {
                 IN_USE.fetch_sub(layout.size() + OVERHEAD, Relaxed);
                 System.dealloc(block, layout);
             } else {
-                Fast.dealloc(block, layout);
+                fast::dealloc(block, layout);
             }
         }
     }
@@ -151,86 +156,10 @@ fn give_up(size: usize) {
     unsafe { libc::_exit(1) }
 }
 
-#[cfg(feature = "mimalloc")]
-use mimalloc::MiMalloc as Fast;
-
-#[cfg(feature = "mimalloc")]
-mod fast {
-    use std::alloc::{GlobalAlloc as _, Layout};
-    use std::ffi::c_long;
-    use std::time::Duration;
-    use std::{io, thread};
-
-    use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_set, mi_option_t, mi_realloc};
-
-    use super::Fast;
-
-    /// How long mimalloc waits before it returns freed memory, in milliseconds.
-    const PURGE_DELAY: mi_option_t = 15;
-    /// How many partly used pages of one size a thread keeps. It fills these in turn, so values
-    /// that move would never leave one empty. All other pages are filled in a fixed order.
-    const PAGE_MAX_RECLAIM: mi_option_t = 41;
-    const KEPT_PAGES: c_long = 8;
-    /// Longer than the thread of [`return_freed`] ever pauses.
-    const HOUR: c_long = 3_600_000;
-    /// The pause of that thread. Meanwhile, freed memory can be reused without page faults.
-    const PAUSE: Duration = Duration::from_millis(200);
-    /// Each block of mimalloc has this alignment, and asking for it takes a slower path.
-    const WORD: usize = size_of::<usize>();
-
-    #[inline]
-    pub(super) unsafe fn alloc(layout: Layout) -> *mut u8 {
-        // SAFETY: the caller makes the promises of `GlobalAlloc`.
-        unsafe {
-            if layout.align() <= WORD {
-                mi_malloc(layout.size()).cast()
-            } else {
-                Fast.alloc(layout)
-            }
-        }
-    }
-
-    #[inline]
-    pub(super) unsafe fn realloc(block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        // SAFETY: the caller makes the promises of `GlobalAlloc`.
-        unsafe {
-            match layout.align() {
-                ..=WORD => mi_realloc(block.cast(), size).cast(),
-                _ => Fast.realloc(block, layout, size),
-            }
-        }
-    }
-
-    /// Arranges that freed memory returns to the system. No other thread may run yet.
-    pub(super) fn return_freed() -> io::Result<()> {
-        // SAFETY: any number is valid, and no other thread runs.
-        unsafe {
-            mi_option_set(PURGE_DELAY, HOUR);
-            mi_option_set(PAGE_MAX_RECLAIM, KEPT_PAGES);
-        }
-        // SAFETY: all threads may call it at any time.
-        let collect = || unsafe { mi_collect(true) };
-        driftless::usage::describe_allocator(move || {
-            collect();
-            None
-        });
-        let repeat = move || {
-            loop {
-                thread::sleep(PAUSE);
-                collect();
-            }
-        };
-        thread::Builder::new().name("memory".into()).stack_size(256 << 10).spawn(repeat).map(drop)
-    }
-}
-
-#[cfg(not(feature = "mimalloc"))]
-use System as Fast;
-
 /// Stands in for mimalloc in a program without it.
 #[cfg(not(feature = "mimalloc"))]
 mod fast {
-    pub(super) use std::alloc::{alloc, realloc};
+    pub(super) use std::alloc::{alloc, alloc_zeroed, dealloc, realloc};
 
     pub(super) fn return_freed() -> std::io::Result<()> {
         unreachable!("such a program uses the system's allocator")

@@ -476,8 +476,9 @@ fn the_core_has_no_standard_library() {
 
 /// These files call C: the allocator, and the functions of macOS that rustix lacks. Of those of
 /// the tests, one replaces functions of C, and the runtime of C calls the other.
-const UNSAFE: [&str; 6] = [
+const UNSAFE: [&str; 7] = [
     "node/src/app/allocator.rs",
+    "node/src/app/allocator/fast.rs",
     "node/src/system/linux.rs",
     "node/src/system/macos.rs",
     "sim/src/memory.rs",

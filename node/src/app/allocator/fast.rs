@@ -1,0 +1,142 @@
+//! mimalloc, and when it returns freed memory to the system.
+//!
+//! Freed memory stays for a moment, so that it can be reused without page faults. But mimalloc
+//! reuses it only for blocks of a similar size. The copies of a large item have different sizes, and
+//! would add up within that moment. So freed memory goes at once when a large block comes or goes.
+
+use std::alloc::{GlobalAlloc as _, Layout};
+use std::ffi::c_long;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use std::{io, thread};
+
+use driftless::usage;
+use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_set, mi_option_t, mi_realloc};
+use mimalloc::MiMalloc;
+
+/// How long mimalloc waits before it returns freed memory, in milliseconds.
+const PURGE_DELAY: mi_option_t = 15;
+/// How many partly used pages of one size a thread keeps. It fills these in turn, so values
+/// that move would never leave one empty. All other pages are filled in a fixed order.
+const PAGE_MAX_RECLAIM: mi_option_t = 41;
+const KEPT_PAGES: c_long = 8;
+/// Longer than the thread of [`return_freed`] ever pauses.
+const HOUR: c_long = 3_600_000;
+/// The pause of that thread.
+const PAUSE: Duration = Duration::from_millis(200);
+/// Each block of mimalloc has this alignment, and asking for it takes a slower path.
+const WORD: usize = size_of::<usize>();
+/// A block is large if it has more than this part of the memory of the process.
+const LARGE_PART: u64 = 64;
+
+/// That size in bytes.
+static LARGE: AtomicUsize = AtomicUsize::new(usize::MAX);
+
+#[inline]
+pub(super) unsafe fn alloc(layout: Layout) -> *mut u8 {
+    collect_if_large(layout.size());
+    // SAFETY: the caller makes the promises of `GlobalAlloc`.
+    unsafe {
+        match layout.align() {
+            ..=WORD => mi_malloc(layout.size()).cast(),
+            _ => MiMalloc.alloc(layout),
+        }
+    }
+}
+
+#[inline]
+pub(super) unsafe fn alloc_zeroed(layout: Layout) -> *mut u8 {
+    collect_if_large(layout.size());
+    // SAFETY: the caller makes the promises of `GlobalAlloc`.
+    unsafe { MiMalloc.alloc_zeroed(layout) }
+}
+
+#[inline]
+pub(super) unsafe fn realloc(block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+    collect_if_large(size);
+    // SAFETY: the caller makes the promises of `GlobalAlloc`.
+    let moved = unsafe {
+        match layout.align() {
+            ..=WORD => mi_realloc(block.cast(), size).cast(),
+            _ => MiMalloc.realloc(block, layout, size),
+        }
+    };
+    collect_if_large(layout.size());
+    moved
+}
+
+#[inline]
+pub(super) unsafe fn dealloc(block: *mut u8, layout: Layout) {
+    // SAFETY: the caller makes the promises of `GlobalAlloc`.
+    unsafe { MiMalloc.dealloc(block, layout) };
+    collect_if_large(layout.size());
+}
+
+/// Arranges that freed memory returns to the system. No other thread may run yet.
+pub(super) fn return_freed() -> io::Result<()> {
+    // SAFETY: any number is valid, and no other thread runs.
+    unsafe {
+        mi_option_set(PURGE_DELAY, HOUR);
+        mi_option_set(PAGE_MAX_RECLAIM, KEPT_PAGES);
+    }
+    if let Some(limit) = usage::memory_limit() {
+        LARGE.store(usize::try_from(limit / LARGE_PART).unwrap_or(usize::MAX), Relaxed);
+    }
+    usage::describe_allocator(|| {
+        collect();
+        None
+    });
+    let repeat = || {
+        loop {
+            thread::sleep(PAUSE);
+            collect();
+        }
+    };
+    thread::Builder::new().name("memory".into()).stack_size(256 << 10).spawn(repeat).map(drop)
+}
+
+#[inline]
+fn collect_if_large(size: usize) {
+    if size > LARGE.load(Relaxed) {
+        collect();
+    }
+}
+
+/// Returns the free pages of this thread, and all that belong to no thread.
+#[cold]
+fn collect() {
+    // SAFETY: all threads may call it at any time. It does not call the global allocator.
+    unsafe { mi_collect(true) }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    const BYTES: usize = 40 << 20;
+
+    /// Fills a large block and frees it. Returns the bytes of it that are still resident.
+    fn resident_after_free() -> usize {
+        let page = rustix::param::page_size();
+        let layout = Layout::from_size_align(BYTES, page).expect("it is valid");
+        let mut pages = vec![0_u8; BYTES / page];
+        // SAFETY: the block is used only within its layout, and `mincore` does not read it.
+        unsafe {
+            let block = alloc(layout);
+            std::hint::black_box(block).write_bytes(1, BYTES);
+            dealloc(std::hint::black_box(block), layout);
+            // It fails if the block is not even mapped, and then leaves the zeros.
+            libc::mincore(block.cast(), BYTES, pages.as_mut_ptr());
+        }
+        pages.iter().filter(|state| **state & 1 == 1).count() * page
+    }
+
+    #[test]
+    fn a_large_block_returns_to_the_system_at_once() {
+        LARGE.store(BYTES - 1, Relaxed);
+        // Other tests may reuse the memory meanwhile.
+        let least = (0..5).map(|_| resident_after_free()).min();
+        assert!(least < Some(BYTES / 2), "{least:?}");
+    }
+}
