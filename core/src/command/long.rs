@@ -269,13 +269,16 @@ impl LongCommand {
         (bytes.min(self.most), is_bound)
     }
 
-    /// Visits each shared value that its partition has no longer, with its size.
+    /// Visits each shared value that its partition has no longer, with its size. Returns the number
+    /// of values that it has compared.
     pub(crate) fn each_outdated(
         &self,
         now: Option<&Store>,
         mut visit: impl FnMut(Identity, usize),
-    ) {
+    ) -> usize {
+        let mut compared = 0;
         self.each_value(|key, value| {
+            compared += 1;
             let present = now.and_then(|store| store.get(key));
             let may_differ =
                 is_shared(value) && present.is_none_or(|it| it.version != value.version);
@@ -284,6 +287,7 @@ impl LongCommand {
                 visit(own, value.content.bytes());
             }
         });
+        compared
     }
 
     fn each_value(&self, mut visit: impl FnMut(Key<'_>, Value<'_>)) {

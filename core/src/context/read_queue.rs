@@ -472,23 +472,26 @@ fn has_room(read: &Read, held: Holding, context: &Context<'_>) -> bool {
 ///
 /// A write such as `GETDEL` has freed the values of its twin, and its client has no other copy. So
 /// twins may also borrow the memory that keys have left below their hard limit.
+///
+/// Returns the number of values that it has compared.
 pub(crate) fn shed_outdated<'s>(
     store_of: impl Fn(PartitionId) -> Option<&'s Store>,
     context: &mut Context<'_>,
-) {
+) -> usize {
     let most = 2 * context.sessions.room.portion();
     let limits = &context.config.limits;
     let free = context.peers.rooms.storable.unwrap_or(0) / u64::from(context.config.engines);
     let most = [most, most.saturating_add(free as usize)];
     let mut counted = BTreeSet::new();
     let mut sums = [0; 2];
+    let mut compared = 0;
     let mut refused = Vec::new();
     for (id, flow) in &context.read_queue.flows {
         for (at, read) in flow.reads.iter().enumerate() {
             let partition = read.name.0;
             let kind = usize::from(read.is_twin);
             let mut fits = true;
-            read.command.each_outdated(store_of(partition), |identity, bytes| {
+            compared += read.command.each_outdated(store_of(partition), |identity, bytes| {
                 // A collection shares the pages that a write has not changed.
                 let is_shared = read.is_twin && matches!(identity, Identity::Version(_));
                 let own = if is_shared { read.cost + 2 * limits.page_bytes } else { bytes };
@@ -506,4 +509,5 @@ pub(crate) fn shed_outdated<'s>(
     for (id, at) in refused.into_iter().rev() {
         refuse(id, at, context);
     }
+    compared
 }

@@ -120,6 +120,14 @@ pub(super) fn originals_for(
 }
 
 impl Replica {
+    /// Counts a large reply as work. So a turn builds few of them, clients can read in between,
+    /// and few such writes wait in the log.
+    #[cold]
+    pub(super) fn count_reply(&mut self, bytes: usize, context: &Context<'_>) {
+        context.visited.update(|visited| visited + command::items_for(bytes));
+        self.backlog.note_reply(bytes);
+    }
+
     /// Like [`Replica::answer_write`], for a reply of any size.
     #[cold]
     pub(super) fn answer_large_write(
@@ -130,8 +138,7 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        // So a turn builds few of them, and clients can read in between.
-        context.visited.update(|visited| visited + command::items_for(answer.len()));
+        self.count_reply(answer.len(), context);
         let origin = receivers.origin(outbox, context);
         let twin = twin.filter(|twin| {
             origin != Origin::None

@@ -311,6 +311,9 @@ impl Replica {
             match self.apply_operation(operation, &mut reply, receivers, outbox, context) {
                 Applied::Whole(expired) => {
                     self.count_items(before, weight, context);
+                    if reply.is_spent() {
+                        self.count_reply(reply.most(), context);
+                    }
                     context.counts.expired += u64::from(expired) * leads;
                     self.authors.name_author(&self.base, waiter.origin, version, context);
                     self.answer_write(receivers, &answer, version, outbox, context);

@@ -7,7 +7,7 @@
 //! * `replies`: hands the replies to their clients.
 //! * `own_replica`: gives the commands to the replica of this node, if that leads.
 //! * `probe`: asks whether a long command has arrived.
-//! * `turns`: slows costly writes down while the leader has no room for them.
+//! * `turns`: slows costly writes down, so that other clients can pass them.
 
 mod own_replica;
 mod probe;
@@ -219,6 +219,7 @@ impl Outbox {
             self.begin_attempt();
         }
         if self.resolve_unrepeatable(id, replica, context) {
+            self.pass_slow_write(context);
             self.send_commands(id, target, context);
         }
     }
@@ -273,6 +274,9 @@ impl Outbox {
                 self.quiet_since = context.now.mono;
             }
             let (command, item) = self.queue.send_next(self.attempt).expect("it was just seen");
+            if item.spec.rereads {
+                self.window.spend();
+            }
             // A write names itself. A repeated read names the write that it must not see.
             let named = item.number.or(item.before);
             let forward = Forward {
@@ -364,6 +368,7 @@ impl Outbox {
             self.aimed_at = context.now.mono;
             self.pause_until = None;
             self.quiet_rounds = 0;
+            self.window = turns::Window::default();
             self.queue.rewind();
             self.begin_attempt();
         }

@@ -13,7 +13,7 @@ mod forecast;
 
 use alloc::collections::{BTreeMap, VecDeque};
 
-use crate::command::{Likeness, Spec};
+use crate::command::{Likeness, Spec, items_for};
 use crate::config::Flaw;
 use crate::context::{Context, Request};
 use crate::ids::{Index, NodeId};
@@ -26,6 +26,8 @@ use forecast::Forecast;
 const BUDGET: Span = Span::millis(64);
 /// Time stands still within a turn. There, [`crate::config::Limits::steps`] items count as this.
 const TIME_OF_STEPS: Span = Span::millis(4);
+/// A reply fills new memory, more than once. That is this much slower than a copy.
+const REPLY_WEIGHT: usize = 16;
 /// An empty backlog keeps room for this many writes.
 const KEPT_WRITES: usize = 256;
 
@@ -102,6 +104,11 @@ impl Backlog {
     #[inline]
     pub(in crate::replica) fn note_visited(&mut self, items: usize) {
         self.running.visited = self.running.visited.saturating_add(items);
+    }
+
+    /// It has built a reply of this many bytes, even if an error has replaced that.
+    pub(in crate::replica) fn note_reply(&mut self, bytes: usize) {
+        self.note_visited(items_for(bytes).saturating_mul(REPLY_WEIGHT));
     }
 
     /// It goes on after this turn, so the clock can measure it.

@@ -7,12 +7,14 @@
 //!
 //! * `suspects`: the clients behind memory that the books miss.
 //! * `crowding`: what the clients of other nodes make a leader keep.
+//! * `shedding`: when to look for the old values that waiting reads hold.
 //! * `report`: the memory of the whole node, for INFO.
 //! * `idle`: closes clients that were silent for too long.
 
 pub(in crate::engine) mod crowding;
 pub(super) mod idle;
 pub(super) mod report;
+mod shedding;
 mod suspects;
 
 use alloc::collections::BTreeMap;
@@ -25,6 +27,7 @@ use crate::config::Flaw;
 use crate::context::read_queue::{PAUSE_LASTS, shed_outdated, start_reads};
 use crate::context::{Context, writes};
 use crate::engine::clients::memory::crowding::Crowding;
+use crate::engine::clients::memory::shedding::Shedding;
 use crate::engine::clients::memory::suspects::Suspects;
 use crate::engine::clients::{Clients, kind_of};
 use crate::engine::partitions::Partitions;
@@ -71,7 +74,7 @@ pub(in crate::engine) struct Memory {
     repeat_at: Instant,
     /// Whether another engine has passed a long reply in this turn.
     pub(in crate::engine) owes_receipt: bool,
-    shed_at: Instant,
+    shedding: Shedding,
     crowding: Crowding,
     suspects: Suspects,
     pub(in crate::engine) wake: Option<Instant>,
@@ -136,9 +139,13 @@ impl Clients {
     #[cold]
     fn relieve(&mut self, is_due: bool, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
-        if context.read_queue.has_waiting() && self.memory.shed_at <= now {
-            self.memory.shed_at = now.plus(POLL_EVERY);
-            shed_outdated(|id| partitions.get(id)?.store(), context);
+        let log_bytes = context.wal.bytes();
+        let shedding = &mut self.memory.shedding;
+        if context.read_queue.has_waiting()
+            && shedding.is_due(now, log_bytes, context.sessions.room.portion())
+        {
+            let compared = shed_outdated(|id| partitions.get(id)?.store(), context);
+            shedding.note_search(now, log_bytes, compared);
         }
         if is_due {
             self.count_memory(partitions, context);

@@ -101,9 +101,12 @@ impl Outbox {
     ) -> Option<Origin> {
         let oldest = self.queue.first();
         let length = self.queue.weight(id, length, context);
+        let is_costly = self.queue.item(id).is_some_and(|item| item.spec.rereads);
         let origin = self.queue.finish(id)?;
         self.alone = false;
-        self.window.widen(&self.queue);
+        if is_costly {
+            self.window.widen(&self.queue);
+        }
         if self.queue.first() != oldest {
             self.heard(context);
             if !Flaw::AdvancingQueueGivenUp.active(context.flaw) {

@@ -1,31 +1,61 @@
-//! The outbox while its leader has no room for [costly writes](crate::replica::write::backlog).
+//! Keeps [costly writes](crate::replica::write::backlog) in the outbox until the leader has room.
+//!
+//! Only there can other clients pass them. Once they are sent, a failover leaves them in doubt, and
+//! they keep their place. A refusal also makes them travel again.
 
 use super::Outbox;
 use crate::context::Context;
 use crate::replica::forwarding::queue::Queue;
+use crate::time::Span;
 
-/// Each reply widens a [`Window`] by this many commands.
-const WIDENING: usize = 7;
+/// The costly writes that may leave before the first has its reply.
+const FIRST_WINDOW: usize = 16;
+/// Each of their replies lets this many more leave.
+const GROWTH: usize = 8;
+/// Clients take turns once a costly write has waited this long to be sent.
+const SLOW: Span = Span::millis(64);
 
-/// After a refusal, a costly write leaves only while few commands are on their way. Otherwise a
-/// whole pipeline would travel for each write that is taken. A failover would also leave all of it
-/// in doubt, and no other client could pass it.
-#[derive(Debug, Default)]
-pub(super) struct Window(Option<usize>);
+/// The slow start of costly writes.
+#[derive(Debug)]
+pub(super) struct Window {
+    /// The costly writes that may still leave.
+    credit: usize,
+    /// The replies to costly writes since the queue had none.
+    streak: usize,
+}
+
+impl Default for Window {
+    fn default() -> Self {
+        Self { credit: FIRST_WINDOW, streak: 0 }
+    }
+}
 
 impl Window {
-    /// Whether the next command has to wait for a reply.
+    /// Whether the next command has to wait for a reply. It does so only if one is due.
     #[inline]
     pub(super) fn holds(&self, queue: &Queue) -> bool {
-        self.0.is_some_and(|most| queue.unpaced() >= most && is_costly_next(queue))
+        self.credit == 0 && queue.unpaced() > 0 && is_costly_next(queue)
     }
 
-    /// A command has its reply.
-    #[inline]
+    /// A costly write leaves.
+    pub(super) fn spend(&mut self) {
+        self.credit = self.credit.saturating_sub(1);
+    }
+
+    /// A costly write has its reply. After the last one, the window fits a pipeline like this one.
     pub(super) fn widen(&mut self, queue: &Queue) {
-        if let Some(most) = self.0 {
-            self.0 = (queue.costly() > 0).then(|| most.saturating_add(WIDENING));
-        }
+        self.streak += 1;
+        self.credit = if queue.costly() > 0 {
+            self.credit.saturating_add(GROWTH)
+        } else {
+            FIRST_WINDOW.max(2 * core::mem::take(&mut self.streak))
+        };
+    }
+
+    /// The leader has refused a costly write.
+    fn narrow(&mut self, queue: &Queue) {
+        self.credit = FIRST_WINDOW.min(queue.unpaced() + 2);
+        self.streak = 0;
     }
 }
 
@@ -34,10 +64,20 @@ impl Outbox {
     pub(super) fn reorder(&mut self, context: &Context<'_>) -> bool {
         let lacks_room = is_costly_next(&self.queue) && self.queue.has_numbered_write();
         if lacks_room {
-            self.window = Window(Some(2 * self.queue.flying() + 2));
+            self.window.narrow(&self.queue);
         }
         let has_turns = lacks_room && self.await_backlog(context);
         self.queue.advance_woken() || has_turns
+    }
+
+    /// Lets other clients pass a costly write that has waited long, even without a refusal.
+    #[inline]
+    pub(super) fn pass_slow_write(&mut self, context: &Context<'_>) {
+        let Some((next, deadline)) = self.queue.peek() else { return };
+        let now = context.now.mono;
+        if next.spec.rereads && deadline.plus(SLOW) <= now.plus(context.config.timing.patience) {
+            self.queue.give_turns(now);
+        }
     }
 
     /// The next write waits for the backlog of a working leader. Returns whether other commands
