@@ -11,7 +11,6 @@ umask 077
 folder=$(dirname -- "$0")
 etc=/etc/driftless
 installed=/usr/local/bin/driftless
-pinned='# The name of this machine is a loopback address here.'
 
 fail() {
     printf 'install.sh: %s\n' "$*" >&2
@@ -45,32 +44,15 @@ put() {
     mv -f "$3.new" "$3"
 }
 
-# The address from which this machine reaches a peer, or else its first public one.
-own_address() {
-    {
-        for peer in $(setting PEERS | tr -d '[]' | tr ',' ' '); do
-            for address in $(addresses "${peer%:*}" | without_loopback); do
-                ip -o route get "$address" 2>/dev/null | sed -n 's/.* src \([^ ]*\).*/\1/p'
-            done
-        done
-        ip -o address show scope global | sed -n 's/.* inet6* \([^ /]*\).*/\1/p'
-    } | head -n 1
-}
-
-# Refuses the folder of another machine. Sets `advertise` if the node needs an address.
+# Refuses the folder of another machine.
 check_machine() {
     command -v ip >/dev/null || fail "this needs the program ip, of iproute2"
     given=$(setting DRIFTLESS_ADVERTISE)
     host=${given:-$(setting DRIFTLESS_ADVERTISE_NAME)}
     all=${given:-$(addresses "$host")}
     [ -n "$all" ] || fail "this machine cannot resolve $host: mend that, or give init $host=ADDRESS"
+    # Debian maps the name of a machine to 127.0.1.1. The node then finds its address by itself.
     public=$(printf '%s\n' "$all" | without_loopback)
-    if [ -z "$given$public" ]; then
-        # Debian maps the name of a machine to 127.0.1.1, which no peer can reach.
-        advertise=$(own_address)
-        [ -n "$advertise" ] || fail "$host is a loopback address here, and the machine has no other"
-        return
-    fi
     for address in ${public:-$all}; do
         if ip -o route get "$address" 2>/dev/null | grep -q '^local '; then
             return
@@ -94,26 +76,7 @@ install_program() {
 install_service() {
     put 644 "$folder/driftless.service" /etc/systemd/system/driftless.service
     put 644 "$folder/origin" "$etc/origin"
-    install -m 600 -- "$folder/driftless.env" "$etc/driftless.env.new"
-    if [ -n "$advertise" ]; then
-        printf '\n%s\nDRIFTLESS_ADVERTISE=%s\n' "$pinned" "$advertise" >>"$etc/driftless.env.new"
-        echo "$host is a loopback address here, so other nodes will use $advertise"
-    fi
-    mv -f "$etc/driftless.env.new" "$etc/driftless.env"
-}
-
-# A machine whose name is a loopback address has its real one in the settings. That can change.
-follow_address() {
-    grep -q -x -F "$pinned" "$etc/driftless.env" || return 0
-    before=$(sed -n "/^$pinned\$/{n;s/^DRIFTLESS_ADVERTISE=//p;}" "$etc/driftless.env")
-    if [ -z "$before" ] || ip -o route get "$before" 2>/dev/null | grep -q '^local '; then
-        return 0
-    fi
-    advertise=$(own_address)
-    [ -n "$advertise" ] || return 0
-    sed -i "/^$pinned\$/{n;s/=.*/=$advertise/;}" "$etc/driftless.env"
-    echo "this machine no longer has $before, so other nodes will use $advertise"
-    needs_restart=address
+    put 600 "$folder/driftless.env" "$etc/driftless.env"
 }
 
 start() {
@@ -127,7 +90,7 @@ start() {
     fi
 }
 
-nat='' program='' advertise='' needs_restart='' is_new=''
+nat='' program='' needs_restart='' is_new=''
 for word in "$@"; do
     case $word in
     --nat) nat=yes ;;
@@ -154,7 +117,6 @@ elif ! cmp -s "$folder/origin" "$etc/origin"; then
         "stop it, and move $etc and /var/lib/private/driftless away"
 elif ! cmp -s "$folder/driftless.env" "$etc/driftless.env"; then
     echo "keeps the settings in $etc/driftless.env"
-    follow_address
 fi
 
 [ -z "$program" ] || install_program

@@ -4,6 +4,7 @@ mod config;
 mod engines;
 mod lobby;
 mod lost_files;
+mod own_address;
 mod ports;
 mod secrets;
 mod settle;

@@ -70,7 +70,6 @@ def report(writer: Writer, event: str) -> None:
 def start(guide: Guide) -> None:
     printed = guide.run("Start the cluster")
     expect("\nOK\n" in printed and "no problems" in printed, printed)
-    expect("other nodes will use 192.0.2.2" in printed, printed)
     complaints = shell("ssh db1 systemd-analyze verify /etc/systemd/system/driftless.service")
     for line in complaints.splitlines():
         # Systemd before 254 ignores these two, as the unit says.
@@ -145,6 +144,20 @@ def renew(guide: Guide) -> None:
     await_health()
 
 
+def move() -> None:
+    """A machine that knows its name only as Debian does gets another address."""
+    old, new = ADDRESSES["db4"], "192.0.2.14"
+    shell(f"ssh db4 'ip address del {old}/24 dev eth0 && ip address add {new}/24 dev eth0'")
+    for hosts in [WORK / "hosts", *(file_of(host, "/etc/hosts") for host in FOUNDERS)]:
+        hosts.write_text(hosts.read_text().replace(f"{old} ", f"{new} "))
+    journal = file_of("db4", "/run/journal")
+    until("db4 says so", lambda: expect("no longer has the address" in journal.read_text(), "no"))
+    shell("ssh db4 sudo systemctl restart driftless")
+    await_health()
+    members = shell(DRIFTLESS.format("status"))
+    expect(f"{old}:" not in members, members)
+
+
 def scrape() -> None:
     job = Path("cluster/prometheus.2.yaml").read_text()
     given = dict(re.findall(r"(\w+): (.+)", job))
@@ -184,6 +197,7 @@ def check() -> None:
     client.call("PUBLISH", "news", "late")
     client.call("RPUSH", "jobs", "late")
     expect(subscriber.receive()[-1] == blocked.receive()[-1] == "late", "a silent client is cut")
+    move()
     lost = set(writer.acknowledged) - set(client.call("SMEMBERS", "written"))
     print(f"{len(writer.acknowledged)} acknowledged writes, {len(lost)} lost, {writer.errors} errors")
     expect(not lost, "acknowledged writes are lost")

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 
 use tokio::sync::watch;
 
-use super::Node;
+use super::{Node, own_address};
 use crate::disk::Disks;
 use crate::error::NodeError;
 use crate::link::{Addresses, Links};
@@ -42,7 +42,7 @@ pub(super) fn follow_founder(error: NodeError, links: &Links, disks: &mut impl D
 }
 
 impl Node {
-    /// All that a running node does with the addresses of the others.
+    /// All that a running node does with its own address, and with those of the others.
     pub(super) async fn follow_members(
         &self,
         disks: &mut impl Disks,
@@ -51,6 +51,7 @@ impl Node {
         tokio::select! {
             biased;
             never = self.try_certificates(addresses.clone()) => never,
+            never = own_address::watch(self.settings.advertised.ip(), &self.status) => never,
             never = self.keep_membership(disks, addresses) => never,
         }
     }

@@ -1,6 +1,6 @@
 //! The host name of a node. Clients are sent to the name, and other nodes use an address.
 
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
 use rustls::pki_types::DnsName;
 
@@ -9,6 +9,11 @@ use crate::error::NodeError;
 
 /// The longest name, in bytes. Gossip carries it.
 const NAME_BYTES: usize = 110;
+/// Addresses for documentation. No network has them, so the default route leads there.
+const ELSEWHERE: [IpAddr; 2] = [
+    IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1)),
+    IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
+];
 
 /// Whether a value of `advertise` is meant for `advertise-name`.
 pub fn is_host_name(text: &str) -> bool {
@@ -25,6 +30,9 @@ pub(super) fn check(name: &str) -> Result<(), NodeError> {
 
 impl Flags {
     /// Looks `advertise-name` up, if neither `advertise` nor `bind` gives this node an address.
+    ///
+    /// Debian maps the name of a machine to a loopback address. The node then takes the address
+    /// from which it reaches other machines, unless all its peers are on this one.
     pub fn with_address_of_name(self, extras: &Extras) -> Result<Self, NodeError> {
         let lacks_address = self.advertise.or(self.bind).is_some_and(|it| it.is_unspecified());
         let Some(name) = extras.advertise_name.as_deref().filter(|_| lacks_address) else {
@@ -38,17 +46,46 @@ impl Flags {
             NodeError::setting("advertise", problem)
         })?;
         let rank = |it: &IpAddr| (it.is_loopback(), it.is_ipv6());
-        Ok(Self { advertise: found.map(|it| it.ip()).min_by_key(rank), ..self })
+        let found = found.map(|it| it.ip()).min_by_key(rank);
+        let is_hidden = found.is_some_and(|it| it.is_loopback()) && !means_loopback(name);
+        let outward = if is_hidden { self.outward_address() } else { None };
+        Ok(Self { advertise: outward.or(found), ..self })
+    }
+
+    /// The address from which this machine reaches its peers, or else the rest of the network.
+    fn outward_address(&self) -> Option<IpAddr> {
+        let peers = self.peers.iter().flatten().filter_map(|peer| peer.to_socket_addrs().ok());
+        let peers: Vec<IpAddr> = peers.flatten().map(|peer| peer.ip()).collect();
+        let targets = if peers.is_empty() { &ELSEWHERE[..] } else { &peers };
+        let has_only_ipv4 = self.bind.is_some_and(|bind| bind.is_ipv4());
+        let usable = targets.iter().filter(|it| it.is_ipv4() || !has_only_ipv4);
+        usable.copied().filter(|it| is_remote(*it)).find_map(source_of_route)
     }
 }
 
+fn means_loopback(name: &str) -> bool {
+    let last_label = name.trim_end_matches('.').rsplit('.').next().unwrap_or(name);
+    last_label.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok()
+}
+
+/// Only an address of this machine can be bound.
+fn is_remote(address: IpAddr) -> bool {
+    !address.is_loopback() && UdpSocket::bind((address, 0)).is_err()
+}
+
+/// Asks the routing table. To connect a UDP socket sends nothing.
+fn source_of_route(to: IpAddr) -> Option<IpAddr> {
+    let any: IpAddr =
+        if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect((to, 1)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
 impl Settings {
-    /// Refuses a loopback address, if peers on other machines are to reach this node there. Debian
-    /// maps the name of a machine to such an address.
+    /// Refuses a loopback address, if peers on other machines are to reach this node there.
     pub(crate) fn check_reachable_from(&self, peers: &[SocketAddr]) -> Result<(), NodeError> {
         let own = self.advertised.ip();
-        // Only an address of this machine can be bound.
-        let is_remote = |ip: IpAddr| !ip.is_loopback() && UdpSocket::bind((ip, 0)).is_err();
         let mut peers = peers.iter().filter(|_| own.is_loopback() && self.shared.total_nodes > 1);
         let Some(peer) = peers.find(|peer| is_remote(peer.ip())) else { return Ok(()) };
         let name = if self.own.bind.is_loopback() { "bind" } else { "advertise" };
@@ -57,5 +94,24 @@ impl Settings {
              an address of this machine in that network"
         );
         Err(NodeError::setting(name, problem))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_some_names_are_meant_to_be_loopback() {
+        for name in ["localhost", "LOCALHOST.", "db1.localhost", "127.0.0.9"] {
+            assert!(means_loopback(name), "{name}");
+        }
+        assert!(!means_loopback("db1") && !means_loopback("localhost.example.org"));
+    }
+
+    #[test]
+    fn a_node_whose_peers_are_all_on_its_machine_keeps_its_loopback_address() {
+        let flags = Flags { peers: Some(vec!["127.0.0.1:1".to_owned()]), ..Flags::default() };
+        assert_eq!(flags.outward_address(), None);
     }
 }
