@@ -30,7 +30,7 @@ use super::greeting::greeting_of;
 use super::guard::Greeting;
 use super::{Guard, Hello, HelloError, lookup};
 use crate::net::Stream;
-use crate::tls::Tls;
+use crate::tls::{Refusal, Tls};
 
 /// No data directory has this number, because theirs have 63 bits.
 const INQUIRY: u64 = u64::MAX;
@@ -99,6 +99,8 @@ pub(super) struct Asker<'a> {
 pub(super) struct Asked {
     pub(super) answer: Answer,
     pub(super) greetings: Vec<(SocketAddr, Greeting)>,
+    /// Why an address seems silent, if one side has refused the certificate of the other.
+    pub(super) objection: Option<String>,
 }
 
 impl Asker<'_> {
@@ -122,6 +124,7 @@ impl Asker<'_> {
         let outcomes = outcomes.await;
         let mut replies = Vec::new();
         let mut greetings = Vec::new();
+        let mut objection = None;
         for (at, outcome) in addresses.into_iter().zip(outcomes) {
             let outcome = match outcome {
                 Ok((theirs, statement)) => {
@@ -133,12 +136,13 @@ impl Asker<'_> {
                 Err(HelloError::Unproven) => Outcome::WrongSecret,
                 Err(error) => {
                     tracing::debug!(%at, %error, "cannot ask a peer");
+                    objection = objection.or_else(|| objection_of(at, &error));
                     Outcome::Silent
                 }
             };
             replies.push(Reply::new(at, outcome));
         }
-        Asked { answer: Answer::new(question, replies), greetings }
+        Asked { answer: Answer::new(question, replies), greetings, objection }
     }
 
     async fn dial(
@@ -166,6 +170,12 @@ impl Asker<'_> {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+fn objection_of(at: SocketAddr, error: &HelloError) -> Option<String> {
+    let HelloError::Io(error) = error else { return None };
+    let refusal = Refusal::of(error)?;
+    Some(format!("has no TLS link to the node at {at}, because {refusal}"))
 }
 
 /// Whether a node that has closed the connection is of an older release. One of this release marks

@@ -43,6 +43,13 @@ const MOST_HANDSHAKES: usize = 64;
 /// The handshakes of the last round, by the dialed address.
 type Greetings = BTreeMap<SocketAddr, Greeting>;
 
+/// The result of asking all peers once.
+struct Round {
+    decision: Decision,
+    /// See [`Asked::objection`].
+    objection: Option<String>,
+}
+
 /// A node with an empty data directory.
 #[derive(Debug)]
 pub struct Newcomer {
@@ -92,7 +99,8 @@ impl Newcomer {
         let mut warn_after = FIRST_WARNING;
         let mut greetings = Greetings::new();
         loop {
-            match self.ask_and_decide(&mut greetings).await {
+            let Round { decision, objection } = self.ask_and_decide(&mut greetings).await;
+            match decision {
                 Decision::Found { follows } => {
                     return Ok((self.found(follows.map(|at| &greetings[&at]))?, None));
                 }
@@ -103,11 +111,17 @@ impl Newcomer {
                     }
                 }
                 Decision::Wait(wait) => {
+                    let reason = match objection {
+                        Some(objection) if follows_from_silence(&wait) => {
+                            format!("waits, and {objection}")
+                        }
+                        _ => wait.to_string(),
+                    };
                     if self.begun.elapsed() >= warn_after && wait != Wait::EarlierFounder {
                         warn_after *= 2;
-                        tracing::warn!(peers = self.settings.own.peers.join(","), "{wait}");
+                        tracing::warn!(peers = self.settings.own.peers.join(","), "{reason}");
                     }
-                    self.reason.send_replace(wait.to_string());
+                    self.reason.send_replace(reason);
                 }
                 Decision::Refuse(refusal) => return Err(self.error_of(&refusal)),
                 _ => unreachable!("the core has the version of the node"),
@@ -179,19 +193,22 @@ impl Newcomer {
     }
 
     /// One round of the search.
-    async fn ask_and_decide(&self, greetings: &mut Greetings) -> Decision {
+    async fn ask_and_decide(&self, greetings: &mut Greetings) -> Round {
         let questions = lock(&self.search).questions();
         let asked = join_all(questions.into_iter().map(|it| self.ask(it, greetings))).await;
         let mut answers = Vec::new();
+        let mut objection = None;
         greetings.clear();
         for one in asked {
             answers.push(one.answer);
+            objection = objection.or(one.objection);
             for (at, greeting) in one.greetings {
                 // The reply to an inquiry comes first, and only it names the lowest member.
                 greetings.entry(at).or_insert(greeting);
             }
         }
-        lock(&self.search).decide(&answers, time_since(self.begun))
+        let decision = lock(&self.search).decide(&answers, time_since(self.begun));
+        Round { decision, objection }
     }
 
     async fn ask(&self, question: Question, earlier: &Greetings) -> Asked {
@@ -298,6 +315,11 @@ impl Newcomer {
     fn limit(&self) -> Duration {
         Duration::from_millis(self.settings.own.connect_timeout_ms)
     }
+}
+
+/// Whether a node may wait only because a peer does not answer.
+fn follows_from_silence(wait: &Wait) -> bool {
+    matches!(wait, Wait::NoCluster | Wait::Silent(_) | Wait::NoOrder)
 }
 
 /// Checks flags that may leave the settings of the cluster to its members.

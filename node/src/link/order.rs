@@ -55,8 +55,10 @@ pub async fn found(
         };
         let asked = join_all(order.questions().into_iter().map(ask)).await;
         let mut answers = Vec::new();
-        for (target, Asked { answer, greetings }) in asked {
+        let mut refused = None;
+        for (target, Asked { answer, greetings, objection }) in asked {
             answers.push(answer);
+            refused = refused.or(objection);
             if !greetings.is_empty() {
                 let addresses = greetings.iter().map(|(_, theirs)| theirs.hello.address);
                 node_addresses.insert(target, addresses.collect());
@@ -74,7 +76,10 @@ pub async fn found(
             }
             Progress::Fails(refusal) => {
                 let mut problem = refusal.to_string();
-                if node_addresses.is_empty() && matches!(refusal, Refusal::GaveUp(_)) {
+                let gave_up = matches!(refusal, Refusal::GaveUp(_));
+                if let Some(objection) = refused.filter(|_| gave_up) {
+                    problem = format!("{problem}. This command {objection}");
+                } else if gave_up && node_addresses.is_empty() {
                     problem +=
                         ". If the nodes run, give their ports for nodes, and their TLS flags";
                 }

@@ -167,7 +167,7 @@ fn is_out_of_date(error: &Error) -> bool {
 }
 
 /// Describes a problem of a certificate.
-fn explain(error: &Error) -> String {
+pub(super) fn explain(error: &Error) -> String {
     use CertificateError::{
         BadSignature, Expired, ExpiredContext, NotValidYet, NotValidYetContext, UnknownIssuer,
     };

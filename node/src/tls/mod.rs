@@ -4,6 +4,7 @@
 mod client;
 mod files;
 mod pem;
+mod refusal;
 mod trial;
 mod trust;
 
@@ -23,6 +24,7 @@ use tokio::time::{sleep, timeout};
 
 pub use client::{Check, Trust, to_checked_server, to_public_server, to_server};
 pub use pem::Pem;
+pub(crate) use refusal::Refusal;
 
 pub use crate::compat::tls::*;
 use crate::error::NodeError;

@@ -57,3 +57,25 @@ fn an_authority_that_another_node_lacks_is_reported() {
     reload(&cluster, 1, "the certificates fit", || ());
     reload(&cluster, 1, "the certificates do not fit", || _ = there.write("ca.pem", &new.pem));
 }
+
+#[test]
+fn a_new_node_says_which_certificate_is_refused() {
+    let (here, there) = (Place::new(), Place::new());
+    let (ours, other) = (Authority::new("ours"), Authority::new("other"));
+    let mut cluster = start(1, &arguments(&here, &ours, &ours.node()), &[]);
+    let peer = cluster.nodes_address(0).to_string();
+    let both = format!("{}{}", ours.pem, other.pem);
+    for (trusted, words) in [
+        (&other.pem, "refuses its certificate: it is not signed by an authority in tls-ca"),
+        (&both, "it refuses the certificate of this node"),
+    ] {
+        let flags = arguments(&there, &other, &other.node());
+        there.write("ca.pem", trusted);
+        let flags: Vec<_> = flags.iter().map(String::as_str).chain(["--peers", &peer]).collect();
+        let new = cluster.reserve();
+        cluster.set_arguments(new, &flags);
+        cluster.spawn(new);
+        until(words, || cluster.log(new).contains(words).then_some(()));
+        cluster.kill(new);
+    }
+}

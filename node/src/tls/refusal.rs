@@ -1,0 +1,54 @@
+//! Explains a handshake between nodes that has failed over a certificate.
+
+use std::{fmt, io};
+
+use rustls::{AlertDescription, Error};
+
+use super::files::explain;
+
+/// One side does not accept the certificate of the other.
+#[derive(Debug)]
+pub(crate) enum Refusal<'a> {
+    /// This node has refused.
+    Ours(&'a Error),
+    /// The other node has.
+    Theirs(AlertDescription),
+}
+
+impl<'a> Refusal<'a> {
+    /// `None` if the error has another cause.
+    pub(crate) fn of(error: &'a io::Error) -> Option<Self> {
+        use AlertDescription::{
+            BadCertificate, CertificateExpired, CertificateRequired, CertificateUnknown,
+            DecryptError, UnknownCA, UnsupportedCertificate,
+        };
+        match error.get_ref()?.downcast_ref()? {
+            error @ Error::InvalidCertificate(_) => Some(Self::Ours(error)),
+            Error::AlertReceived(
+                alert @ (BadCertificate
+                | CertificateExpired
+                | CertificateRequired
+                | CertificateUnknown
+                | DecryptError
+                | UnknownCA
+                | UnsupportedCertificate),
+            ) => Some(Self::Theirs(*alert)),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Refusal<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ours(error) => {
+                write!(out, "this node refuses its certificate: {}", explain(error))
+            }
+            Self::Theirs(alert) => write!(
+                out,
+                "it refuses the certificate of this node ({alert:?}): tls-cert must fit its \
+                 tls-ca and tls-node-names"
+            ),
+        }
+    }
+}
