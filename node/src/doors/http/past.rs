@@ -40,7 +40,9 @@ pub(super) fn unlisted_flush<'a>(
     now: WallTime,
 ) -> Option<String> {
     let at = show(WallTime(unlisted_flush_ms(stats, now)?));
-    Some(format!("keys were flushed at {at}, by a script or through a node that is down"))
+    Some(format!(
+        "keys were flushed at {at}, by a script, or through a node that is down or was replaced"
+    ))
 }
 
 /// The Unix time of that flush, by the clock of this node.

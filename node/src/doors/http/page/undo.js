@@ -56,7 +56,7 @@ function item(flush) {
 /** A flush in the words of `driftless status`. @param {Undo} flush */
 function described({ at_ms: ms, sent }) {
   const at = new Date(ms).toISOString();
-  if (!sent) return [`Keys were flushed at ${at}, by a script or through a node that is down`];
+  if (!sent) return [`Keys were flushed at ${at}, by a script, or through a node that is down or was replaced`];
   const what = element("b", "", sent.command === "FLUSHDB" ? `FLUSHDB of keyspace ${sent.keyspace}` : sent.command);
   return [what, ` at ${at}, from `, element("span", "name", readable(sent.user)), ` at ${sent.address} through node ${sent.node}`];
 }
