@@ -56,6 +56,9 @@ use work::free_apart;
 
 /// How far the chunks of moves may fall behind their schedule and catch up. Timers are not exact.
 const PACE_SLACK: Span = Span::millis(20);
+/// A longer reply that has to wait gets a buffer of its own. Among the other replies of its client,
+/// it would be copied again and again.
+const OWN_BUFFER_ABOVE: usize = 1 << 20;
 
 /// The surroundings of a partition during a turn.
 pub(crate) struct Context<'a> {
@@ -381,7 +384,12 @@ impl Context<'_> {
 
     /// Answers a client of this engine with encoded bytes.
     pub(crate) fn reply_bytes(&mut self, ticket: Ticket, bytes: &[u8]) {
-        if !self.sessions.answer_at_once(ticket, bytes, &mut self.out.replies) {
+        if self.sessions.answer_at_once(ticket, bytes, &mut self.out.replies) {
+            return;
+        }
+        if bytes.len() > OWN_BUFFER_ABOVE {
+            self.sessions.answer_long(ticket, bytes.to_vec(), self.out);
+        } else {
             self.reply_with(ticket, &mut |buffer| buffer.extend_from_slice(bytes));
         }
     }

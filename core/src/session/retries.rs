@@ -136,9 +136,12 @@ impl Client {
 
     fn lose_open_commands(&mut self, out: &mut Outputs) {
         if self.may_have_written() && !self.is_within_answer() {
-            for slot in &mut self.slots {
+            for (left, slot) in (1..=self.slots.len()).rev().zip(&mut self.slots) {
                 if !slot.mute && !slot.continues {
-                    out.replies.buffer(self.number).extend_from_slice(LOST);
+                    let buffer = out.replies.buffer(self.number);
+                    // The reply before it may be large, and memory is short.
+                    buffer.reserve_exact(LOST.len() * left);
+                    buffer.extend_from_slice(LOST);
                 }
                 slot.discard_reply();
             }

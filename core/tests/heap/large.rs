@@ -3,7 +3,7 @@
 use std::sync::PoisonError;
 
 use crate::cluster::Cluster;
-use crate::{FAST, HEAP};
+use crate::{ALLOCATOR, FAST, HEAP};
 
 const LARGE: usize = 6_000_000;
 
@@ -39,4 +39,23 @@ fn the_log_and_the_links_share_a_large_eventual_value() {
     let copies = 1 + usize::from(cfg!(feature = "planted"));
     assert!(cluster.most_allocated < (copies + 1) * LARGE, "{}", cluster.most_allocated);
     run(cluster, 2, "SELECT 1; GETRANGE a 6000000 -1", "+OK\r\n$3\r\nend\r\n");
+}
+
+#[test]
+fn the_large_reply_of_a_script_is_copied_once_for_its_client() {
+    let _alone = HEAP.lock().unwrap_or_else(PoisonError::into_inner);
+    let cluster = &mut Cluster::sharded();
+    let value = "v".repeat(LARGE);
+    run(cluster, 0, &format!("SET a {value}"), "+OK\r\n");
+    let script = "EVAL redis.call('INCR',KEYS[2])return(redis.call('GET',KEYS[1])) 2 a {a}n";
+    let reply = format!("${LARGE}\r\n{value}\r\n");
+    let before = allocated();
+    run(cluster, 0, &[script; 3].join("; "), &reply.repeat(3));
+    // Nearly all of them are those of the three replicas, which each run the script.
+    let copies = (allocated() - before) / (3 * LARGE);
+    assert!(copies <= 9, "{copies}");
+}
+
+fn allocated() -> usize {
+    ALLOCATOR.stats().bytes_allocated
 }

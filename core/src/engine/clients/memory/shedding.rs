@@ -1,6 +1,6 @@
 //! Paces the search for old values that only waiting reads still hold.
 //!
-//! A search compares every key of every waiting read, so it can take longer than all else in a turn.
+//! A search compares every key of every waiting read, so it can outlast the rest of a turn.
 //! Old values take additional memory only as new ones are written. So a long search is repeated
 //! early only if the log has grown.
 

@@ -106,6 +106,8 @@ const HUNGRY_SCRIPT: &str =
     "EVAL local\tt={}for\ti=1,50\tdo\tt[i]=redis.sha1hex(i):rep(25000)end 1 #";
 const CHANGING_VALUES: &str = "SET % <1> EX 900;APPEND % <9>;SET % <100> EX 900;SET % x EX 900";
 const WIDE_SCRIPT: &str = "EVAL return\tredis.call('MGET',unpack(KEYS)) 192 @64 @64 @64";
+const RETURNING_SCRIPT: &str =
+    "EVAL redis.call('INCR',KEYS[2])return\tredis.call('GET',KEYS[1]) 2 model {model}n";
 /// The replies to these calls just fit into the heap of a script, and exceed it.
 const LARGEST_CALLS: &str = "EVAL redis.call('MGET',unpack(KEYS)) 30 @30;\
                              EVAL redis.call('MGET',unpack(KEYS)) 60 @60";
@@ -184,7 +186,10 @@ pub(crate) const ALL: &[Behaviour] = &[
 /// Three waves for nodes that are nearly full: the largest values of one key, those of all
 /// partitions, and results around their limit.
 pub(crate) const AT_LIMITS: [&[Behaviour]; 3] = [
-    &[redis("largest-values", "SET model <15360>;GET model", 100).after(CONSENSUS)],
+    &[
+        redis("largest-values", "SET model <15360>;GET model", 100).after(CONSENSUS),
+        redis("largest-returns", RETURNING_SCRIPT, 40).after("SELECT 2;SET model <15360>"),
+    ],
     &[
         redis("largest-scripts", LARGEST_SCRIPT, 100).after(CONSENSUS),
         redis("largest-transactions", LARGEST_TRANSACTION, 100).after(CONSENSUS),
