@@ -227,9 +227,24 @@ pub fn run_on_thread<T: Send + 'static>(
     name: String,
     future: impl Future<Output = T> + Send + 'static,
 ) -> io::Result<oneshot::Receiver<T>> {
+    run_on(thread::Builder::new().name(name), future)
+}
+
+/// The same for a future that runs no commands, and so needs little stack.
+pub(crate) fn run_on_small_thread<T: Send + 'static>(
+    name: String,
+    future: impl Future<Output = T> + Send + 'static,
+) -> io::Result<oneshot::Receiver<T>> {
+    run_on(thread::Builder::new().name(name).stack_size(crate::system::SMALL_STACK), future)
+}
+
+fn run_on<T: Send + 'static>(
+    thread: thread::Builder,
+    future: impl Future<Output = T> + Send + 'static,
+) -> io::Result<oneshot::Receiver<T>> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let (done, result) = oneshot::channel();
-    thread::Builder::new().name(name).spawn(move || {
+    thread.spawn(move || {
         // A spawned task can be woken by its own thread without a system call; a blocked-on one
         // cannot. It is unconstrained because a turn polls more sockets than tokio's budget allows.
         let task = runtime.spawn(tokio::task::unconstrained(future));

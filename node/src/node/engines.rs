@@ -222,7 +222,7 @@ fn start_disk(id: EngineId, log: &Arc<DiskQueue>, inbox: &Arc<Inbox>) -> io::Res
     for (queue, name) in [log].into_iter().chain(log.snapshots()).zip(["disk", "snapshots"]) {
         let (queue, inbox) = (queue.clone(), inbox.clone());
         let work = async move { queue.run(|token| inbox.push(Note::Synced(token))).await };
-        let running = net::run_on_thread(format!("{name}-{}", id.0), work)?;
+        let running = net::run_on_small_thread(format!("{name}-{}", id.0), work)?;
         workers.push(async move { running.await.unwrap_or_else(panicked) });
     }
     let inbox = inbox.clone();

@@ -1,8 +1,8 @@
 //! mimalloc, and when it returns freed memory to the system.
 //!
 //! Freed memory stays for a moment, so that it can be reused without page faults. But mimalloc
-//! reuses it only for blocks of a similar size. The copies of a large item have different sizes, and
-//! would add up within that moment. So freed memory goes at once when a large block comes or goes.
+//! reuses it only for blocks of a similar size. The copies of a large item differ in size, and
+//! would add up within that moment. So it is returned at once when a large block comes or goes.
 
 use std::alloc::{GlobalAlloc as _, Layout};
 use std::ffi::c_long;
