@@ -284,7 +284,7 @@ impl Newcomer {
         if !at.ip().is_loopback() && (ours.is_loopback() || other.is_loopback()) {
             let problem = format!(
                 "this node has {ours}, the node at {at} has {other}: both need an address that \
-                 other machines can reach"
+                 other machines can reach, so set it on the node with the loopback address"
             );
             return Err(NodeError::setting("advertise", problem));
         }

@@ -78,7 +78,7 @@ pub async fn found(
                 let mut problem = refusal.to_string();
                 let gave_up = matches!(refusal, Refusal::GaveUp(_));
                 if let Some(objection) = refused.filter(|_| gave_up) {
-                    problem = format!("{problem}. This command {objection}");
+                    problem = format!("this command {objection}");
                 } else if gave_up && node_addresses.is_empty() {
                     problem +=
                         ". If the nodes run, give their ports for nodes, and their TLS flags";

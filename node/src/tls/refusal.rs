@@ -42,11 +42,11 @@ impl fmt::Display for Refusal<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Ours(error) => {
-                write!(out, "this node refuses its certificate: {}", explain(error))
+                write!(out, "the certificate of that node is refused here: {}", explain(error))
             }
             Self::Theirs(alert) => write!(
                 out,
-                "it refuses the certificate of this node ({alert:?}): tls-cert must fit its \
+                "that node refuses the certificate from here ({alert:?}): tls-cert must fit its \
                  tls-ca and tls-node-names"
             ),
         }

@@ -66,8 +66,8 @@ fn a_new_node_says_which_certificate_is_refused() {
     let peer = cluster.nodes_address(0).to_string();
     let both = format!("{}{}", ours.pem, other.pem);
     for (trusted, words) in [
-        (&other.pem, "refuses its certificate: it is not signed by an authority in tls-ca"),
-        (&both, "it refuses the certificate of this node"),
+        (&other.pem, "is refused here: it is not signed by an authority in tls-ca"),
+        (&both, "that node refuses the certificate from here"),
     ] {
         let flags = arguments(&there, &other, &other.node());
         there.write("ca.pem", trusted);
