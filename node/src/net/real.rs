@@ -235,7 +235,7 @@ pub(crate) fn run_on_small_thread<T: Send + 'static>(
     name: String,
     future: impl Future<Output = T> + Send + 'static,
 ) -> io::Result<oneshot::Receiver<T>> {
-    run_on(thread::Builder::new().name(name).stack_size(crate::system::SMALL_STACK), future)
+    run_on(thread::Builder::new().name(name).stack_size(system::SMALL_STACK), future)
 }
 
 fn run_on<T: Send + 'static>(
