@@ -42,7 +42,7 @@ fn the_log_and_the_links_share_a_large_eventual_value() {
 }
 
 #[test]
-fn the_large_reply_of_a_script_is_copied_once_for_its_client() {
+fn a_pipeline_of_scripts_makes_few_copies_of_large_replies() {
     let _alone = HEAP.lock().unwrap_or_else(PoisonError::into_inner);
     let cluster = &mut Cluster::sharded();
     let value = "v".repeat(LARGE);
@@ -51,7 +51,7 @@ fn the_large_reply_of_a_script_is_copied_once_for_its_client() {
     let reply = format!("${LARGE}\r\n{value}\r\n");
     let before = allocated();
     run(cluster, 0, &[script; 3].join("; "), &reply.repeat(3));
-    // Nearly all of them are those of the three replicas, which each run the script.
+    // The count includes all three replicas, which each run the script.
     let copies = (allocated() - before) / (3 * LARGE);
     assert!(copies <= 9, "{copies}");
 }

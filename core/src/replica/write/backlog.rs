@@ -26,7 +26,7 @@ use forecast::Forecast;
 const BUDGET: Span = Span::millis(64);
 /// Time stands still within a turn. There, [`crate::config::Limits::steps`] items count as this.
 const TIME_OF_STEPS: Span = Span::millis(4);
-/// A reply fills new memory, more than once. That is this much slower than a copy.
+/// A large reply takes this many times as long as a copy, because of its page faults.
 const REPLY_WEIGHT: usize = 16;
 /// An empty backlog keeps room for this many writes.
 const KEPT_WRITES: usize = 256;

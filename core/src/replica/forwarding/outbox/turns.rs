@@ -42,7 +42,7 @@ impl Window {
         self.credit = self.credit.saturating_sub(1);
     }
 
-    /// A costly write has its reply. After the last one, the window fits a pipeline like this one.
+    /// A costly write has its reply. After the last one, the window is twice their number.
     pub(super) fn widen(&mut self, queue: &Queue) {
         self.streak += 1;
         self.credit = if queue.costly() > 0 {
