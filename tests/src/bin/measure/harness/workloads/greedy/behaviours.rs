@@ -183,13 +183,10 @@ pub(crate) const ALL: &[Behaviour] = &[
     redis("backups", "BACKUP BEGIN;BACKUP NEXT", 1).fed_by("SET # <128> EX 900").filling(),
 ];
 
-/// Three waves for nodes that are nearly full: the largest values of one key, those of all
-/// partitions, and results around their limit.
-pub(crate) const AT_LIMITS: [&[Behaviour]; 3] = [
-    &[
-        redis("largest-values", "SET model <15360>;GET model", 100).after(CONSENSUS),
-        redis("largest-returns", RETURNING_SCRIPT, 40).after("SELECT 2;SET model <15360>"),
-    ],
+/// Four waves for nodes that are nearly full: the largest values of one key, those of all
+/// partitions, results around their limit, and scripts that write and return the largest value.
+pub(crate) const AT_LIMITS: [&[Behaviour]; 4] = [
+    &[redis("largest-values", "SET model <15360>;GET model", 100).after(CONSENSUS)],
     &[
         redis("largest-scripts", LARGEST_SCRIPT, 100).after(CONSENSUS),
         redis("largest-transactions", LARGEST_TRANSACTION, 100).after(CONSENSUS),
@@ -206,4 +203,5 @@ pub(crate) const AT_LIMITS: [&[Behaviour]; 3] = [
         redis("largest-calls", LARGEST_CALLS, 100).after(CONSENSUS),
         redis("largest-results", "MULTI;INCR n;MGET @15;EXEC", 100).after(CONSENSUS),
     ],
+    &[redis("largest-returns", RETURNING_SCRIPT, 40).after("SELECT 2;SET model <15360>")],
 ];
