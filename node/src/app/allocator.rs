@@ -16,6 +16,8 @@ use std::io::{self, Write as _};
 use std::sync::LazyLock;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::thread;
+use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
 
@@ -23,6 +25,9 @@ use rustix::process::{Resource, getrlimit};
 const LIMITS: [Resource; 2] = [Resource::Data, Resource::As];
 /// What that allocator adds to a block.
 const OVERHEAD: usize = 16;
+/// How long a thread waits for memory under those limits, and how often it tries again.
+const PATIENCE: Duration = Duration::from_secs(2);
+const RETRY_EVERY: Duration = Duration::from_millis(5);
 
 /// The first allocation decides this, without allocating.
 static USES_SYSTEM: LazyLock<bool> =
@@ -43,7 +48,11 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: see above.
         let block = unsafe {
-            if *USES_SYSTEM { counted(System.alloc(layout), layout) } else { fast::alloc(layout) }
+            if *USES_SYSTEM {
+                counted(patiently(|| System.alloc(layout)), layout)
+            } else {
+                fast::alloc(layout)
+            }
         };
         checked(block, layout.size())
     }
@@ -53,7 +62,7 @@ unsafe impl GlobalAlloc for Allocator {
         // SAFETY: see above.
         let block = unsafe {
             if *USES_SYSTEM {
-                counted(System.alloc_zeroed(layout), layout)
+                counted(patiently(|| System.alloc_zeroed(layout)), layout)
             } else {
                 fast::alloc_zeroed(layout)
             }
@@ -68,7 +77,7 @@ unsafe impl GlobalAlloc for Allocator {
             return checked(unsafe { fast::realloc(block, layout, size) }, size);
         }
         // SAFETY: see above.
-        let block = unsafe { System.realloc(block, layout, size) };
+        let block = patiently(|| unsafe { System.realloc(block, layout, size) });
         if !block.is_null() {
             IN_USE.fetch_add(size.wrapping_sub(layout.size()), Relaxed);
         }
@@ -117,6 +126,20 @@ fn limit() -> Option<u64> {
     LIMITS.into_iter().filter_map(|limit| getrlimit(limit).current).min()
 }
 
+/// Repeats an allocation that fails at the limit of a node. The copies of a large item are
+/// short-lived, so another thread is likely to free one soon.
+#[inline(never)]
+fn patiently(mut allocate: impl FnMut() -> *mut u8) -> *mut u8 {
+    let mut block = allocate();
+    let mut waited = Duration::ZERO;
+    while block.is_null() && waited < PATIENCE && SERVES.load(Relaxed) {
+        thread::sleep(RETRY_EVERY);
+        waited += RETRY_EVERY;
+        block = allocate();
+    }
+    block
+}
+
 #[inline]
 fn counted(block: *mut u8, layout: Layout) -> *mut u8 {
     if !block.is_null() {
@@ -163,5 +186,20 @@ mod fast {
 
     pub(super) fn return_freed() -> std::io::Result<()> {
         unreachable!("such a program uses the system's allocator")
+    }
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use std::ptr::{dangling_mut, null_mut};
+
+    use super::*;
+
+    #[test]
+    fn a_node_waits_for_memory_but_not_for_ever() {
+        SERVES.store(true, Relaxed);
+        let mut blocks = [null_mut(), null_mut(), dangling_mut()].into_iter();
+        assert!(!patiently(|| blocks.next().expect("it stops at a block")).is_null());
+        assert!(patiently(null_mut).is_null());
     }
 }
