@@ -1,7 +1,7 @@
 //! The one account of a node for items that are larger than the shares allow for.
 //!
 //! Engines of any node ask it for [permits](super::permits). It grants them in the order of their
-//! arrival. All its state is soft: a permit lasts only while its engine repeats it.
+//! arrival, urgent ones first. All its state is soft: a permit lasts while its engine repeats it.
 //!
 //! **Invariant: the granted permits of rival classes have at most the allowance, or are a single
 //! one.** Only a wait that could be a deadlock makes an exception: see [`Allowance::serve`].
@@ -23,18 +23,41 @@ pub(crate) enum Class {
     Reply,
     /// A follower receives a write that its leader has committed already.
     CatchUp,
+    /// The coordinator runs a transaction with large calls or results.
+    Batch,
+    /// A script makes a call with a large reply.
+    Script,
 }
 
 impl Class {
-    pub(crate) const ALL: [Self; 4] = [Self::Rest, Self::Command, Self::Reply, Self::CatchUp];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Rest, Self::Command, Self::Reply, Self::CatchUp, Self::Batch, Self::Script];
 
-    /// The classes with which it shares the allowance. Commands may wait for the other two.
+    /// The classes with which it shares the allowance. With its permit, a command may wait for any
+    /// other class, and a batch for the rivals behind it here.
     fn rivals(self) -> &'static [Self] {
         match self {
             Self::Rest => &[Self::Rest],
-            Self::Command | Self::Reply => &[Self::Command, Self::Reply],
             Self::CatchUp => &[Self::CatchUp],
+            Self::Command | Self::Batch | Self::Reply | Self::Script => {
+                &[Self::Command, Self::Batch, Self::Reply, Self::Script]
+            }
         }
+    }
+
+    /// The rivals that it does not pass. It passes a slow one that may be waiting for it, and those
+    /// that may be waiting for that one.
+    fn rivals_to_await(self, is_slow: impl Fn(Self) -> bool) -> &'static [Self] {
+        let rivals = self.rivals();
+        let may_wait = |rival: &&Self| matches!(rival, Self::Command | Self::Batch);
+        let waiters = rivals.iter().take_while(|rival| **rival != self).filter(may_wait).count();
+        let last_slow = rivals[..waiters].iter().rposition(|rival| is_slow(*rival));
+        &rivals[last_slow.map_or(0, |at| at + 1)..]
+    }
+
+    /// Whether small commands wait behind it: in a log, or at the coordinator.
+    fn is_urgent(self) -> bool {
+        matches!(self, Self::Batch | Self::Script)
     }
 }
 
@@ -81,7 +104,7 @@ pub(crate) struct Answer {
     pub(crate) response: Response,
 }
 
-/// The permits that engines want or have at this node, oldest first.
+/// The permits that engines want or have at this node, in the order of their turns.
 #[derive(Debug, Default)]
 pub(crate) struct Allowance {
     entries: Vec<Entry>,
@@ -136,8 +159,20 @@ impl Allowance {
         };
         match self.entries.get_mut(at) {
             Some(known) => *known = entry,
+            None if id.class.is_urgent() => self.entries.insert(self.urgent_place(), entry),
             None => self.entries.push(entry),
         }
+    }
+
+    /// An urgent item is next. But one other item goes between two of them, so that none starves.
+    fn urgent_place(&self) -> usize {
+        let Some(last) = self.entries.iter().rposition(|it| it.id.class.is_urgent()) else {
+            return 0;
+        };
+        let waits =
+            |it: &Entry| it.granted_at.is_none() && Class::Script.rivals().contains(&it.id.class);
+        let next = self.entries[last + 1..].iter().position(waits);
+        next.map_or(self.entries.len(), |at| last + at + 2)
     }
 
     /// Forgets the permits of nodes that are gone, and those that nobody has repeated.
@@ -148,16 +183,15 @@ impl Allowance {
 
     /// Grants the permits that are next and fit. Returns all answers that are due.
     ///
-    /// A command may need a large reply before it ends, so replies pass a slow command. And reports
-    /// come in no order, so they keep a class waiting for one patience at most.
+    /// An item passes a slow one that may be waiting for it, as a command does for its reply. And
+    /// reports come in no order, so they keep a class waiting for one patience at most.
     pub(crate) fn serve(&mut self, terms: Terms<'_>) -> Vec<Answer> {
-        let replies_pass = self.has_slow_command(terms);
+        let is_slow = Class::ALL.map(|class| self.is_slow(class, terms));
         let mut waits = [false; Class::ALL.len()];
         for at in 0..self.entries.len() {
             let Entry { id, bytes, granted_at: None, .. } = self.entries[at] else { continue };
             let class = id.class;
-            let passes = class == Class::Reply && replies_pass;
-            let rivals = if passes { &[Class::Reply] } else { class.rivals() };
+            let rivals = class.rivals_to_await(|rival| is_slow[rival as usize]);
             let is_next = !rivals.iter().any(|rival| waits[*rival as usize]);
             if is_next && self.has_room(class, bytes, rivals, terms) {
                 self.entries[at].granted_at = Some(terms.now);
@@ -181,7 +215,7 @@ impl Allowance {
         if class == Class::Command && terms.is_heap_short && waited < Span(patience.0 / 5) {
             return false;
         }
-        let is_stuck = waited >= patience;
+        let is_stuck = waited >= if class.is_urgent() { Span(patience.0 / 5) } else { patience };
         let counts = |entry: &&Entry| {
             let is_ignored = entry.is_reported && is_stuck;
             entry.granted_at.is_some() && rivals.contains(&entry.id.class) && !is_ignored
@@ -191,11 +225,12 @@ impl Allowance {
         used == 0 || used.saturating_add(bytes) <= terms.bytes
     }
 
-    /// A reply waits longer while the heap is short, but less than the command of a twin would.
-    fn has_slow_command(&self, terms: Terms<'_>) -> bool {
+    /// Whether a permit of a class has lasted long. Others wait longer while the heap is short, but
+    /// less than the command of a twin would.
+    fn is_slow(&self, class: Class, terms: Terms<'_>) -> bool {
         let slow = Span(terms.timing.patience.0 / if terms.is_heap_short { 2 } else { 5 });
-        let commands = self.entries.iter().filter(|entry| entry.id.class == Class::Command);
-        commands.filter_map(|entry| entry.granted_at).any(|at| terms.now.since(at) >= slow)
+        let entries = self.entries.iter().filter(|entry| entry.id.class == class);
+        entries.filter_map(|entry| entry.granted_at).any(|at| terms.now.since(at) >= slow)
     }
 }
 
@@ -221,7 +256,7 @@ pub(super) fn silence_limit(timing: &Timing) -> Span {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Class::{CatchUp, Command, Reply, Rest};
+    use Class::{Batch, CatchUp, Command, Reply, Rest, Script};
     use Request::{Keep, Report, Return, Want};
 
     /// An allowance of 10 bytes.
@@ -273,6 +308,41 @@ mod tests {
         assert_eq!(bench.say(Keep, 1, Command, 30), [3]);
         assert_eq!(bench.say(Return, 1, Command, 0), []);
         assert_eq!(bench.say(Return, 3, Reply, 0), [2], "no later reply starves it");
+    }
+
+    #[test]
+    fn a_batch_is_next_but_lets_one_item_pass_before_the_following_batch() {
+        let mut bench = Bench::default();
+        assert_eq!(bench.say(Want, 1, Command, 30), [1]);
+        for (number, class) in [(2, Reply), (3, Command), (4, Batch)] {
+            assert_eq!(bench.say(Want, number, class, 30), []);
+        }
+        assert_eq!(bench.say(Return, 1, Command, 0), [4]);
+        assert_eq!(bench.say(Return, 4, Batch, 0), [2]);
+        assert_eq!(bench.say(Want, 5, Batch, 30), []);
+        assert_eq!(bench.say(Return, 2, Reply, 0), [5]);
+        assert_eq!(bench.say(Return, 5, Batch, 0), [3]);
+        assert_eq!(bench.say(Want, 6, Batch, 30), []);
+        bench.wait(1_000);
+        assert_eq!(bench.say(Keep, 3, Command, 30), [6], "the command may wait behind it");
+        assert_eq!(bench.say(Want, 7, Reply, 4), [], "it passes only the command");
+    }
+
+    #[test]
+    fn scripts_alternate_with_other_items_and_pass_a_slow_batch() {
+        let mut bench = Bench::default();
+        assert_eq!(bench.say(Want, 1, Script, 30), [1]);
+        for (number, class) in [(2, Command), (3, Command), (4, Command), (5, Script), (6, Batch)] {
+            assert_eq!(bench.say(Want, number, class, 30), []);
+        }
+        for (number, class, next) in
+            [(1, Script, 2), (2, Command, 5), (5, Script, 3), (3, Command, 6)]
+        {
+            assert_eq!(bench.say(Return, number, class, 0), [next]);
+        }
+        assert_eq!(bench.say(Want, 7, Script, 30), []);
+        bench.wait(1_000);
+        assert_eq!(bench.say(Keep, 6, Batch, 30), [7], "its participant may wait for the script");
     }
 
     #[test]

@@ -26,6 +26,10 @@ pub(crate) enum Purpose {
     Reply(PartitionId, u64),
     /// The write in parts behind this entry.
     CatchUp(PartitionId, Index),
+    /// The batch of the coordinator.
+    Batch,
+    /// The script with this number, from its first large call on.
+    Script(PartitionId, u64),
     /// Bytes that the engine holds anyway.
     Report(Class),
 }
@@ -55,6 +59,8 @@ pub(crate) struct Permits {
     /// Whether a permit has got its last grant since [`Permits::take_news`].
     has_news: bool,
     hurried_at: Option<Instant>,
+    /// Whether the account of this node has left a script unanswered, and none has answered since.
+    is_cut_off: bool,
 }
 
 #[derive(Debug)]
@@ -94,6 +100,16 @@ impl Permits {
         permit.is_granted()
     }
 
+    /// Whether a permit is wanted, and not granted yet.
+    pub(crate) fn is_waiting(&self, purpose: Purpose) -> bool {
+        self.all.get(&purpose).is_some_and(|permit| !permit.is_granted())
+    }
+
+    /// Whether a permit is granted.
+    pub(crate) fn has(&self, purpose: Purpose) -> bool {
+        self.all.get(&purpose).is_some_and(Permit::is_granted)
+    }
+
     /// The item of a granted permit begins.
     pub(crate) fn begin(&mut self, next: Purpose, running: Purpose, bytes: usize) {
         let mut permit = self.all.remove(&next).expect("it was just granted");
@@ -126,6 +142,7 @@ impl Permits {
 
     /// Takes the answer of the account at a node.
     pub(crate) fn hear(&mut self, from: NodeId, id: PermitId, response: Response, now: Instant) {
+        self.is_cut_off = false;
         if response == Response::Hurry {
             return self.hurried_at = Some(now);
         }
@@ -155,7 +172,11 @@ impl Permits {
                 Purpose::NextCommand(_) | Purpose::NextReply(_) => unwanted_for > fresh_for(timing),
                 // A permit that ended between two tries of the leader would never be used.
                 Purpose::CatchUp(..) => unwanted_for.0 > resend_pause.0 + timing.patience.0,
-                Purpose::Command(..) | Purpose::Reply(..) | Purpose::Report(_) => false,
+                Purpose::Command(..)
+                | Purpose::Reply(..)
+                | Purpose::Batch
+                | Purpose::Script(..)
+                | Purpose::Report(_) => false,
             };
             is_stale || is_over(*purpose)
         };
@@ -165,7 +186,8 @@ impl Permits {
     }
 
     /// Goes on without the nodes that do not `answer`, or have been silent. Commands do without
-    /// those too. The account of the node `me` is always awaited.
+    /// those too. Only scripts do without the account of the node `me`: an engine that has lost its
+    /// files has to end them, and hears no other engine meanwhile.
     pub(crate) fn skip_silent(
         &mut self,
         me: NodeId,
@@ -174,10 +196,16 @@ impl Permits {
         answers: impl Fn(NodeId) -> bool,
     ) {
         for permit in self.all.values_mut() {
-            while let Some(Step { node, .. }) = permit.next_step()
-                && node != me
-                && (!answers(node) || now.since(permit.heard_at) >= silence_limit(timing))
-            {
+            while let Some(Step { node, class }) = permit.next_step() {
+                let is_silent = now.since(permit.heard_at) >= silence_limit(timing);
+                self.is_cut_off |= is_silent && class == Class::Script;
+                let skips = match class {
+                    Class::Script => self.is_cut_off,
+                    _ => node != me && (is_silent || !answers(node)),
+                };
+                if !skips {
+                    break;
+                }
                 permit.passed += 1;
                 permit.heard_at = now;
                 self.outbox.extend(permit.next_want());
@@ -298,6 +326,26 @@ mod tests {
         assert!(!want(permits));
         grant(permits, 3);
         assert!(permits.take_news() && want(permits));
+    }
+
+    #[test]
+    fn scripts_do_without_an_account_that_is_silent() {
+        let permits = &mut Permits::default();
+        let timing = Timing::default();
+        let me = NodeId(1);
+        let script = |number| Purpose::Script(PartitionId(1), number);
+        let late = Instant(0).plus(silence_limit(&timing));
+        let is_granted = |permits: &mut Permits, number, now| {
+            let steps = || [Step { class: Class::Script, node: me }].into();
+            permits.want(script(number), 100, steps, now);
+            permits.skip_silent(me, &timing, now, |_| true);
+            permits.has(script(number))
+        };
+        assert!(!is_granted(permits, 1, Instant(0)));
+        assert!(is_granted(permits, 1, late));
+        assert!(is_granted(permits, 2, late), "the next one does not wait again");
+        permits.hear(me, PermitId { number: 2, class: Class::Script }, Response::Wait, late);
+        assert!(!is_granted(permits, 3, late));
     }
 
     #[test]

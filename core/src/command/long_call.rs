@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::budget::Budget;
+use crate::command::cost::largest_reply;
 use crate::command::keyspaces::{SWAPDB, begin_swap};
 use crate::command::long::{keys_of, needs_only_its_keys};
 use crate::command::quota::OOM;
@@ -217,6 +218,16 @@ impl LongCall {
         let (State::Read { clock: now, .. } | State::Write { now, .. }) = state;
         command.borrow_tables(store, now, &mut part);
         Self { spec, keyspace, args, part, state, bound, reply: Vec::new(), counted: None }
+    }
+
+    /// About the most bytes of its reply, as far as its keys show that.
+    pub(crate) fn largest_reply(&self) -> usize {
+        let mut buffer = ArgsBuffer::default();
+        let args = buffer.decode(&self.args).expect(ENCODED);
+        if !self.spec.only_answers() && !self.spec.may_return_values(&args) {
+            return 0;
+        }
+        largest_reply(self.spec, self.keyspace, &args, &self.part).min(self.bound.left())
     }
 
     pub(crate) fn run(&mut self) {

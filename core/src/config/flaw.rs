@@ -304,6 +304,12 @@ pub enum Flaw {
     LargeCommandsGoTogether,
     /// A follower that catches up takes the large writes of all its partitions at once.
     LargeWritesCatchUpTogether,
+    /// A transaction with large results runs beside other large items.
+    LargeBatchTakesNoTurn,
+    /// It asks the participants of all nodes at once.
+    LargeBatchAsksAllNodes,
+    /// The scripts of all engines make their large calls at once.
+    LargeCallsGoTogether,
 }
 
 impl Flaw {

@@ -11,8 +11,9 @@ use crate::budget::permits::{Letter, Purpose, Step};
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::eventual::EventualReplica;
-use crate::ids::{EngineId, NodeId};
+use crate::ids::{EngineId, NodeId, PartitionId};
 use crate::message::{self, Memo, Message, Permit};
+use crate::peers::LargeCalls;
 use crate::ring::Level;
 use crate::time::{Instant, Span};
 
@@ -91,6 +92,7 @@ impl LargeItems {
         }
         context.peers.rooms.permits = permits;
         while self.exchange(context) {}
+        LargeCalls::start(context);
         context.sessions.urgent |= context.peers.rooms.permits.take_news();
         self.look_at = now.plus(LOOK_EVERY);
     }
@@ -181,6 +183,12 @@ fn is_over(purpose: Purpose, partitions: &Partitions, context: &Context<'_>) -> 
         Purpose::Reply(partition, number) => !context.read_queue.is_running((partition, number)),
         Purpose::CatchUp(partition, before) => {
             partitions.replica(partition).is_none_or(|it| it.open_batch() != Some(before))
+        }
+        Purpose::Batch => {
+            partitions.replica(PartitionId::RING).is_none_or(|it| !it.submissions.has_large_batch)
+        }
+        Purpose::Script(partition, number) => {
+            partitions.replica(partition).is_none_or(|it| !it.runs_script(number))
         }
         Purpose::NextReply(_) | Purpose::Report(_) => false,
     }

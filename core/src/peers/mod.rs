@@ -8,6 +8,7 @@ mod contact;
 mod disk_allowance;
 mod disks;
 mod drafts;
+mod large_calls;
 mod order;
 mod rooms;
 mod under_way;
@@ -25,6 +26,7 @@ use contact::Contact;
 pub(crate) use disk_allowance::DiskAllowance;
 use disks::PeerDisk;
 pub(crate) use disks::{DiskReport, SnapshotStage};
+pub(crate) use large_calls::{LargeCall, LargeCalls};
 use order::NewestHeartbeat;
 use rooms::Rooms;
 

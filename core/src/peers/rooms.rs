@@ -7,6 +7,7 @@ use crate::config::Timing;
 use crate::ids::{NodeId, PartitionId};
 use crate::peers::DiskAllowance;
 use crate::peers::drafts::LongDrafts;
+use crate::peers::large_calls::LargeCalls;
 use crate::peers::under_way::UnderWay;
 use crate::room::{Drafted, Lack, Occupancy, Resource};
 use crate::time::{Instant, Span};
@@ -29,6 +30,7 @@ pub(crate) struct Rooms {
     pub(crate) drafted: Drafted,
     pub(crate) long_drafts: LongDrafts,
     pub(crate) permits: Permits,
+    pub(crate) large_calls: LargeCalls,
     pub(crate) under_way: UnderWay,
 }
 
@@ -68,6 +70,7 @@ impl Default for Rooms {
             disk_allowance: DiskAllowance::UNLIMITED,
             drafted: Drafted::default(),
             long_drafts: LongDrafts::default(),
+            large_calls: LargeCalls::default(),
             permits: Permits::default(),
             under_way: UnderWay::default(),
         }

@@ -61,6 +61,11 @@ impl Bound {
         Reply { most: self.most, end, ..Reply::new(out, self.proto) }
     }
 
+    /// The bytes that the reply may still take.
+    pub(crate) fn left(self) -> usize {
+        self.left.unwrap_or(0)
+    }
+
     pub(crate) fn is_spent(self) -> bool {
         self.left == Some(0)
     }

@@ -210,6 +210,9 @@ const WITNESSES: &[Witness] = &[
         "ArrivalsFit",
         "a_follower_catches_up_on_one_large_write_at_a_time"
     ),
+    witness!(LargeBatchTakesNoTurn, "AsDocumented", "a_large_transaction_takes_its_turn"),
+    witness!(LargeBatchAsksAllNodes, "ArrivalsFit", "large_results_arrive_node_by_node"),
+    witness!(LargeCallsGoTogether, "AsDocumented", "large_calls_of_scripts_take_turns"),
 ];
 
 thread_local! {

@@ -42,18 +42,17 @@ pub(crate) struct Batch {
     limits: BatchLimits,
     /// Whether some transactions have had to leave it, or have failed alone.
     was_bisected: bool,
-    /// Whether its only transaction has outgrown [`BatchLimits::at_once`].
+    /// Whether its only transaction has outgrown [`BatchLimits::usual`].
     is_serial: bool,
 }
 
 /// The most bytes of calls and results in a batch. If it is shared, its Lua heaps count too.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BatchLimits {
-    /// For one transaction, and for several.
-    pub(crate) alone: usize,
-    pub(crate) shared: usize,
-    /// For one transaction, as long as all engines of a node run their calls at the same time.
-    pub(crate) at_once: usize,
+    /// As long as all participants run their calls at the same time.
+    pub(crate) usual: usize,
+    /// For one transaction that has outgrown that. It is no less.
+    pub(crate) serial: usize,
 }
 
 impl Batch {
@@ -80,12 +79,10 @@ impl Batch {
     /// Forgets all calls.
     pub(crate) fn restart(&mut self) {
         self.transactions.iter_mut().for_each(Execution::restart);
-        let BatchLimits { alone, shared, at_once } = self.limits;
+        let BatchLimits { usual, serial } = self.limits;
         let terms = self.rounds.terms;
-        let single = if self.is_serial { alone } else { at_once };
-        let is_shared = self.transactions.len() > 1 || self.running() > 1;
-        let most = if is_shared { alone.min(shared) } else { single };
-        let tells_most = most < alone && terms.level >= Level::RELEASE_0_4;
+        let most = if self.is_serial { serial } else { usual };
+        let tells_most = most < serial && terms.level >= Level::RELEASE_0_4;
         let is_whole = terms.is_whole || self.roams();
         self.rounds = Rounds::new(Terms { is_whole, most, tells_most, ..terms });
         self.excerpts = Excerpts::default();
@@ -117,7 +114,7 @@ impl Batch {
         self.rounds.terms.most
     }
 
-    /// Whether each round has to go to one engine after the other.
+    /// Whether each round has to go to one engine of one node after the other.
     pub(crate) fn is_serial(&self) -> bool {
         self.is_serial
     }
@@ -129,7 +126,7 @@ impl Batch {
 
     /// How many transactions the next batch should have at most, if this one `had` that limit.
     pub(crate) fn next_len(&self, had: usize) -> usize {
-        let is_heavy = self.rounds.peak > self.limits.shared.min(self.limits.alone) / 2;
+        let is_heavy = self.rounds.peak > self.limits.usual / 2;
         if self.was_bisected || is_heavy { self.transactions.len() } else { had.saturating_mul(2) }
     }
 
@@ -209,7 +206,8 @@ impl Batch {
     /// next batches, until one is alone. The batch has to restart.
     pub(crate) fn bisect(&mut self, error: &str) {
         self.was_bisected = true;
-        let may_grow = error == TOO_LARGE && self.limits.at_once < self.limits.alone;
+        let has_room = self.limits.usual < self.limits.serial;
+        let may_grow = error == TOO_LARGE && has_room && self.running() == 1;
         match &mut self.transactions[..] {
             [_] if may_grow && !self.is_serial => self.is_serial = true,
             // It may fit without them.

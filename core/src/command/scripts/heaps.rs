@@ -1,7 +1,8 @@
 //! Bounds the Lua heaps of an engine, each partition of which may have a paused script.
 //!
 //! **Invariant: at most one paused script exceeds its part of the share.** Until it ends, the
-//! scripts of other partitions wait. That changes when they run, never their results.
+//! scripts of other partitions wait. That changes when they run, never their results. Only a script
+//! with a [permit](crate::peers::LargeCalls) goes on, because the paused one may wait for that.
 
 use crate::command::scripts::script::MOST_MEMORY;
 use crate::ids::PartitionId;
@@ -45,6 +46,11 @@ impl Heaps {
                 self.ended != Some((id, now))
             }
         }
+    }
+
+    /// The script of a partition takes no steps, but is still there.
+    pub(crate) fn keep(&mut self, id: PartitionId, now: Instant) {
+        self.paused = self.paused.map(|(owner, at)| (owner, if owner == id { now } else { at }));
     }
 
     /// Bytes of the large heap.

@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::transactions::local::LocalDrafts;
 use crate::engine::transactions::send;
-use crate::ids::{BatchId, EngineId, PartitionId};
+use crate::ids::{BatchId, EngineId, NodeId, PartitionId};
 use crate::message::{Order, Report};
 use crate::replica::transactions::submissions::patience_with;
 use crate::ring::Level;
@@ -18,6 +18,21 @@ use crate::time::{Instant, Span, WallTime};
 
 /// A batch begins no further transactions once it has had its locks for this long.
 const LONG_BATCH: Span = Span::millis(50);
+
+/// The engine that is likely to lead a participant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Seat {
+    engine: EngineId,
+    node: Option<NodeId>,
+}
+
+impl Seat {
+    fn of(id: PartitionId, context: &Context<'_>) -> Self {
+        let is_known = context.ring.has(id) && !Flaw::LargeBatchAsksAllNodes.active(context.flaw);
+        let node = is_known.then(|| context.ring.row(id).nodes().next()).flatten();
+        Self { engine: id.engine(context.config.engines), node }
+    }
+}
 
 /// A batch under one number.
 #[derive(Debug)]
@@ -35,7 +50,7 @@ pub(super) struct Attempt {
     /// The participants that owe results, and when each was last heard.
     awaited: BTreeMap<PartitionId, Instant>,
     /// In a serial batch: the engine whose participants have got the round.
-    asked: Option<EngineId>,
+    asked: Option<Seat>,
     /// When the round began or was last known to run, and when it is sent again.
     begun: Instant,
     resend_at: Instant,
@@ -64,6 +79,11 @@ impl Attempt {
             failed: BTreeSet::new(),
             error: None,
         }
+    }
+
+    /// Whether it has asked for locks.
+    pub(super) fn has_begun(&self) -> bool {
+        self.locking_since.is_some()
     }
 
     pub(super) fn take(&mut self, from: PartitionId, report: Report<'_>, now: Instant) {
@@ -98,7 +118,7 @@ impl Attempt {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Option<Instant> {
-        if self.locking_since.is_none() {
+        if !self.has_begun() {
             self.batch.ask_for_excerpts(|id| partitions.replica(id).is_none());
         } else if context.ring.level() >= Level::RELEASE_0_4 {
             self.local.serve((self.id, &mut self.batch), partitions, context);
@@ -126,7 +146,7 @@ impl Attempt {
         if self.batch.is_serial() && (self.batch.is_too_large() || self.error.is_some()) {
             return None;
         }
-        if self.asked != self.next_engine(context) {
+        if self.asked != self.next_seat(context) {
             self.begun = context.now.mono;
             self.awaited.values_mut().for_each(|heard_at| *heard_at = self.begun);
             self.resend(partitions, context);
@@ -153,7 +173,7 @@ impl Attempt {
     fn resend(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let pause = Span(context.config.timing.election_timeout.0 / 6);
         self.resend_at = context.now.mono.plus(pause).plus(self.way);
-        self.asked = self.next_engine(context);
+        self.asked = self.next_seat(context);
         for id in self.awaited.keys() {
             if !is_asked(*id, self.asked, context) {
                 continue;
@@ -168,9 +188,9 @@ impl Attempt {
     }
 
     /// The drafts of each engine may return a whole result. So a serial batch asks them in turn.
-    fn next_engine(&self, context: &Context<'_>) -> Option<EngineId> {
-        let engines = self.awaited.keys().map(|id| id.engine(context.config.engines));
-        if self.batch.is_serial() { engines.min() } else { None }
+    fn next_seat(&self, context: &Context<'_>) -> Option<Seat> {
+        let seats = self.awaited.keys().map(|id| Seat::of(*id, context));
+        if self.batch.is_serial() { seats.min() } else { None }
     }
 
     /// Goes on after a round has ended, one way or another.
@@ -193,6 +213,6 @@ impl Attempt {
     }
 }
 
-fn is_asked(id: PartitionId, asked: Option<EngineId>, context: &Context<'_>) -> bool {
-    asked.is_none_or(|engine| id.engine(context.config.engines) == engine)
+fn is_asked(id: PartitionId, asked: Option<Seat>, context: &Context<'_>) -> bool {
+    asked.is_none_or(|seat| Seat::of(id, context) == seat)
 }

@@ -103,7 +103,8 @@ impl Transactions {
         let is_running = self.coordinator.as_ref().is_some_and(|it| it.running.is_some());
         let own = &replica.submissions;
         let waits = self.coordinator.as_ref().is_some_and(|it| it.pace.is_waiting());
-        let has_work = !own.locked.is_empty() || !own.is_empty() && !is_running && !waits;
+        let may_begin = !own.is_empty() && !waits;
+        let has_work = !own.locked.is_empty() || !is_running && (may_begin || own.has_large_batch);
         if has_work && submissions::is_settled(&replica.base) {
             self.due = Some(context.now.mono);
         }
@@ -201,6 +202,7 @@ impl Coordinator {
         if submissions::is_settled(&replica.base) {
             self.announce(partitions, context);
             if self.running.is_none() {
+                leader(partitions).submissions.has_large_batch = false;
                 self.begin(partitions, context);
             }
             self.drop_pieces(leader(partitions), context);
@@ -285,6 +287,13 @@ impl Coordinator {
     fn run(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
         let attempt = self.running.as_mut()?;
         let now = context.now;
+        if attempt.batch.is_serial()
+            && !attempt.has_begun()
+            && let submissions = &mut leader(partitions).submissions
+            && let Some(due) = pace::await_permit(&attempt.batch, submissions, context)
+        {
+            return Some(due);
+        }
         if let Some(due) = attempt.await_round(&self.answered_late, partitions, context) {
             return Some(due);
         }

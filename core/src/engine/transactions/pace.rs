@@ -2,13 +2,18 @@
 //!
 //! Their size shows only when a batch runs. So a batch of several transactions has a low bound, its
 //! length follows that of the last one, and after large replies it waits until receivers have room.
+//! A transaction that outgrows that bound by itself takes its turn among the large items.
 
 use alloc::vec::Vec;
 
+use crate::budget::allowance::Class;
+use crate::budget::permits::{Purpose, Step};
 use crate::command::{Batch, BatchLimits, most_across, stored_ring};
 use crate::config::Flaw;
-use crate::context::Context;
 use crate::context::read_queue::lacks_room;
+use crate::context::{Context, Origin};
+use crate::ids::PartitionId;
+use crate::replica::transactions::submissions::Submissions;
 use crate::replica::{Base, Replica};
 use crate::ring::Level;
 use crate::time::{Instant, Span};
@@ -82,13 +87,39 @@ impl Pace {
 /// The bounds of a batch that begins now.
 pub(super) fn limits(context: &Context<'_>) -> BatchLimits {
     let is_ignored = Flaw::BatchIgnoresRoom.active(context.flaw);
-    let alone = most_across(context.config.limits.result_bytes, context.ring.level());
-    let engines = if context.sessions.room.is_limited() { context.config.engines } else { 1 };
-    BatchLimits {
-        alone,
-        at_once: alone / usize::from(engines),
-        shared: if is_ignored { usize::MAX } else { context.sessions.room.portion() },
+    let serial = most_across(context.config.limits.result_bytes, context.ring.level());
+    let allowance = context.books.budget().allowance(context.config.engines);
+    let room = context.sessions.room.portion().min(allowance);
+    BatchLimits { usual: if is_ignored { serial } else { serial.min(room) }, serial }
+}
+
+/// When a large batch should look again, unless it has its turn at each node that will hold it.
+/// It must have no locks meanwhile, because the command that has the turn may wait for them.
+pub(super) fn await_permit(
+    batch: &Batch,
+    submissions: &mut Submissions,
+    context: &mut Context<'_>,
+) -> Option<Instant> {
+    let now = context.now.mono;
+    let large = context.large_item();
+    if batch.most() <= large || Flaw::LargeBatchTakesNoTurn.active(context.flaw) {
+        return None;
     }
+    let steps = || {
+        let partitions = batch.sites().keys().copied().chain([PartitionId::RING]);
+        let rows = partitions.filter(|id| context.ring.has(*id)).map(|id| context.ring.row(id));
+        let receiver = match submissions.origins().next() {
+            Some(Origin::Peer { node, .. }) => node,
+            _ => context.config.node,
+        };
+        let nodes = rows.flat_map(|row| row.nodes()).chain([receiver]);
+        nodes.map(|node| Step { class: Class::Batch, node }).collect()
+    };
+    let is_granted = context.peers.rooms.permits.want(Purpose::Batch, batch.most(), steps, now);
+    submissions.has_large_batch = true;
+    // A large command in the queue has the turn, and cannot end before this batch.
+    let is_lent = submissions.has_larger(large);
+    (!is_granted && !is_lent).then(|| now.plus(POLL_EVERY))
 }
 
 /// Whether other engines may follow a newer ring, and submit what this level refuses. None submits

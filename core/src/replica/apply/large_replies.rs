@@ -8,8 +8,9 @@
 //! **Invariant: a twin changes only its own copy of the keys.** So no replica depends on it.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
-use crate::command::{self, Applying, LongCommand, Originals, Queued};
+use crate::command::{self, Applying, Found, LongCommand, Originals, Queued};
 use crate::config::Flaw;
 use crate::context::read_queue::{push_twin, room_for};
 use crate::context::{Context, Origin};
@@ -128,12 +129,12 @@ impl Replica {
         self.backlog.note_reply(bytes);
     }
 
-    /// Like [`Replica::answer_write`], for a reply of any size.
+    /// Like [`Replica::answer_write`], for a reply of any size. It may take the `answer` away.
     #[cold]
     pub(super) fn answer_large_write(
         &mut self,
         receivers: Receivers<'_>,
-        answer: &[u8],
+        answer: &mut Vec<u8>,
         twin: Option<Box<LongCommand>>,
         outbox: &mut Outbox,
         context: &mut Context<'_>,
@@ -146,11 +147,14 @@ impl Replica {
         });
         if let Some(Forwarded { node, sequence, .. }) = *receivers.forwarded {
             let is_kept = answer.len() <= context.sessions.room.portion().max(LARGE_ANSWER);
-            let kept = if is_kept { answer } else { LOST };
+            let kept = if is_kept { &answer[..] } else { LOST };
             self.answers.record(node, sequence, kept);
             context.sessions.room.take(kept.len());
         }
         let Some(twin) = twin else {
+            if answer.len() > context.large_item() {
+                return self.hand_over(receivers, core::mem::take(answer), outbox, context);
+            }
             let Receivers { waiter, forwarded } = receivers;
             return tell_answer(&self.base, *waiter, *forwarded, answer, outbox, context);
         };
@@ -163,5 +167,30 @@ impl Replica {
         }
         let name = (self.base.id, self.long_commands.begin(context));
         push_twin(twin, answer.len(), origin, name, context);
+    }
+
+    /// Like [`tell_answer`], but the receiver gets the buffer itself. No permit covers this reply,
+    /// so it must have no further copies.
+    fn hand_over(
+        &self,
+        Receivers { waiter, forwarded }: Receivers<'_>,
+        mut answer: Vec<u8>,
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        let own = forwarded.filter(|it| it.is_of(context.config.node, context.life));
+        let own = own.filter(|_| !self.base.is_corrupt());
+        let own = own.and_then(|it| outbox.finish_write(it.sequence.number, answer.len(), context));
+        let origin = match own {
+            Some(origin) => {
+                tell_answer(&self.base, *waiter, None, &answer, outbox, context);
+                origin
+            }
+            None if context.withholds(waiter.origin, answer.len()) => return,
+            None if waiter.origin == Origin::None => return,
+            None => waiter.origin,
+        };
+        answer.shrink_to_fit();
+        context.answer_long(origin, origin.prepare(self.base.id, answer, Found::default()));
     }
 }

@@ -16,11 +16,13 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{self, Detour, LongCall, LongCommand, LongPiece, LongResult, Reading};
+use crate::config::Flaw;
 use crate::context::{Context, Done, Origin, Request, command_apart};
 use crate::entry::Forwarded;
 use crate::ids::{PartitionId, Term};
 use crate::message::Fate;
 use crate::outputs::Work;
+use crate::peers::{LargeCall, LargeCalls};
 use crate::replica::apply::Place;
 use crate::replica::apply::large_replies::Receivers;
 use crate::replica::read::reads::Found;
@@ -55,9 +57,14 @@ impl LongCommands {
         self.holds_scripts() || self.borrower.is_some()
     }
 
+    /// Whether a long call is away.
+    pub(super) fn has_call(&self) -> bool {
+        self.call.is_some()
+    }
+
     /// Whether no script may go on.
     pub(in crate::replica) fn holds_scripts(&self) -> bool {
-        self.has_write() || self.call.is_some()
+        self.has_write() || self.has_call()
     }
 
     /// The work with this number borrows keyspaces.
@@ -72,9 +79,11 @@ impl LongCommands {
     }
 
     /// Lets another thread run the call at which a script or transaction has paused, if any.
+    /// `script` is its number, unless it needs no permit.
     pub(super) fn call_apart(
         &mut self,
         partition: PartitionId,
+        script: Option<u64>,
         detour: &mut Detour,
         context: &mut Context<'_>,
     ) {
@@ -82,10 +91,16 @@ impl LongCommands {
         assert!(!self.holds_scripts(), "one call at a time is away");
         let number = self.begin(context);
         self.call = Some(number);
-        context.out.work.push(Work::new(move || {
+        let bytes = call.largest_reply();
+        let work = Work::new(move || {
             call.run();
             Done::Call { partition, number, call }
-        }));
+        });
+        let is_large = bytes > context.large_item();
+        match script.filter(|_| is_large && !Flaw::LargeCallsGoTogether.active(context.flaw)) {
+            Some(script) => LargeCalls::add(LargeCall { partition, script, work }, bytes, context),
+            None => context.out.work.push(work),
+        }
     }
 
     /// A command begins that takes longer than a turn may. Returns its number.
@@ -236,10 +251,10 @@ impl Replica {
             return;
         };
         self.note_work(result.visited);
-        let (answer, batch) = result.rejoin(&mut self.base.store);
+        let (mut answer, batch) = result.rejoin(&mut self.base.store);
         self.applying.resume(batch, running.next);
         let receivers = Receivers { waiter: &running.waiter, forwarded: &running.forwarded };
-        self.answer_large_write(receivers, &answer, running.twin, outbox, context);
+        self.answer_large_write(receivers, &mut answer, running.twin, outbox, context);
     }
 
     /// Tells other nodes now and then that their commands run, so that they do not send them again.

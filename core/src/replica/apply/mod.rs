@@ -316,7 +316,7 @@ impl Replica {
                     }
                     context.counts.expired += u64::from(expired) * leads;
                     self.authors.name_author(&self.base, waiter.origin, version, context);
-                    self.answer_write(receivers, &answer, version, outbox, context);
+                    self.answer_write(receivers, &mut answer, version, outbox, context);
                 }
                 Applied::Evicted(keys) => context.counts.evicted += u64::from(keys) * leads,
                 Applied::Later | Applied::Script => {
@@ -470,7 +470,7 @@ impl Replica {
     fn answer_write(
         &mut self,
         receivers: Receivers<'_>,
-        answer: &[u8],
+        answer: &mut Vec<u8>,
         version: Version,
         outbox: &mut Outbox,
         context: &mut Context<'_>,

@@ -14,6 +14,7 @@ use core::cell::Cell;
 use core::hint::cold_path;
 
 use crate::budget::Holder;
+use crate::budget::permits::Purpose;
 use crate::command::{
     self, Applied, CommandId, Effects, ITEMS_OF_CALLS, LongCall, Micros, NOT_BUSY, Outcome, Queued,
     Reading, ScriptRead, ScriptWrite, UNKILLABLE,
@@ -24,7 +25,6 @@ use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::apply::NextOperation;
 use crate::replica::apply::large_replies::originals_for;
-use crate::replica::base::Base;
 use crate::replica::pubsub::audience::LoggedAudience;
 use crate::replica::read::changes::index_of;
 use crate::resp::{ArgsBuffer, Bounded, Reply};
@@ -47,6 +47,8 @@ pub(in crate::replica) struct Scripts {
     /// The entries that have waited for the last read. They come before the next one.
     held_up: Index,
     audience: LoggedAudience,
+    /// The number of the last script that has begun.
+    number: u64,
 }
 
 impl Scripts {
@@ -76,6 +78,11 @@ impl Scripts {
         }
     }
 
+    /// The number of the running script, unless its `command` is large and has a permit already.
+    fn number_for_permit(&self, command: &[u8], context: &Context<'_>) -> Option<u64> {
+        (command.len() <= context.large_item()).then_some(self.number)
+    }
+
     /// A long call has run.
     pub(in crate::replica) fn take_back(&mut self, call: Box<LongCall>) {
         let of_read = self.running.as_mut().and_then(ScriptRead::detour);
@@ -90,6 +97,19 @@ impl Scripts {
 }
 
 impl Replica {
+    /// Whether the script with this number is unfinished. Its last call may outlast a kill.
+    pub(crate) fn runs_script(&self, number: u64) -> bool {
+        let is_paused = self.scripts.has_write() || self.scripts.holds_store();
+        self.scripts.number == number && (is_paused || self.long_commands.has_call())
+    }
+
+    /// Whether a script may begin, or one that `is_paused` may go on.
+    fn admits_script(&self, is_paused: bool, context: &mut Context<'_>) -> bool {
+        let permit = Purpose::Script(self.base.id, self.scripts.number);
+        is_paused && context.peers.rooms.permits.has(permit)
+            || context.interpreter.heaps.admits(self.base.id, is_paused, context.now.mono)
+    }
+
     /// Logs the changes of the audience ahead of a write, if that has scripts.
     pub(in crate::replica) fn update_audience(
         &mut self,
@@ -116,10 +136,11 @@ impl Replica {
         let NextOperation { bytes: op, applying, proposed } = operation;
         let was_paused = self.scripts.has_write();
         let before = applying.visited.get();
-        if !admits_script(&self.base, was_paused, context) {
+        if !self.admits_script(was_paused, context) {
             return Applied::Later;
         }
         if !self.scripts.write.is_unfinished() {
+            self.scripts.number += 1;
             self.scripts.write.keep(originals_for(origin, op, &self.base.store, context));
         }
         context.interpreter.calls.is_muted = !proposed;
@@ -136,7 +157,13 @@ impl Replica {
         if self.scripts.write.is_unfinished() {
             self.snapshot.replay_items += applying.steps as u64;
             self.backlog.note_visited(applying.steps.saturating_mul(ITEMS_OF_CALLS));
-            self.long_commands.call_apart(self.base.id, self.scripts.write.detour(), context);
+            let script = self.scripts.number_for_permit(op, context);
+            self.long_commands.call_apart(
+                self.base.id,
+                script,
+                self.scripts.write.detour(),
+                context,
+            );
         }
         let Some(Effects { changed, mut published, originals }) = effects else {
             return Applied::Later;
@@ -177,7 +204,7 @@ impl Replica {
         reply: &mut Bounded<'_>,
         context: &mut Context<'_>,
     ) -> Outcome {
-        if !admits_script(&self.base, false, context) {
+        if !self.admits_script(false, context) {
             return Outcome::Long;
         }
         let mut run = ScriptRead::new(reading, self.scripts.earliest);
@@ -223,9 +250,10 @@ impl Replica {
             self.eviction.note_scripts(context);
             match outcome {
                 Outcome::Long => {
+                    let script = self.scripts.number_for_permit(&read.args, context);
                     self.note_heap(run.heap(), context);
                     let detour = run.detour().expect("it has had a turn");
-                    self.long_commands.call_apart(self.base.id, detour, context);
+                    self.long_commands.call_apart(self.base.id, script, detour, context);
                     return self.scripts.running = Some(run);
                 }
                 Outcome::Done => self.reads.end_script(number, Some(bytes), run.found.get()),
@@ -252,11 +280,12 @@ impl Replica {
         if self.is_behind() && self.base.applied < self.scripts.held_up {
             return false;
         }
-        admits_script(&self.base, self.scripts.holds_store(), context)
+        self.admits_script(self.scripts.holds_store(), context)
     }
 
     /// Begins the script of a read, at the present applied stamp and log clock.
-    fn begin_script_read(&self, context: &mut Context<'_>) -> ScriptRead {
+    fn begin_script_read(&mut self, context: &mut Context<'_>) -> ScriptRead {
+        self.scripts.number += 1;
         let reading = Reading {
             log: self.base.applied_at(),
             clock: self.base.clock(context),
@@ -311,8 +340,4 @@ impl Replica {
         });
         true
     }
-}
-
-fn admits_script(base: &Base, is_paused: bool, context: &mut Context<'_>) -> bool {
-    context.interpreter.heaps.admits(base.id, is_paused, context.now.mono)
 }

@@ -33,6 +33,8 @@ pub(crate) struct Submissions {
     bytes: usize,
     /// Whether the first of them are in the coordinator's batch.
     pub(crate) has_batch: bool,
+    /// Whether that batch needs a permit. It keeps it until its decision is applied.
+    pub(crate) has_large_batch: bool,
     /// The participants that wait for the outcome of a batch.
     pub(crate) locked: BTreeSet<(PartitionId, BatchId)>,
 }
@@ -44,6 +46,11 @@ impl Submissions {
 
     pub(in crate::replica) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Whether one of them has more than these bytes.
+    pub(crate) fn has_larger(&self, bytes: usize) -> bool {
+        self.bytes > bytes && self.waiting.iter().any(|command| command.args.len() > bytes)
     }
 
     /// The receivers of their replies, in order.

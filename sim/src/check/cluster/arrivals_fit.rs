@@ -3,7 +3,7 @@
 //!
 //! It counts incomplete long messages, and the writes whose last part a log still lacks.
 //!
-//! Finds: `LargeCommandsGoTogether`, `LargeWritesCatchUpTogether`.
+//! Finds: `LargeCommandsGoTogether`, `LargeWritesCatchUpTogether`, `LargeBatchAsksAllNodes`.
 
 use driftless_core::Engine;
 use driftless_core::budget::Holder;

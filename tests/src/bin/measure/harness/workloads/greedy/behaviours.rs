@@ -111,6 +111,13 @@ const RETURNING_SCRIPT: &str =
 /// The replies to these calls just fit into the heap of a script, and exceed it.
 const LARGEST_CALLS: &str = "EVAL redis.call('MGET',unpack(KEYS)) 30 @30;\
                              EVAL redis.call('MGET',unpack(KEYS)) 60 @60";
+/// The same in single partitions, which together have all engines.
+const LOCAL_CALLS: &str = "EVAL redis.call('MGET',unpack(KEYS)) 30 30*ballast:0;\
+                           EVAL redis.call('MGET',unpack(KEYS)) 30 30*ballast:1;\
+                           EVAL redis.call('MGET',unpack(KEYS)) 30 30*ballast:2;\
+                           EVAL redis.call('MGET',unpack(KEYS)) 30 30*ballast:3;\
+                           EVAL redis.call('MGET',unpack(KEYS)) 30 30*ballast:4;\
+                           EVAL redis.call('MGET',unpack(KEYS)) 30 30*ballast:5";
 /// These four send the largest size that fits beside the ballast, and the largest of a request.
 const LARGEST_SCRIPT: &str = "EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 1 # <11264>;\
                               EVAL redis.call('SET',KEYS[1],ARGV[1],'PX',1) 1 # <15360>";
@@ -201,6 +208,7 @@ pub(crate) const AT_LIMITS: [&[Behaviour]; 4] = [
             .after(CONSENSUS),
         redis("wide-scripts", WIDE_SCRIPT, 100).after(CONSENSUS),
         redis("largest-calls", LARGEST_CALLS, 100).after(CONSENSUS),
+        redis("local-calls", LOCAL_CALLS, 2).after(CONSENSUS),
         redis("largest-results", "MULTI;INCR n;MGET @15;EXEC", 100).after(CONSENSUS),
     ],
     &[redis("largest-returns", RETURNING_SCRIPT, 40).after("SELECT 2;SET model <15360>")],
