@@ -291,7 +291,7 @@ impl Partitions {
         if let Some(eventual) = self.touch_eventual(answer.partition) {
             eventual.on_answer(answer, None, context);
         } else if let Some(partition) = self.get_mut(answer.partition) {
-            if partition.outbox.on_answer(answer, context) {
+            if partition.outbox.on_answer_beside(answer, partition.replica.as_ref(), context) {
                 self.touch(answer.partition);
             }
         } else {

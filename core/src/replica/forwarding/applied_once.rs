@@ -76,6 +76,11 @@ impl Answers {
         Verdict::Fresh
     }
 
+    /// Whether the write with this number, or a later one of that node, is applied.
+    pub(super) fn has_passed(&self, node: NodeId, life: Life, number: u64) -> bool {
+        self.streams.get(&node).is_some_and(|it| (it.life, it.last) >= (life, number))
+    }
+
     /// Stores the answer to a fresh write.
     pub(crate) fn record(&mut self, node: NodeId, sequence: Sequence, answer: &[u8]) {
         let stream = self.streams.get_mut(&node).expect("it was judged before");

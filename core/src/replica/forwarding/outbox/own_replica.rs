@@ -13,13 +13,39 @@ use alloc::vec::Vec;
 use crate::context::{Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::PartitionId;
-use crate::message::Sequence;
+use crate::message::{Answer, Fate, Sequence};
 use crate::replica::Replica;
 use crate::replica::forwarding::{Outbox, moves_element, pauses_writes};
 use crate::resp::ArgsBuffer;
+use crate::session::LOST;
 use crate::time::Instant;
 
 impl Outbox {
+    /// Takes the fate of a command, as [`Outbox::on_answer`] does. A leader keeps no large reply to
+    /// a write. But a `replica` that is still on its way to that write will build the same.
+    #[inline]
+    pub(crate) fn on_answer_beside(
+        &mut self,
+        answer: &Answer<'_>,
+        replica: Option<&Replica>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let is_lost = answer.fate == Fate::Done && answer.bytes == LOST;
+        if is_lost && replica.is_some_and(|it| self.is_ahead_of(answer.id, it, context)) {
+            return self.on_answer(&Answer { fate: Fate::Running, bytes: &[], ..*answer }, context);
+        }
+        self.on_answer(answer, context)
+    }
+
+    /// Whether a command is a write that a replica has not reached yet, while it applies its log.
+    #[cold]
+    fn is_ahead_of(&self, id: u64, replica: &Replica, context: &Context<'_>) -> bool {
+        let Some(number) = self.queue.item(id).and_then(|item| item.number) else { return false };
+        !replica.base.is_corrupt()
+            && replica.base.applied < replica.base.raft.commit()
+            && !replica.answers.has_passed(context.config.node, context.life, number)
+    }
+
     /// Gives the commands to the replica here, in order, if it leads.
     pub(crate) fn flush_into(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
         let here = self.target.is_some_and(|(node, _)| node == context.config.node);
