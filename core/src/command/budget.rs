@@ -142,6 +142,11 @@ impl Budget {
         self.claimed.get()
     }
 
+    /// The bytes that are left to claim.
+    pub(super) fn unclaimed(&self) -> usize {
+        self.most - self.claimed.get()
+    }
+
     /// Claims bytes. A claim that fails uses up the budget, so that a transaction cannot try it
     /// again thousands of times.
     pub(super) fn claim(&self, bytes: usize) -> Result<(), Stop<'static>> {

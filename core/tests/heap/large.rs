@@ -2,7 +2,7 @@
 
 use std::sync::PoisonError;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ITEM};
 use crate::{ALLOCATOR, FAST, HEAP};
 
 const LARGE: usize = 6_000_000;
@@ -54,6 +54,22 @@ fn a_pipeline_of_scripts_makes_few_copies_of_large_replies() {
     // The count includes all three replicas, which each run the script.
     let copies = (allocated() - before) / (3 * LARGE);
     assert!(copies <= 9, "{copies}");
+}
+
+#[test]
+fn a_script_builds_no_more_of_its_result_than_it_may_return() {
+    let _alone = HEAP.lock().unwrap_or_else(PoisonError::into_inner);
+    let cluster = &mut Cluster::new();
+    // The result has one string 600 times, which makes 60 MB.
+    let script = "redis.call('INCR','n')local\ts,t=('x'):rep(1e5),{}\
+                  for\ti=1,600\tdo\tt[i]=s\tend\treturn(t)";
+    let commands = format!("EVAL {script} 0");
+    let client = cluster.connect((0, FAST), move |at| (at == 0).then(|| commands.clone()));
+    cluster.most_allocated = 0;
+    cluster.run(1_000);
+    let error = "-ERR the script would store or return more than 1 MB; nothing was changed";
+    assert!((error.len()..1 << 10).contains(&cluster.clients[&client].received));
+    assert!((ITEM / 2..8 * ITEM).contains(&cluster.most_allocated), "{}", cluster.most_allocated);
 }
 
 fn allocated() -> usize {

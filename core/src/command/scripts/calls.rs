@@ -572,6 +572,14 @@ impl Access<'_> {
         }
     }
 
+    /// The bytes that the script may still claim.
+    pub(super) fn unclaimed(&self) -> usize {
+        match self {
+            Self::Read { .. } => usize::MAX,
+            Self::Write { budget, .. } | Self::Across { budget, .. } => budget.unclaimed(),
+        }
+    }
+
     /// Claims bytes that the script has made, if it is a write.
     pub(super) fn claim(&self, bytes: usize) -> Result<(), Halt> {
         self.claim_for(bytes, None)

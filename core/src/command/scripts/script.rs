@@ -78,6 +78,13 @@ struct Loading {
     redis: Value,
 }
 
+/// How much of a result is written.
+#[derive(Clone, Copy, Debug)]
+struct Written {
+    bytes: usize,
+    is_whole: bool,
+}
+
 impl Script {
     /// Finds and compiles the script of a command. `seed` begins its random numbers, and
     /// `result_bytes` limits its heap.
@@ -270,15 +277,27 @@ impl Script {
     }
 
     fn put_result(&mut self, access: &Access<'_>, reply: &mut Reply<'_>) -> Result<(), Halt> {
+        let start = reply.bytes_len();
+        let most = access.unclaimed().min(MOST_MEMORY);
+        let mut written = self.write_result(most, reply);
+        if !written.is_whole && most < MOST_MEMORY {
+            // Its claim will fail. But its full size decides the error, so the rest is counted.
+            written = self.write_result(MOST_MEMORY, &mut Reply::nowhere());
+            assert!(!written.is_whole || written.bytes > most, "each reply has the same count");
+        }
+        self.run.charge(written.bytes as u64 / 16);
+        let claimed =
+            if written.is_whole { access.claim(written.bytes) } else { Err(Halt::Memory) };
+        claimed.inspect_err(|_| reply.truncate(start))
+    }
+
+    /// Writes the result, as far as it counts at most `most` bytes.
+    fn write_result(&self, most: usize, reply: &mut Reply<'_>) -> Written {
         let run = &self.run;
         let proto = self.caller.proto;
-        let start = reply.bytes_len();
-        let mut writer = ResultWriter { run, proto, left: Allowance(MOST_MEMORY), reply };
-        let written = writer.put(run.results().first().copied().unwrap_or_default(), 0);
-        let bytes = MOST_MEMORY - writer.left.0;
-        self.run.charge(bytes as u64 / 16);
-        let claimed = written.map_err(Halt::from).and_then(|()| access.claim(bytes));
-        claimed.inspect_err(|_| reply.truncate(start))
+        let mut writer = ResultWriter { run, proto, left: Allowance(most), reply };
+        let is_whole = writer.put(run.results().first().copied().unwrap_or_default(), 0).is_ok();
+        Written { bytes: most - writer.left.0, is_whole }
     }
 
     /// Ends the script where it is.
