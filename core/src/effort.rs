@@ -14,6 +14,8 @@ pub enum Effort {
     Visit,
     /// The innermost task ends.
     End,
+    /// A write has built a reply of this many bytes. Small ones are left out.
+    Reply(usize),
 }
 
 /// Work that nothing interrupts.
@@ -50,6 +52,11 @@ pub fn observe(observer: &'static fn(Effort)) {
 #[inline(always)]
 pub(crate) fn visit() {
     report(|| Effort::Visit);
+}
+
+/// Reports the reply to a write.
+pub(crate) fn reply(bytes: usize) {
+    report(|| Effort::Reply(bytes));
 }
 
 /// Reports a task, which lasts until the result is dropped.

@@ -433,6 +433,10 @@ fn apply_to(
         }
         Err(stop) => Refusal { spec, stop }.put(reply),
     }
+    if affords.is_err() {
+        // It has run although the turn was too short, so it ends the turn.
+        applying.visited.update(|visited| visited.saturating_add(items_in(args, op)));
+    }
     if args.len() > PLACES_KEPT {
         *buffer = ArgsBuffer::default();
     }

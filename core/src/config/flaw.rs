@@ -310,6 +310,8 @@ pub enum Flaw {
     LargeBatchAsksAllNodes,
     /// The scripts of all engines make their large calls at once.
     LargeCallsGoTogether,
+    /// The transactions of an entry all run in one turn, however large their replies are.
+    EntryOutlastsTurn,
 }
 
 impl Flaw {

@@ -213,6 +213,7 @@ const WITNESSES: &[Witness] = &[
     witness!(LargeBatchTakesNoTurn, "AsDocumented", "a_large_transaction_takes_its_turn"),
     witness!(LargeBatchAsksAllNodes, "ArrivalsFit", "large_results_arrive_node_by_node"),
     witness!(LargeCallsGoTogether, "AsDocumented", "large_calls_of_scripts_take_turns"),
+    witness!(EntryOutlastsTurn, "ShortTurns", "a_turn_builds_few_large_replies"),
 ];
 
 thread_local! {

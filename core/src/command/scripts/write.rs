@@ -119,9 +119,6 @@ impl ScriptWrite {
         buffer: &mut ArgsBuffer,
         reply: &mut Bounded<'_>,
     ) -> Option<Effects> {
-        if !self.is_unfinished() && applying.visited.get() > applying.steps {
-            return None;
-        }
         let command = command_of(op).expect(APPLIED);
         let spec = command.spec;
         let keyspace = command.keyspace;

@@ -14,6 +14,7 @@ use crate::command::{self, Applying, Found, LongCommand, Originals, Queued};
 use crate::config::Flaw;
 use crate::context::read_queue::{push_twin, room_for};
 use crate::context::{Context, Origin};
+use crate::effort;
 use crate::entry::Forwarded;
 use crate::replica::apply::{NextOperation, tell_answer};
 use crate::replica::forwarding::LARGE_ANSWER;
@@ -127,6 +128,7 @@ impl Replica {
     pub(super) fn count_reply(&mut self, bytes: usize, context: &Context<'_>) {
         context.visited.update(|visited| visited + command::items_for(bytes));
         self.backlog.note_reply(bytes);
+        effort::reply(bytes);
     }
 
     /// Like [`Replica::answer_write`], for a reply of any size. It may take the `answer` away.

@@ -17,7 +17,7 @@ use core::ops::Range;
 
 use crate::bytes::{BufferPool, Reader};
 use crate::command::{self, Applied, BeforeReturn, LongCommand, LongPiece, Step};
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::context::{Context, Origin};
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
 use crate::extra::AppliedFlush;
@@ -417,7 +417,7 @@ impl Replica {
         self.backlog.note_visited(items);
     }
 
-    /// Applies one operation.
+    /// Applies one operation, if the turn has time left.
     #[inline(always)]
     fn apply_operation(
         &mut self,
@@ -428,6 +428,11 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> Applied {
         let NextOperation { bytes: op, applying, .. } = operation;
+        // Some operations cannot tell their work beforehand, and none the size of its reply.
+        if applying.visited.get() > applying.steps && !Flaw::EntryOutlastsTurn.active(context.flaw)
+        {
+            return Applied::Later;
+        }
         let Applying { arguments, twin, .. } = &mut self.applying;
         let before_return: BeforeReturn<'_> = &mut |write, store| {
             twin.prepare(operation, write, store, receivers, outbox, context);

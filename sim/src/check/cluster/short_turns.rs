@@ -3,9 +3,10 @@
 //!
 //! The store reports each key and item that a walk really visits. A turn takes any number of
 //! commands, so each of its tasks has a bound of its own. All other visits are background work,
-//! which has a bound for each partition.
+//! which has a bound for each partition. The replies to writes have one bound together, because the
+//! engine holds them all until the turn ends.
 //!
-//! Finds: `LongCallStays`.
+//! Finds: `LongCallStays`, `EntryOutlastsTurn`.
 
 use std::cell::RefCell;
 
@@ -35,6 +36,8 @@ const SWEEP_VISITS: usize = 2 * 1_024;
 const PATCH_BYTES: usize = 32;
 /// Background jobs that no limit sizes, such as the check of memory, visit fewer items than this.
 const FIXED_VISITS: usize = 16 << 10;
+/// A write counts a step for itself, and one for each full 2 KB of its reply.
+const REPLY_BYTES_A_STEP: usize = 4 << 10;
 
 thread_local! {
     /// `None` between turns, where checkers and long commands walk stores too.
@@ -86,7 +89,30 @@ struct TurnWork {
     background: usize,
     /// The length that a list needs for its patches to explain the longest import.
     patched: usize,
+    replies: Replies,
     too_long: Option<String>,
+}
+
+/// The bytes of the replies to writes.
+#[derive(Debug, Default)]
+struct Replies {
+    most: usize,
+    sum: usize,
+    largest: usize,
+}
+
+impl Replies {
+    fn add(&mut self, bytes: usize) {
+        self.sum += bytes;
+        self.largest = self.largest.max(bytes);
+    }
+
+    /// The last reply of a turn may pass the bound, as may a long command of each partition.
+    fn judge(&self, partitions: usize) -> Option<String> {
+        let most = self.most.saturating_add(self.largest * (partitions + 1));
+        let sum = self.sum;
+        (sum > most).then(|| format!("writes build {sum} bytes of replies, of {most} allowed"))
+    }
 }
 
 #[derive(Debug)]
@@ -102,13 +128,16 @@ impl TurnWork {
         // An item takes at least one byte of a chunk.
         let most_of_partition = most_of_task.saturating_add(limits.chunk_bytes + FIXED_VISITS);
         let most_keys = limits.steps.min(limits.write_steps);
-        Self { most_of_task, most_of_partition, most_keys, ..Self::default() }
+        let most = limits.write_steps.saturating_mul(REPLY_BYTES_A_STEP);
+        let replies = Replies { most, ..Replies::default() };
+        Self { most_of_task, most_of_partition, most_keys, replies, ..Self::default() }
     }
 
     fn note(&mut self, effort: Effort) {
         match effort {
             Effort::Begin(task) => self.open.push(OpenTask { task, visits: 0 }),
             Effort::End => self.end_task(),
+            Effort::Reply(bytes) => self.replies.add(bytes),
             _ => *self.open.last_mut().map_or(&mut self.background, |it| &mut it.visits) += 1,
         }
     }
@@ -168,7 +197,8 @@ impl TurnWork {
             self.most_of_partition.saturating_mul(partitions + 1).saturating_add(input_bytes);
         let visits = self.background;
         let what = || format!("background work visits {visits} items of {most} allowed");
-        self.too_long.or_else(|| (visits > most).then(what))
+        let too_long = self.too_long.or_else(|| self.replies.judge(partitions));
+        too_long.or_else(|| (visits > most).then(what))
     }
 }
 
