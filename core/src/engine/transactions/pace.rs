@@ -15,7 +15,7 @@ use crate::context::{Context, Origin};
 use crate::ids::PartitionId;
 use crate::replica::transactions::submissions::Submissions;
 use crate::replica::{Base, Replica};
-use crate::ring::Level;
+use crate::ring::{Level, Row};
 use crate::time::{Instant, Span};
 
 /// All transactions wait with a batch. So it waits only until the clients that do not read are
@@ -112,7 +112,7 @@ pub(super) fn await_permit(
             Some(Origin::Peer { node, .. }) => node,
             _ => context.config.node,
         };
-        let nodes = rows.flat_map(|row| row.nodes()).chain([receiver]);
+        let nodes = rows.flat_map(Row::nodes).chain([receiver]);
         nodes.map(|node| Step { class: Class::Batch, node }).collect()
     };
     let is_granted = context.peers.rooms.permits.want(Purpose::Batch, batch.most(), steps, now);
