@@ -105,9 +105,12 @@ fn the_prompt_keeps_its_keyspace_and_its_transaction_when_it_connects_again() {
     other.set::<_, _, ()>("precious", 1).unwrap();
     let mut prompt = Command::new(binary());
     prompt.args(["cli", "-p", &cluster.address(0).port().to_string()]);
-    let mut prompt = prompt.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    // Errors share the pipe, so that none leaves this test waiting for a line.
+    let (output, writer) = std::io::pipe().unwrap();
+    prompt.stdin(Stdio::piped()).stdout(writer.try_clone().unwrap()).stderr(writer);
+    let mut prompt = { prompt }.spawn().unwrap();
     let mut input = prompt.stdin.take().unwrap();
-    let lines = BufReader::new(prompt.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let lines = BufReader::new(output).lines().map(Result::unwrap);
     let mut lines = lines.filter(|line| !line.is_empty());
     for (line, answer, is_cut) in [
         ("select 3", "OK", true),
@@ -122,6 +125,8 @@ fn the_prompt_keeps_its_keyspace_and_its_transaction_when_it_connects_again() {
         assert!(said.starts_with(answer), "{line}: {said}");
         if is_cut {
             cmd("CLIENT").arg(&["KILL", "TYPE", "normal"]).exec(&mut other).unwrap();
+            // A turn sends its replies before it closes sockets. This reply is of a later turn.
+            cmd("PING").exec(&mut other).unwrap();
         }
     }
     drop(input);
