@@ -13,7 +13,6 @@ use crate::engine::partitions::{Partition, Partitions};
 use crate::eventual::EventualReplica;
 use crate::ids::{EngineId, NodeId, PartitionId};
 use crate::message::{self, Memo, Message, Permit};
-use crate::peers::LargeCalls;
 use crate::ring::Level;
 use crate::time::{Instant, Span};
 
@@ -92,7 +91,11 @@ impl LargeItems {
         }
         context.peers.rooms.permits = permits;
         while self.exchange(context) {}
-        LargeCalls::start(context);
+        let rooms = &mut context.peers.rooms;
+        context.out.work.extend(rooms.large_calls.take_ready(&rooms.permits));
+        for partition in rooms.large_calls.partitions() {
+            context.interpreter.heaps.keep(partition, now);
+        }
         context.sessions.urgent |= context.peers.rooms.permits.take_news();
         self.look_at = now.plus(LOOK_EVERY);
     }

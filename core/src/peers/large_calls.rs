@@ -6,10 +6,10 @@
 use alloc::vec::Vec;
 
 use crate::budget::allowance::Class;
-use crate::budget::permits::{Purpose, Step};
-use crate::context::Context;
-use crate::ids::PartitionId;
+use crate::budget::permits::{Permits, Purpose, Step};
+use crate::ids::{NodeId, PartitionId};
 use crate::outputs::Work;
+use crate::time::Instant;
 
 /// The calls of an engine that wait for the permits of their scripts.
 #[derive(Debug, Default)]
@@ -33,27 +33,28 @@ impl LargeCall {
 }
 
 impl LargeCalls {
-    /// Runs a call with a reply of up to `bytes`, once its script has its turn at this node.
-    pub(crate) fn add(call: LargeCall, bytes: usize, context: &mut Context<'_>) {
-        let step = Step { class: Class::Script, node: context.config.node };
-        let rooms = &mut context.peers.rooms;
-        rooms.permits.want(
-            call.purpose(),
-            bytes.saturating_mul(2),
-            || [step].into(),
-            context.now.mono,
-        );
-        rooms.large_calls.waiting.push(call);
+    /// Keeps a call with a reply of up to `bytes`, until its script has its turn at this `node`.
+    pub(crate) fn add(
+        &mut self,
+        call: LargeCall,
+        bytes: usize,
+        node: NodeId,
+        permits: &mut Permits,
+        now: Instant,
+    ) {
+        let step = Step { class: Class::Script, node };
+        permits.want(call.purpose(), bytes.saturating_mul(2), || [step].into(), now);
+        self.waiting.push(call);
     }
 
-    /// Starts the calls whose scripts have a permit, or have lost their replica.
-    pub(crate) fn start(context: &mut Context<'_>) {
-        let rooms = &mut context.peers.rooms;
-        let waiting = &mut rooms.large_calls.waiting;
-        let ready = waiting.extract_if(.., |it| !rooms.permits.is_waiting(it.purpose()));
-        context.out.work.extend(ready.map(|it| it.work));
-        for call in waiting {
-            context.interpreter.heaps.keep(call.partition, context.now.mono);
-        }
+    /// Takes the calls whose scripts have a permit, or have lost their replica.
+    pub(crate) fn take_ready(&mut self, permits: &Permits) -> impl Iterator<Item = Work> {
+        let ready = self.waiting.extract_if(.., |it| !permits.is_waiting(it.purpose()));
+        ready.map(|it| it.work)
+    }
+
+    /// The partitions whose calls still wait.
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionId> {
+        self.waiting.iter().map(|it| it.partition)
     }
 }

@@ -26,7 +26,7 @@ use contact::Contact;
 pub(crate) use disk_allowance::DiskAllowance;
 use disks::PeerDisk;
 pub(crate) use disks::{DiskReport, SnapshotStage};
-pub(crate) use large_calls::{LargeCall, LargeCalls};
+pub(crate) use large_calls::LargeCall;
 use order::NewestHeartbeat;
 use rooms::Rooms;
 

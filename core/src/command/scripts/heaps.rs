@@ -2,7 +2,7 @@
 //!
 //! **Invariant: at most one paused script exceeds its part of the share.** Until it ends, the
 //! scripts of other partitions wait. That changes when they run, never their results. Only a script
-//! with a [permit](crate::peers::LargeCalls) goes on, because the paused one may wait for that.
+//! with a [permit](crate::peers::LargeCall) goes on, because the paused one may wait for that.
 
 use crate::command::scripts::script::MOST_MEMORY;
 use crate::ids::PartitionId;

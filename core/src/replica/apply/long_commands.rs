@@ -22,7 +22,7 @@ use crate::entry::Forwarded;
 use crate::ids::{PartitionId, Term};
 use crate::message::Fate;
 use crate::outputs::Work;
-use crate::peers::{LargeCall, LargeCalls};
+use crate::peers::LargeCall;
 use crate::replica::apply::Place;
 use crate::replica::apply::large_replies::Receivers;
 use crate::replica::read::reads::Found;
@@ -97,10 +97,14 @@ impl LongCommands {
             Done::Call { partition, number, call }
         });
         let is_large = bytes > context.large_item();
-        match script.filter(|_| is_large && !Flaw::LargeCallsGoTogether.active(context.flaw)) {
-            Some(script) => LargeCalls::add(LargeCall { partition, script, work }, bytes, context),
-            None => context.out.work.push(work),
-        }
+        let takes_turn = is_large && !Flaw::LargeCallsGoTogether.active(context.flaw);
+        let Some(script) = script.filter(|_| takes_turn) else {
+            return context.out.work.push(work);
+        };
+        let call = LargeCall { partition, script, work };
+        let rooms = &mut context.peers.rooms;
+        let node = context.config.node;
+        rooms.large_calls.add(call, bytes, node, &mut rooms.permits, context.now.mono);
     }
 
     /// A command begins that takes longer than a turn may. Returns its number.
