@@ -312,6 +312,8 @@ pub enum Flaw {
     LargeCallsGoTogether,
     /// The transactions of an entry all run in one turn, however large their replies are.
     EntryOutlastsTurn,
+    /// With the first event of its term, a leader forgets the entries whose events it still owes.
+    HeldUpEntriesForgotten,
 }
 
 impl Flaw {

@@ -214,6 +214,11 @@ const WITNESSES: &[Witness] = &[
     witness!(LargeBatchAsksAllNodes, "ArrivalsFit", "large_results_arrive_node_by_node"),
     witness!(LargeCallsGoTogether, "AsDocumented", "large_calls_of_scripts_take_turns"),
     witness!(EntryOutlastsTurn, "ShortTurns", "a_turn_builds_few_large_replies"),
+    witness!(
+        HeldUpEntriesForgotten,
+        "AsDocumented",
+        "a_new_leader_that_steps_down_owes_its_events"
+    ),
 ];
 
 thread_local! {

@@ -19,7 +19,7 @@ use core::hint::cold_path;
 
 use crate::bytes::Malformed;
 use crate::command::{ChannelKind, SEALED, Scope, Spec, Subscribers};
-use crate::config::{self, planted};
+use crate::config::{self, Flaw, planted};
 use crate::context::{Context, Origin, Request};
 use crate::ids::{Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::message::{self, EventPlace, Message, Published, SubscriberList};
@@ -283,7 +283,9 @@ impl Channels {
         let term = base.raft.term();
         if self.term != term {
             let events = core::mem::take(&mut self.events);
-            *self = Self { term, events, held_up: self.held_up, ..Self::default() };
+            let is_forgotten = Flaw::HeldUpEntriesForgotten.active(context.flaw);
+            let held_up = if is_forgotten { Index(0) } else { self.held_up };
+            *self = Self { term, events, held_up, ..Self::default() };
         }
         // Before the first entry of this term is committed, an earlier leader may still publish.
         let settled = base.raft.lease_age(now).is_some();
