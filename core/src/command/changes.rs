@@ -39,6 +39,17 @@ pub(super) const ROWS: &[Spec] = &[generic("changes", -3, Run::Read(changes), RE
 const COUNT: usize = 1_000;
 /// Bytes after which an answer ends. The client asks again for more.
 const BYTES: usize = 1 << 20;
+/// Bytes of an answer before its changes, at most.
+const HEAD_BYTES: usize = 48;
+
+/// The whole writes that an answer begins with.
+#[derive(Clone, Copy, Debug)]
+struct Writes {
+    last: Version,
+    /// The number of their changes, and the bytes of these.
+    count: usize,
+    bytes: usize,
+}
 
 /// The arguments of CHANGES, without the partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,8 +90,8 @@ fn parse_place(text: &[u8]) -> Option<u64> {
 /// 4. the string, the type of a collection, or null,
 /// 5. the deadline in milliseconds since the Unix epoch, or -1.
 ///
-/// An answer holds all changes of a write or none. A place that the store no longer remembers is an
-/// error.
+/// An answer holds all changes of a write or none. It ends before a write that would outgrow its
+/// bound, unless that is the first. A place that the store no longer remembers is an error.
 fn changes<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let options = ChangesOptions::parse(args)?;
     let changes = view.store.changes();
@@ -101,17 +112,28 @@ fn changes<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
     let mut encoded = Vec::new();
     let mut count = 0;
     let mut last = after;
+    let room = reply.bound().left().saturating_sub(HEAD_BYTES);
+    let mut earlier = Writes { last, count, bytes: 0 };
     for change in later {
-        let full = count >= options.count || encoded.len() >= BYTES;
+        let full = count >= options.count || encoded.len() >= BYTES.min(room + 1);
         let whole = change.version != last;
         if full && planted!(whole, view.reading.bug, WriteToldInPart => true) {
             next = last;
             break;
         }
+        if whole {
+            earlier = Writes { last, count, bytes: encoded.len() };
+        }
         last = change.version;
         if concerns(&change, view.keyspace, &options) {
             put(&change, reply.proto(), &mut encoded);
             count += 1;
+        }
+        if encoded.len() > room && earlier.count > 0 {
+            next = earlier.last;
+            count = earlier.count;
+            encoded.truncate(earlier.bytes);
+            break;
         }
     }
     reply.array(2);

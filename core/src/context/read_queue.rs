@@ -202,9 +202,18 @@ fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> us
         }
         return room.for_reply(window(Way::of(*origin), context).saturating_sub(found));
     }
-    // Watchers and the engine itself ask for one page at a time.
-    let is_paged = spec.scope == Scope::Changes || matches!(origin.client(), Some((_, ENGINE, _)));
-    if room.used() > room.most() && !is_paged { room.for_reply(0) } else { usize::MAX }
+    // One write wakes all watchers. A page cannot wait, but it can be short, or be asked for again.
+    if spec.scope == Scope::Changes {
+        return if lacks_room(*origin, found, context) { room.for_reply(0) } else { usize::MAX };
+    }
+    // The engine itself asks for one page at a time.
+    let is_paged = matches!(origin.client(), Some((_, ENGINE, _)));
+    // Another engine counts its replies only after this turn.
+    let handed = match Way::of(*origin) {
+        Way::Engine(to) => context.out.handoffs.len(to.0.into()),
+        Way::Here | Way::Node(_) => 0,
+    };
+    if room.used() + handed > room.most() && !is_paged { room.for_reply(0) } else { usize::MAX }
 }
 
 /// Whether a read may build a small reply although the share is full. Such replies cannot pile up:
