@@ -11,6 +11,7 @@ use driftless_core::command::Counting;
 use driftless_core::ids::Epoch;
 use driftless_core::placement::{Partitioning, slot_of};
 use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
 
 use super::Session;
 use super::commands::{CommandError, Outcome, starts_with, unexpected};
@@ -87,6 +88,8 @@ pub struct Watch {
     counting: Counting,
     /// The ring with which the partitions were last compared.
     epoch: Epoch,
+    /// When the polled partitions are due.
+    next_poll: Instant,
 }
 
 /// The state of a watch in one partition.
@@ -98,6 +101,8 @@ struct WatchedPartition {
     place: Option<u64>,
     /// Whether this node has a replica.
     here: bool,
+    /// Whether the last request got an error.
+    refused: bool,
     /// Whether to request changes even if the status shows none.
     more: bool,
 }
@@ -133,7 +138,7 @@ impl Watch {
         let watch = |partition| {
             let place = after.iter().find(|(of, _)| *of == partition).map(|(_, place)| *place);
             let here = status.keeps(partition);
-            WatchedPartition { partition, place, here, more: true }
+            WatchedPartition { partition, place, here, refused: false, more: true }
         };
         let partitions = partitions.into_iter().map(watch).collect();
         let (status, changes) = (status.clone(), status.changes());
@@ -147,12 +152,13 @@ impl Watch {
             started: false,
             counting: Counting::Counted,
             epoch: Epoch(0),
+            next_poll: Instant::now() + POLL_EVERY,
         })
     }
 
     /// Waits until a partition may have new changes.
     pub async fn wait(&mut self) {
-        let Self { status, changes, partitions, epoch, .. } = self;
+        let Self { status, changes, partitions, epoch, next_poll, .. } = self;
         changes.mark_unchanged();
         loop {
             let newest = status.ring().epoch();
@@ -168,16 +174,21 @@ impl Watch {
                     }
                 }
             }
+            let now = Instant::now();
+            if now >= *next_poll {
+                *next_poll = now + POLL_EVERY;
+                for one in partitions.iter_mut().filter(|one| one.is_polled()) {
+                    one.more = true;
+                }
+            }
             if partitions.iter().any(|one| one.may_have_changes(status)) {
                 return;
             }
-            if partitions.iter().all(|one| one.here && one.place.is_some()) {
+            if partitions.iter().any(WatchedPartition::is_polled) {
+                let _ = timeout(*next_poll - now, changes.changed()).await;
+            } else {
                 // The status outlives the doors.
                 let _ = changes.changed().await;
-            } else if tokio::time::timeout(POLL_EVERY, changes.changed()).await.is_err() {
-                let elsewhere =
-                    partitions.iter_mut().filter(|one| !one.here || one.place.is_none());
-                elsewhere.for_each(|one| one.more = true);
             }
         }
     }
@@ -221,14 +232,19 @@ impl Watch {
 }
 
 impl WatchedPartition {
+    /// Whether the clock says when to ask, and not the status of this node.
+    fn is_polled(&self) -> bool {
+        !self.here || self.refused
+    }
+
     fn may_have_changes(&self, status: &NodeStatus) -> bool {
         let delivered = self.place.unwrap_or_default();
-        self.more
-            || self.here && self.place.is_some() && status.last_change(self.partition) > delivered
+        self.more || !self.is_polled() && status.last_change(self.partition) > delivered
     }
 
     fn take_answer(&mut self, answer: Answer, update: &mut Update) -> Outcome<()> {
         self.more = false;
+        self.refused = matches!(answer, Answer::Error(_));
         if let Answer::Error(error) = answer {
             return Err(CommandError::of(error));
         }
@@ -297,18 +313,76 @@ fn partitions_of_prefix(partitioning: &Partitioning, prefix: &[u8]) -> Vec<Parti
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, not(madsim)))]
 mod tests {
     use driftless_core::NodeId;
     use driftless_core::placement::{Placement, Site};
+    use driftless_core::ring::Ring;
 
     use super::*;
 
-    #[test]
-    fn a_prefix_with_a_whole_hash_tag_is_in_one_partition() {
+    const PATIENCE: Duration = Duration::from_secs(20);
+    const REPLICA: NodeId = NodeId(1);
+    const STRANGER: NodeId = NodeId(4);
+
+    fn placement() -> Placement {
         let sites: Vec<_> =
             (1..=3).map(|node| Site { node: NodeId(node), weight: 100, zone: 0 }).collect();
-        let partitioning = *Placement::first(&sites, 16, 3).partitioning();
+        Placement::first(&sites, 16, 3)
+    }
+
+    /// A watch of one key that has seen all changes so far.
+    fn idle_watch(node: NodeId) -> Watch {
+        let status = Arc::new(NodeStatus::new(node, Ring::fixed(&placement()), 1));
+        let mut watch = Watch::new(&status, &WatchedKeys::Key(b"k".to_vec()), &[]).unwrap();
+        answer(&mut watch, no_changes()).unwrap();
+        watch
+    }
+
+    fn no_changes() -> Answer {
+        Answer::Array(vec![Answer::Integer(7), Answer::Array(Vec::new())])
+    }
+
+    fn answer(watch: &mut Watch, answer: Answer) -> Outcome<()> {
+        watch.partitions[0].take_answer(answer, &mut Update::default())
+    }
+
+    #[tokio::test]
+    async fn a_busy_node_polls_the_partitions_that_it_lacks() {
+        let mut watch = idle_watch(STRANGER);
+        let other_partitions = watch::Sender::new(());
+        watch.changes = other_partitions.subscribe();
+        let writes = async {
+            loop {
+                other_partitions.send_replace(());
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            _ = timeout(PATIENCE, writes) => panic!("the watch never asks"),
+            () = watch.wait() => assert!(watch.partitions[0].more),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_replica_that_refuses_is_asked_again_after_a_pause() {
+        let begun = Instant::now();
+        let mut watch = idle_watch(REPLICA);
+        for _ in 0..3 {
+            let refused = answer(&mut watch, Answer::Error("TRYAGAIN no room".to_owned()));
+            assert!(matches!(refused, Err(CommandError::Unavailable(_))));
+            timeout(PATIENCE, watch.wait()).await.expect("it asks again without a new change");
+        }
+        assert!(begun.elapsed() >= 2 * POLL_EVERY);
+
+        answer(&mut watch, no_changes()).unwrap();
+        assert!(timeout(2 * POLL_EVERY, watch.wait()).await.is_err(), "the polling ends");
+    }
+
+    #[test]
+    fn a_prefix_with_a_whole_hash_tag_is_in_one_partition() {
+        let partitioning = *placement().partitioning();
         assert_eq!(
             partitions_of_prefix(&partitioning, b"{user}:"),
             [partitioning.partition_of(b"{user}:7")]
