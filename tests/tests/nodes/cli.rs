@@ -339,54 +339,6 @@ fn saved_streams_keep_their_groups_and_pending_entries() {
 }
 
 #[test]
-fn watching_continues_after_a_crash_of_the_node() {
-    let mut cluster = Cluster::start(1, SEVERAL);
-    let port = cluster.address(0).port().to_string();
-    let mut watching = Command::new(binary())
-        .args(["cli", "-p", &port, "--json", "--watch", "w*"])
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("the client starts");
-    let mut shown =
-        BufReader::new(watching.stdout.take().expect("it was asked to be piped")).lines();
-    let mut next = || {
-        let line = shown.next().expect("it goes on").expect("the output is UTF-8");
-        let mut change: Value = serde_json::from_str(&line).expect("it says JSON");
-        assert!(change["seen_ms"].as_u64().is_some_and(|seen| seen > 1_700_000_000_000), "{line}");
-        change["seen_ms"].take();
-        change
-    };
-    // Changes before the client watches are not shown, so write until one is.
-    let (mut written, mut first) = (0, None);
-    std::thread::scope(|scope| {
-        let told = scope.spawn(&mut next);
-        while !told.is_finished() {
-            written += 1;
-            let (said, well) = session(&["-p", &port], &format!("set w {written}\nset other 1\n"));
-            assert!(well, "{said}");
-        }
-        first = Some(told.join().expect("it was told"));
-    });
-    let mut last: u64 =
-        first.expect("it was told")["value"].as_str().expect("a text").parse().expect("a number");
-    while last < written {
-        let change = next();
-        last += 1;
-        let expected = serde_json::json!({"seen_ms": null, "change": "set", "key": "w", "value": last.to_string(), "ends_at_ms": null});
-        assert_eq!(change, expected, "each once and in order");
-    }
-    cluster.kill(0);
-    cluster.restart(0);
-    let (_, well) = session(&["-p", &port], "del w\nset ww \"\\xff\"\n");
-    assert!(well);
-    let mut rest = [next()["change"].clone(), next()["change"].clone()];
-    rest.sort_by_key(ToString::to_string);
-    assert_eq!(rest, ["removed", "set"], "in two partitions, so in any order");
-    watching.kill().expect("a child can be killed");
-    watching.wait().expect("a killed child ends");
-}
-
-#[test]
 fn the_status_of_a_cluster_needs_its_password() {
     let launched = Launched::start(1);
     let port = launched.port(0).to_string();

@@ -13,6 +13,7 @@ mod by_hand;
 mod catch_up;
 mod channels;
 mod cli;
+mod cli_watch;
 mod client;
 mod clients;
 mod cluster_mode;

@@ -17,6 +17,24 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 const NO_PARTITION: &str = "ERR no such partition";
 /// Beginning of the error for changes that the server no longer has.
 const GONE: &str = "GONE ";
+/// The error for a partition from before a resharding.
+const REPLACED: &str = "GONE other partitions have replaced this one";
+
+/// The state of a watch.
+struct Watch<'a> {
+    pattern: &'a str,
+    as_json: bool,
+    /// Empty until the partitions are known.
+    places: Vec<Place>,
+}
+
+/// How far the changes of a partition have been shown.
+#[derive(Clone, Copy)]
+struct Place {
+    partition: u32,
+    /// `None`: up to the time of the next request.
+    index: Option<i64>,
+}
 
 /// A change of a key.
 struct Change {
@@ -35,26 +53,21 @@ pub(super) fn run(
     as_json: bool,
 ) -> io::Result<()> {
     let mut connection = connect()?;
-    let mut places = begin(&mut connection, pattern)?;
+    let mut watch = Watch { pattern, as_json, places: Vec::new() };
     loop {
-        let mut news = false;
-        for (at, place) in places.iter_mut().enumerate() {
-            match look(&mut connection, at, place, pattern, as_json) {
-                Ok(more) => news |= more,
-                Err(error) if is_lost(&error) => {
-                    eprintln!("Error: {error}: reconnects");
-                    while let Err(error) = connect().map(|fresh| connection = fresh) {
-                        if !is_lost(&error) {
-                            return Err(error);
-                        }
-                        std::thread::sleep(LOOK_EVERY);
+        match watch.look(&mut connection) {
+            Ok(true) => {}
+            Ok(false) => std::thread::sleep(LOOK_EVERY),
+            Err(error) if is_lost(&error) => {
+                eprintln!("Error: {error}: reconnects");
+                while let Err(error) = connect().map(|fresh| connection = fresh) {
+                    if !is_lost(&error) {
+                        return Err(error);
                     }
+                    std::thread::sleep(LOOK_EVERY);
                 }
-                Err(error) => return Err(error),
             }
-        }
-        if !news {
-            std::thread::sleep(LOOK_EVERY);
+            Err(error) => return Err(error),
         }
     }
 }
@@ -68,44 +81,63 @@ fn is_lost(error: &io::Error) -> bool {
     }
 }
 
-/// The current place in the log of each partition.
-fn begin(connection: &mut Connection, pattern: &str) -> io::Result<Vec<Option<i64>>> {
-    let mut places = Vec::new();
-    loop {
-        let partition = (places.len() + 1).to_string();
-        match connection.call(&["CHANGES", &partition, "$", "MATCH", pattern])? {
-            Answer::Error(text) if text == NO_PARTITION => return Ok(places),
-            Answer::Error(text) if is_for_now(&text) => std::thread::sleep(LOOK_EVERY),
-            answer => places.push(Some(told(answer)?.0)),
+impl Watch<'_> {
+    /// Shows the next changes of each partition. Returns whether there may be more.
+    fn look(&mut self, connection: &mut Connection) -> io::Result<bool> {
+        if self.places.is_empty() {
+            self.places = current_places(connection, self.pattern)?;
         }
+        let mut has_more = false;
+        for place in &mut self.places {
+            match place.ask(connection, self.pattern)? {
+                Answer::Error(text) if is_for_now(&text) => {}
+                Answer::Error(text) if text == REPLACED => {
+                    eprintln!("{text}: continues with the new changes of all partitions");
+                    self.places.clear();
+                    return Ok(true);
+                }
+                Answer::Error(text) if text.starts_with(GONE) => {
+                    eprintln!("partition {}: {text}: continues with new changes", place.partition);
+                    place.index = None;
+                    has_more = true;
+                }
+                answer => {
+                    let (next, changes) = told(answer)?;
+                    place.index = Some(next);
+                    for change in &changes {
+                        print(change, self.as_json)?;
+                    }
+                    has_more |= !changes.is_empty();
+                }
+            }
+        }
+        Ok(has_more)
     }
 }
 
-/// Shows the next changes of one partition. Returns whether there may be more.
-fn look(
-    connection: &mut Connection,
-    at: usize,
-    place: &mut Option<i64>,
-    pattern: &str,
-    as_json: bool,
-) -> io::Result<bool> {
-    let partition = (at + 1).to_string();
-    let from = place.map_or_else(|| "$".to_owned(), |place| place.to_string());
-    match connection.call(&["CHANGES", &partition, &from, "MATCH", pattern])? {
-        Answer::Error(text) if is_for_now(&text) => Ok(false),
-        Answer::Error(text) if text.starts_with(GONE) => {
-            eprintln!("partition {partition}: {text}: continues with new changes");
-            *place = None;
-            Ok(true)
-        }
-        answer => {
-            let (next, changes) = told(answer)?;
-            *place = Some(next);
-            for change in &changes {
-                print(change, as_json)?;
+impl Place {
+    /// Asks for the changes after it.
+    fn ask(self, connection: &mut Connection, pattern: &str) -> io::Result<Answer> {
+        let from = self.index.map_or_else(|| "$".to_owned(), |index| index.to_string());
+        connection.call(&["CHANGES", &self.partition.to_string(), &from, "MATCH", pattern])
+    }
+}
+
+/// The current place in each partition. Their numbers follow those of all replaced partitions.
+fn current_places(connection: &mut Connection, pattern: &str) -> io::Result<Vec<Place>> {
+    let mut places = Vec::new();
+    let mut place = Place { partition: 1, index: None };
+    loop {
+        match place.ask(connection, pattern)? {
+            Answer::Error(text) if text == NO_PARTITION && !places.is_empty() => return Ok(places),
+            Answer::Error(text) if is_for_now(&text) => {
+                std::thread::sleep(LOOK_EVERY);
+                continue;
             }
-            Ok(!changes.is_empty())
+            Answer::Error(text) if text == REPLACED => {}
+            answer => places.push(Place { index: Some(told(answer)?.0), ..place }),
         }
+        place.partition += 1;
     }
 }
 

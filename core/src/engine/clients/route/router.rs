@@ -98,7 +98,9 @@ impl Router {
                     self.ask(id, asked, 0, &asked.args, partitions, context);
                 }
                 named => {
-                    let gone = named.is_some_and(|id| context.ring.has_dropped(id));
+                    // Clients count up to find the partitions, also past the eventual ones.
+                    let first = context.partitioning.first();
+                    let gone = named.is_some_and(|id| id < first || context.ring.has_dropped(id));
                     let text = if gone { REPLACED } else { "ERR no such partition" };
                     context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
                 }
