@@ -175,6 +175,7 @@ impl Clients<'_> {
             is_killing: pending.any(|spec| spec.name == "client|kill"),
             idle: self.longest_since(state.answered_at),
             is_disturbed,
+            lacks_majority: machines.partitions().any(|id| lacks_majority(id, machines)),
             has_stranded_events: machines.partitions().any(|id| strands_events(id, machines)),
             is_crowded: crowds.has_had(Crowd::ClosesOwn, node, since),
             is_leader_crowded: (0..machines.nodes.len()).any(asks_to_close),
@@ -188,13 +189,18 @@ impl Clients<'_> {
     }
 }
 
-/// Whether a partition has lost its majority before a replica has applied all that is committed.
-fn strands_events(id: PartitionId, machines: &Machines) -> bool {
+/// Whether half of the voters of a partition are down, or more.
+fn lacks_majority(id: PartitionId, machines: &Machines) -> bool {
     let voters = machines.rings.newest().row(id).voters();
     let nodes = voters.iter().filter_map(|it| machines.nodes.get(it.0 as usize - 1));
-    let running = nodes.filter(|node| node.up).count();
+    2 * nodes.filter(|node| node.up).count() <= voters.len()
+}
+
+/// Whether a partition has lost its majority before a replica has applied all that is committed.
+fn strands_events(id: PartitionId, machines: &Machines) -> bool {
     let mut views = (0..machines.nodes.len()).filter_map(|node| machines.view(node, id));
-    2 * running <= voters.len() && views.any(|it| it.role != Role::Leader && it.applied < it.commit)
+    lacks_majority(id, machines)
+        && views.any(|it| it.role != Role::Leader && it.applied < it.commit)
 }
 
 fn is_calm(node: usize, other: usize, since: Time, machines: &Machines) -> bool {

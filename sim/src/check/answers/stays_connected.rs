@@ -72,6 +72,8 @@ pub(crate) struct Surroundings {
     pub(crate) idle: Time,
     /// Messages of the client's node were lost, late or out of order.
     pub(crate) is_disturbed: bool,
+    /// Some partition has no running majority, so nobody can show that its keys are unchanged.
+    pub(crate) lacks_majority: bool,
     /// Crashes have deposed a leader while a long write held up the events of later entries.
     pub(crate) has_stranded_events: bool,
     /// The client's node was short of memory for its own clients.
@@ -208,7 +210,7 @@ impl StaysConnected {
             || self.killed_at.get(&around.node).is_some_and(|at| now <= at + NOTICES)
             || self.idle_limit.is_some_and(|limit| limit <= around.idle)
             || asked.messages && (around.is_disturbed || around.has_stranded_events)
-            || asked.broadcast && around.is_disturbed
+            || asked.broadcast && (around.is_disturbed || around.lacks_majority)
             || asked.broadcast && self.has_flushed && !around.announces_flushes
             || self.may_miss_changes(now, client)
             || Excuse::LoginMayBeRevoked.count_if(asked.is_revoked)
