@@ -25,7 +25,7 @@ pub(crate) enum Class {
     CatchUp,
     /// The coordinator runs a transaction with large calls or results.
     Batch,
-    /// A script makes a call with a large reply.
+    /// A script makes a call with a large reply, or has such a reply itself.
     Script,
 }
 

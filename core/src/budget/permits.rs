@@ -22,13 +22,15 @@ pub(crate) enum Purpose {
     Command(ClientId, u64),
     /// Whichever large reply to a node is next.
     NextReply(NodeId),
-    /// The reply of the long command with this number.
+    /// The same for the results of scripts that only read.
+    NextResult(NodeId),
+    /// The reply of the long command or script with this number.
     Reply(PartitionId, u64),
     /// The write in parts behind this entry.
     CatchUp(PartitionId, Index),
     /// The batch of the coordinator.
     Batch,
-    /// The script with this number, from its first large call on.
+    /// The script with this number, from its first large call on, or for its large reply.
     Script(PartitionId, u64),
     /// Bytes that the engine holds anyway.
     Report(Class),
@@ -169,7 +171,9 @@ impl Permits {
         let ends = |purpose: &Purpose, permit: &mut Permit| {
             let unwanted_for = now.since(permit.wanted_at);
             let is_stale = match purpose {
-                Purpose::NextCommand(_) | Purpose::NextReply(_) => unwanted_for > fresh_for(timing),
+                Purpose::NextCommand(_) | Purpose::NextReply(_) | Purpose::NextResult(_) => {
+                    unwanted_for > fresh_for(timing)
+                }
                 // A permit that ended between two tries of the leader would never be used.
                 Purpose::CatchUp(..) => unwanted_for.0 > resend_pause.0 + timing.patience.0,
                 Purpose::Command(..)
@@ -198,10 +202,11 @@ impl Permits {
         for permit in self.all.values_mut() {
             while let Some(Step { node, class }) = permit.next_step() {
                 let is_silent = now.since(permit.heard_at) >= silence_limit(timing);
-                self.is_cut_off |= is_silent && class == Class::Script;
-                let skips = match class {
-                    Class::Script => self.is_cut_off,
-                    _ => node != me && (is_silent || !answers(node)),
+                self.is_cut_off |= is_silent && class == Class::Script && node == me;
+                let skips = if node == me {
+                    class == Class::Script && self.is_cut_off
+                } else {
+                    is_silent || !answers(node)
                 };
                 if !skips {
                     break;

@@ -310,6 +310,8 @@ pub enum Flaw {
     LargeBatchAsksAllNodes,
     /// The scripts of all engines make their large calls at once.
     LargeCallsGoTogether,
+    /// A script that only reads builds its reply whatever the room.
+    ScriptRepliesCannotWait,
     /// The transactions of an entry all run in one turn, however large their replies are.
     EntryOutlastsTurn,
     /// With the first event of its term, a leader forgets the entries whose events it still owes.

@@ -5,6 +5,7 @@
 //! Receivers take turns by bytes, as in fair queueing.
 //!
 //! The *twin* of a write whose reply had no room waits here too. It only reads a copy of its keys.
+//! So does a script that only reads. It keeps nothing, and runs again once its reply has room.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,7 +16,7 @@ use crate::budget::allowance::Class;
 use crate::budget::permits::{Purpose, Step};
 use crate::command::{Identity, LongCommand, Scope, can_run_later};
 use crate::config::Flaw;
-use crate::context::work::{refuse_apart, start_apart, start_twin};
+use crate::context::work::{recall_script, refuse_apart, start_apart, start_twin};
 use crate::context::{Context, Origin, Request};
 use crate::ids::{ClientId, EngineId, NodeId, PartitionId, Term};
 use crate::message::Fate;
@@ -48,9 +49,18 @@ impl Way {
 /// A way and a client. The clients of another node are unknown, so sizes stand in for them.
 type FlowId = (Way, ClientId, u32);
 
+/// What builds a reply.
+#[derive(Debug)]
+enum Job {
+    Command(Box<LongCommand>),
+    Twin(Box<LongCommand>),
+    /// Its replica has the command.
+    Script,
+}
+
 #[derive(Debug)]
 struct Read {
-    command: Box<LongCommand>,
+    job: Job,
     origin: Origin,
     name: (PartitionId, u64),
     /// Its place among the commands of its client.
@@ -60,7 +70,12 @@ struct Read {
     /// Its weight in the order of turns.
     cost: usize,
     memory: usize,
-    is_twin: bool,
+}
+
+impl Read {
+    fn is_twin(&self) -> bool {
+        matches!(self.job, Job::Twin(_))
+    }
 }
 
 #[derive(Debug)]
@@ -85,6 +100,8 @@ pub(crate) struct ReadQueue {
     /// Until then, commands outside of this queue wait for room for their replies.
     awaited_until: Cell<Instant>,
     running: BTreeMap<(PartitionId, u64), (Way, Option<usize>)>,
+    /// The running ones that are scripts.
+    scripts: BTreeSet<(PartitionId, u64)>,
     /// Bytes for the replies of running reads, and the number of those with unknown sizes.
     reserved: BTreeMap<Way, usize>,
     unsized_reads: usize,
@@ -113,7 +130,7 @@ impl ReadQueue {
     /// The receivers of the twins of a partition.
     pub(crate) fn twins_of(&self, partition: PartitionId) -> impl Iterator<Item = Origin> {
         let all = self.flows.values().flat_map(|flow| &flow.reads);
-        all.filter(move |it| it.is_twin && it.name.0 == partition).map(|it| it.origin)
+        all.filter(move |it| it.is_twin() && it.name.0 == partition).map(|it| it.origin)
     }
 
     /// What the reads hold and have reserved.
@@ -147,8 +164,22 @@ impl ReadQueue {
         self.running.contains_key(&name)
     }
 
+    /// Whether any script has room for its reply.
+    #[inline]
+    pub(crate) fn has_scripts(&self) -> bool {
+        !self.scripts.is_empty()
+    }
+
+    /// Takes back the room of each script that no longer `runs`, however it has ended.
+    pub(crate) fn end_scripts(&mut self, runs: impl Fn(PartitionId, u64) -> bool) {
+        while let Some(name) = self.scripts.iter().find(|(id, number)| !runs(*id, *number)) {
+            self.end(*name, Flaw::None);
+        }
+    }
+
     /// A command has run outside of turns.
     pub(crate) fn end(&mut self, name: (PartitionId, u64), flaw: Flaw) {
+        self.scripts.remove(&name);
         match self.running.remove(&name) {
             Some((Way::Node(_), Some(_))) if Flaw::ForwardedReadKeepsRoom.active(flaw) => {}
             Some((way, Some(bytes))) => *self.reserved.entry(way).or_default() -= bytes,
@@ -191,12 +222,12 @@ pub(crate) fn room_for_reply(request: &Request<'_>, found: usize, context: &Cont
 }
 
 fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> usize {
-    let Request { spec, args, origin, .. } = request;
+    let Request { spec, origin, .. } = request;
     let room = &context.sessions.room;
     if !room.is_limited() {
         return usize::MAX;
     }
-    if spec.is_plain || can_run_later(spec, args) {
+    if spec.is_plain || can_wait(request, context) {
         if room.is_full() && is_modest(*origin, found, context) {
             return room.small();
         }
@@ -214,6 +245,12 @@ fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> us
         Way::Here | Way::Node(_) => 0,
     };
     if room.used() + handed > room.most() && !is_paged { room.for_reply(0) } else { usize::MAX }
+}
+
+/// Whether a read can build its reply later.
+fn can_wait(Request { spec, args, .. }: &Request<'_>, context: &Context<'_>) -> bool {
+    can_run_later(spec, args)
+        || spec.runs_script() && !Flaw::ScriptRepliesCannotWait.active(context.flaw)
 }
 
 /// Whether a read may build a small reply although the share is full. Such replies cannot pile up:
@@ -260,7 +297,7 @@ pub(crate) fn lacks_room(origin: Origin, found: usize, context: &Context<'_>) ->
 /// the reply is an error.
 #[cold]
 pub(crate) fn awaits_room(
-    Request { spec, args, .. }: &Request<'_>,
+    request: &Request<'_>,
     reply: &mut Reply<'_>,
     context: &Context<'_>,
 ) -> bool {
@@ -269,7 +306,7 @@ pub(crate) fn awaits_room(
     }
     reply.truncate(0);
     reply.error(NO_ROOM);
-    can_run_later(spec, args)
+    can_wait(request, context)
 }
 
 /// The bytes of replies that a way takes now.
@@ -313,7 +350,7 @@ pub(super) fn push(
     let memory = command.own_memory();
     let (cost, is_bound) = command.reply_size();
     let reply = is_bound.then_some(cost);
-    add(Read { command, origin, name, place: 0, reply, cost, memory, is_twin: false }, context);
+    add(Read { job: Job::Command(command), origin, name, place: 0, reply, cost, memory }, context);
 }
 
 /// The same for the twin of a write, whose reply has `cost` bytes.
@@ -326,7 +363,23 @@ pub(crate) fn push_twin(
 ) {
     let memory = command.own_memory();
     let reply = Some(cost);
-    add(Read { command, origin, name, place: 0, reply, cost, memory, is_twin: true }, context);
+    add(Read { job: Job::Twin(command), origin, name, place: 0, reply, cost, memory }, context);
+}
+
+/// The same for a script that only reads, and whose reply had `cost` bytes.
+pub(crate) fn push_script(
+    cost: usize,
+    origin: Origin,
+    name: (PartitionId, u64),
+    context: &mut Context<'_>,
+) {
+    // It may have outgrown the room that it had got.
+    context.read_queue.end(name, Flaw::None);
+    let memory = size_of::<Read>();
+    add(
+        Read { job: Job::Script, origin, name, place: 0, reply: Some(cost), cost, memory },
+        context,
+    );
 }
 
 /// If too many wait, the receiver with most loses its last ones.
@@ -356,11 +409,11 @@ fn add(read: Read, context: &mut Context<'_>) {
 }
 
 fn refuse(id: FlowId, at: usize, context: &mut Context<'_>) {
-    let Read { command, origin, name, is_twin, .. } = context.read_queue.remove(id, at);
-    if is_twin {
-        context.answer_bytes(name.0, origin, LOST);
-    } else {
-        refuse_apart(command.refuse(NO_ROOM), origin, name, context);
+    let Read { job, origin, name, .. } = context.read_queue.remove(id, at);
+    match job {
+        Job::Command(command) => refuse_apart(command.refuse(NO_ROOM), origin, name, context),
+        Job::Twin(_) => context.answer_bytes(name.0, origin, LOST),
+        Job::Script => recall_script(name, None, context),
     }
 }
 
@@ -397,15 +450,21 @@ pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
             }
             let queue = &mut *context.read_queue;
             queue.turn = queue.turn.max(turn);
-            let Read { command, origin, name, reply, is_twin, .. } = queue.remove(id, 0);
+            let Read { job, origin, name, reply, .. } = queue.remove(id, 0);
             // A partition that was made anew may repeat a number.
             queue.end(name, Flaw::None);
             queue.running.insert(name, (id.0, reply));
             *queue.reserved.entry(id.0).or_default() += reply.unwrap_or(0);
             queue.unsized_reads += usize::from(reply.is_none());
             context.sessions.room.take(reply.unwrap_or(0));
-            let start = if is_twin { start_twin } else { start_apart };
-            start(command, origin, name, context);
+            match job {
+                Job::Command(command) => start_apart(command, origin, name, context),
+                Job::Twin(twin) => start_twin(twin, origin, name, context),
+                Job::Script => {
+                    context.read_queue.scripts.insert(name);
+                    recall_script(name, reply, context);
+                }
+            }
         } else {
             lacks_room |= context.sessions.room.is_tight();
             continue;
@@ -418,20 +477,24 @@ pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
 /// Whether the first read of a flow may begin, as far as its size goes. A large reply needs a turn
 /// here and at the node of its client.
 fn takes_permit(id: FlowId, context: &mut Context<'_>) -> bool {
-    let Read { name: (partition, number), cost, .. } = context.read_queue.flows[&id].reads[0];
-    if cost <= context.large_item() {
+    let read = &context.read_queue.flows[&id].reads[0];
+    let Read { name: (partition, number), cost, .. } = *read;
+    let config = context.config;
+    // A script takes its turn at its replica. With a permit, it must not wait for other scripts.
+    let moves = !matches!(read.job, Job::Script);
+    // The share of a lone engine is that of its node.
+    let rests = config.engines > 1;
+    if cost <= context.large_item() || !(moves || rests) {
         return true;
     }
-    let config = context.config;
     let receiver = if let Way::Node(node) = id.0 { node } else { config.node };
     let steps = || {
-        let moves = [config.node, receiver].map(|node| Step { class: Class::Reply, node });
-        // The share of a lone engine is that of its node.
-        let rests = (config.engines > 1).then_some(Step { class: Class::Rest, node: receiver });
-        moves.into_iter().chain(rests).collect()
+        let way = [config.node, receiver].map(|node| Step { class: Class::Reply, node });
+        let rest = Step { class: Class::Rest, node: receiver };
+        way.into_iter().filter(|_| moves).chain(rests.then_some(rest)).collect()
     };
     let permits = &mut context.peers.rooms.permits;
-    let next = Purpose::NextReply(receiver);
+    let next = if moves { Purpose::NextReply(receiver) } else { Purpose::NextResult(receiver) };
     let is_granted = permits.want(next, cost, steps, context.now.mono);
     if is_granted {
         permits.begin(next, Purpose::Reply(partition, number), cost);
@@ -450,7 +513,7 @@ fn is_wanted(read: &Read, context: &Context<'_>) -> bool {
     let has_room = |it: &Client| it.stashed_bytes() < most || it.has_answered(ticket.sequence);
     // The empty reply before a write of ack level `all` waits for that of the write.
     sessions.is_first(ticket)
-        || read.is_twin && sessions.is_next(ticket)
+        || read.is_twin() && sessions.is_next(ticket)
         || sessions.client(ticket.client).is_none_or(has_room)
 }
 
@@ -497,12 +560,13 @@ pub(crate) fn shed_outdated<'s>(
     let mut refused = Vec::new();
     for (id, flow) in &context.read_queue.flows {
         for (at, read) in flow.reads.iter().enumerate() {
+            let (Job::Command(command) | Job::Twin(command)) = &read.job else { continue };
             let partition = read.name.0;
-            let kind = usize::from(read.is_twin);
+            let kind = usize::from(read.is_twin());
             let mut fits = true;
-            compared += read.command.each_outdated(store_of(partition), |identity, bytes| {
+            compared += command.each_outdated(store_of(partition), |identity, bytes| {
                 // A collection shares the pages that a write has not changed.
-                let is_shared = read.is_twin && matches!(identity, Identity::Version(_));
+                let is_shared = read.is_twin() && matches!(identity, Identity::Version(_));
                 let own = if is_shared { read.cost + 2 * limits.page_bytes } else { bytes };
                 let value = (partition, identity, bytes);
                 if sums[kind] < most[kind] && counted.insert(value) {

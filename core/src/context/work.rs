@@ -24,8 +24,10 @@ pub(crate) enum Done {
     Command { partition: PartitionId, number: u64, result: Box<LongResult> },
     /// A piece of a transaction across partitions has run, and has visited this many items.
     Piece { partition: PartitionId, number: u64, piece: Box<LongPiece>, visited: usize },
-    /// A long call of a script or transaction has run.
-    Call { partition: PartitionId, number: u64, call: Box<LongCall> },
+    /// A long call of a script or transaction has run. `None`: a script has its permit.
+    Call { partition: PartitionId, number: u64, call: Option<Box<LongCall>> },
+    /// A script that only reads has this room for its reply. `None`: it is refused.
+    Room { partition: PartitionId, number: u64, bytes: Option<usize> },
     /// Calls of a draft have run.
     Draft { partition: PartitionId, number: u64, draft: Box<Draft> },
     /// A command of an eventual write has run.
@@ -95,6 +97,15 @@ pub(super) fn refuse_apart(
     result.reply = result.reply.map(|reply| origin.prepare(partition, reply, result.found));
     let done = Done::Command { partition, number, result: Box::new(result) };
     context.out.work.push(Work::new(move || done));
+}
+
+/// Returns a script that has waited for room to its replica.
+pub(super) fn recall_script(
+    (partition, number): (PartitionId, u64),
+    bytes: Option<usize>,
+    context: &mut Context<'_>,
+) {
+    context.out.work.push(Work::new(move || Done::Room { partition, number, bytes }));
 }
 
 /// Lets another thread run a command now.

@@ -193,6 +193,6 @@ fn is_over(purpose: Purpose, partitions: &Partitions, context: &Context<'_>) -> 
         Purpose::Script(partition, number) => {
             partitions.replica(partition).is_none_or(|it| !it.runs_script(number))
         }
-        Purpose::NextReply(_) | Purpose::Report(_) => false,
+        Purpose::NextReply(_) | Purpose::NextResult(_) | Purpose::Report(_) => false,
     }
 }

@@ -375,6 +375,12 @@ impl Turn<'_> {
                     partitions.touch(partition);
                 }
             }
+            Done::Room { partition, number, bytes } => {
+                if let Some(replica) = partitions.replica_mut(partition) {
+                    replica.on_script_room(number, bytes);
+                    partitions.touch(partition);
+                }
+            }
             Done::Call { partition, number, call } => {
                 if let Some(replica) = partitions.replica_mut(partition) {
                     replica.on_call_done(number, call);

@@ -1,5 +1,6 @@
 //! The calls of scripts that may return a large reply. A script holds that reply twice, once in its
 //! heap, and each partition of each engine may run one. So they take turns among the large items.
+//! So does a script that only reads, once it is known to have a large reply of its own.
 //!
 //! **Invariant: a permit decides when a call runs, never whether.** Its script may be committed.
 
@@ -33,17 +34,17 @@ impl LargeCall {
 }
 
 impl LargeCalls {
-    /// Keeps a call with a reply of up to `bytes`, until its script has its turn at this `node`.
+    /// Keeps a call with a reply of up to `bytes`, until its script has its turn at the `nodes`.
     pub(crate) fn add(
         &mut self,
         call: LargeCall,
         bytes: usize,
-        node: NodeId,
+        nodes: [NodeId; 2],
         permits: &mut Permits,
         now: Instant,
     ) {
-        let step = Step { class: Class::Script, node };
-        permits.want(call.purpose(), bytes.saturating_mul(2), || [step].into(), now);
+        let steps = || nodes.map(|node| Step { class: Class::Script, node }).into();
+        permits.want(call.purpose(), bytes.saturating_mul(2), steps, now);
         self.waiting.push(call);
     }
 

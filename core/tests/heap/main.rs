@@ -120,20 +120,34 @@ fn large_replies_after_small_ones_arrive_at_the_pace_of_their_reader() {
 }
 
 #[test]
-fn a_crowd_of_reads_that_cannot_wait_stays_within_the_budget() {
+fn a_crowd_of_watchers_stays_within_the_budget() {
     let (_turn, mut cluster) = start();
     cluster.connect((0, FAST), |at| (at < 5).then(|| format!("SET k {}", "v".repeat(VALUE / 4))));
     cluster.run(500);
-    // The share of links bounds forwarded scripts, and this cluster has none. Its last node leads.
-    let script = "EVAL_RO return(redis.call('GET',KEYS[1])) 1 k";
-    for (read, first) in [("CHANGES 1 65535", 0), (script, cluster.places() - 2)] {
-        for place in first..cluster.places() {
-            let once = move |at| (at == 0).then(|| read.into());
-            let crowd: Vec<_> = (0..200).map(|_| cluster.connect((place, FAST), once)).collect();
-            let case = format!("{read} at engine {place}");
-            run_within_budget(&mut cluster, 500, &case);
-            let most = crowd.iter().map(|it| cluster.clients[it].received).max();
-            assert!(most > Some(VALUE / 4), "{case}: some are served, {most:?}");
+    for place in 0..cluster.places() {
+        let once = |at| (at == 0).then(|| "CHANGES 1 65535".into());
+        let crowd: Vec<_> = (0..200).map(|_| cluster.connect((place, FAST), once)).collect();
+        let case = format!("engine {place}");
+        run_within_budget(&mut cluster, 500, &case);
+        let most = crowd.iter().map(|it| cluster.clients[it].received).max();
+        assert!(most > Some(VALUE / 4), "{case}: some are served, {most:?}");
+        cluster.disconnect_all();
+    }
+}
+
+#[test]
+fn a_crowd_of_scripts_that_only_read_is_served_within_the_budget() {
+    let (_turn, mut cluster) = start();
+    for result in ["redis.call('GET',KEYS[1])", "string.rep('v',ARGV[1])"] {
+        for place in 0..cluster.places() {
+            let once =
+                move |at| (at == 0).then(|| format!("EVAL_RO return({result}) 1 large {VALUE}"));
+            let crowd: Vec<_> = (0..100).map(|_| cluster.connect((place, FAST), once)).collect();
+            let case = format!("{result} at engine {place}");
+            run_within_budget(&mut cluster, 2_000, &case);
+            for client in crowd.iter().map(|it| &cluster.clients[it]) {
+                assert_eq!((client.received, client.is_closed), (REPLY, false), "{case}");
+            }
             cluster.disconnect_all();
         }
     }

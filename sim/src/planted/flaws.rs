@@ -213,6 +213,7 @@ const WITNESSES: &[Witness] = &[
     witness!(LargeBatchTakesNoTurn, "AsDocumented", "a_large_transaction_takes_its_turn"),
     witness!(LargeBatchAsksAllNodes, "ArrivalsFit", "large_results_arrive_node_by_node"),
     witness!(LargeCallsGoTogether, "AsDocumented", "large_calls_of_scripts_take_turns"),
+    witness!(ScriptRepliesCannotWait, "WithinBudget", "large_replies_of_scripts_wait_for_room"),
     witness!(EntryOutlastsTurn, "ShortTurns", "a_turn_builds_few_large_replies"),
     witness!(
         HeldUpEntriesForgotten,

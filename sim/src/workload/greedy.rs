@@ -21,6 +21,8 @@ const CLIENTS: usize = 4;
 const KEYSPACE: &[u8] = b"11";
 const KEY: &[u8] = b"greedy";
 const VALUE: &[u8] = &[b'g'; 4_200];
+/// Its result is too large to be built at once.
+const SCRIPT: &[u8] = b"return string.rep(redis.call('GET', KEYS[1]), 25)";
 const QUEUED: &[u8] = b"+QUEUED\r\n";
 /// The commands of one act, and the copies of the value in each command or reply.
 const BURST: usize = 6;
@@ -32,6 +34,7 @@ enum Greed {
     ReadsMuch,
     ReadsInTransactions,
     ReadsAcross,
+    ReadsByScripts,
     GetsByWrites,
     LeavesRepliesUnread,
     /// It publishes to a channel that all such clients subscribe to.
@@ -42,7 +45,7 @@ enum Greed {
     Blocks,
 }
 
-const GREEDS: [Greed; 11] = [
+const GREEDS: [Greed; 12] = [
     Greed::ReadsMuch,
     Greed::ReadsInTransactions,
     Greed::ReadsAcross,
@@ -54,6 +57,7 @@ const GREEDS: [Greed; 11] = [
     Greed::Subscribes,
     Greed::Watches,
     Greed::Blocks,
+    Greed::ReadsByScripts,
 ];
 
 /// The greedy clients.
@@ -163,6 +167,7 @@ impl Greedy {
                         [&[b"SELECT", b"0"], &[b"EXISTS", &name[8..12]], &[b"SELECT", KEYSPACE]];
                     queue(client, &[&[&[b"GET", KEY][..]; COPIES][..], &last].concat(), clients)
                 }
+                Greed::ReadsByScripts => &[b"EVAL_RO", SCRIPT, b"1", KEY],
                 Greed::GetsByWrites => queue(client, &[&[b"GETEX", KEY][..]; COPIES], clients),
                 Greed::NeverExecutes => &[b"ECHO", &VALUE.repeat(COPIES)],
                 Greed::Subscribes => &[b"SUBSCRIBE", &name],

@@ -7,7 +7,7 @@ use crate::command::run::{Found, Outcome, Reading};
 use crate::command::scripts::calls::Access;
 use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::interpreter::Interpreter;
-use crate::command::scripts::script::{Progress, Script};
+use crate::command::scripts::script::{KILLED, Progress, Script};
 use crate::command::scripts::steps_of_turn;
 use crate::command::transaction::Queued;
 use crate::config::{Bug, Limits};
@@ -42,6 +42,11 @@ impl ScriptRead {
     /// Bytes of its Lua heap.
     pub(crate) fn heap(&self) -> u64 {
         self.script.as_ref().map_or(0, Script::heap)
+    }
+
+    /// About the bytes of its reply once it has returned, also if these had no room.
+    pub(crate) fn result_bytes(&self) -> usize {
+        self.script.as_ref().map_or(0, |script| script.result_bytes)
     }
 
     /// Goes on for as long as a turn may. [`Outcome::Long`]: it needs another turn.
@@ -82,6 +87,8 @@ impl ScriptRead {
                 retry.put(reply);
                 Outcome::Done
             }
+            // It runs again once its reply has room, and makes its calls again.
+            _ if reply.is_full() && reply.most() < limits.result_bytes => Outcome::Done,
             Progress::Ended | Progress::Aborted => {
                 script.report_calls(interpreter);
                 Outcome::Done
@@ -101,6 +108,9 @@ impl ScriptRead {
 
     /// Replies with the error for SCRIPT KILL.
     pub(crate) fn put_killed(&self, reply: &mut Reply<'_>) {
-        self.script.as_ref().expect("it has had a turn").put_killed(reply);
+        match &self.script {
+            Some(script) => script.put_killed(reply),
+            None => reply.error(KILLED),
+        }
     }
 }

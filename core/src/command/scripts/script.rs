@@ -57,6 +57,8 @@ pub(super) struct Script {
     run: Run,
     /// The SHA-1 of its text.
     sha: Sha,
+    /// The bytes that its result has counted. A reply has about as many, or fewer.
+    pub(super) result_bytes: usize,
     /// The name of the function; empty for a script.
     name: Vec<u8>,
     /// For a function, until its library has loaded.
@@ -157,7 +159,17 @@ impl Script {
         caller.ignores_locks = Flaw::ScriptPassesLock.active(interpreter.flaw);
         let loading = (is_function && callback.is_none()).then_some(loading);
         let flaw = interpreter.flaw;
-        Ok(Self { run, sha, name, loading, caller, most_heap, flaw, awaited: None })
+        Ok(Self {
+            run,
+            sha,
+            result_bytes: 0,
+            name,
+            loading,
+            caller,
+            most_heap,
+            flaw,
+            awaited: None,
+        })
     }
 
     /// Goes on for about `steps` steps, and takes those that it has used from them.
@@ -285,6 +297,7 @@ impl Script {
             written = self.write_result(MOST_MEMORY, &mut Reply::nowhere());
             assert!(!written.is_whole || written.bytes > most, "each reply has the same count");
         }
+        self.result_bytes = written.bytes;
         self.run.charge(written.bytes as u64 / 16);
         let claimed =
             if written.is_whole { access.claim(written.bytes) } else { Err(Halt::Memory) };

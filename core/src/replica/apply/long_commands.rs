@@ -94,7 +94,7 @@ impl LongCommands {
         let bytes = call.largest_reply();
         let work = Work::new(move || {
             call.run();
-            Done::Call { partition, number, call }
+            Done::Call { partition, number, call: Some(call) }
         });
         let is_large = bytes > context.large_item();
         let takes_turn = is_large && !Flaw::LargeCallsGoTogether.active(context.flaw);
@@ -104,7 +104,28 @@ impl LongCommands {
         let call = LargeCall { partition, script, work };
         let rooms = &mut context.peers.rooms;
         let node = context.config.node;
-        rooms.large_calls.add(call, bytes, node, &mut rooms.permits, context.now.mono);
+        rooms.large_calls.add(call, bytes, [node; 2], &mut rooms.permits, context.now.mono);
+    }
+
+    /// Holds a script until it has its turn for a reply of `bytes`, here and at the node of its
+    /// client.
+    pub(super) fn await_permit(
+        &mut self,
+        partition: PartitionId,
+        script: u64,
+        bytes: usize,
+        origin: Origin,
+        context: &mut Context<'_>,
+    ) {
+        assert!(!self.holds_scripts(), "one call at a time is away");
+        let number = self.begin(context);
+        self.call = Some(number);
+        let work = Work::new(move || Done::Call { partition, number, call: None });
+        let here = context.config.node;
+        let receiver = if let Origin::Peer { node, .. } = origin { node } else { here };
+        let call = LargeCall { partition, script, work };
+        let rooms = &mut context.peers.rooms;
+        rooms.large_calls.add(call, bytes, [here, receiver], &mut rooms.permits, context.now.mono);
     }
 
     /// A command begins that takes longer than a turn may. Returns its number.
@@ -229,9 +250,11 @@ impl Replica {
         }
     }
 
-    /// A long call has run.
-    pub(crate) fn on_call_done(&mut self, number: u64, call: Box<LongCall>) {
-        if self.long_commands.call.take_if(|away| *away == number).is_some() {
+    /// A long call has run, or a script has its permit.
+    pub(crate) fn on_call_done(&mut self, number: u64, call: Option<Box<LongCall>>) {
+        if self.long_commands.call.take_if(|away| *away == number).is_some()
+            && let Some(call) = call
+        {
             self.scripts.take_back(call);
         }
     }

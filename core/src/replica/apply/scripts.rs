@@ -7,17 +7,15 @@
 //! * While a script that only reads is unfinished, nothing is applied. Such reads run one by one.
 //!   Their clients send nothing meanwhile, so each may see a later state than the one it asked for.
 
+mod reads;
+
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
-use alloc::vec::Vec;
-use core::cell::Cell;
-use core::hint::cold_path;
 
 use crate::budget::Holder;
 use crate::budget::permits::Purpose;
 use crate::command::{
-    self, Applied, CommandId, Effects, ITEMS_OF_CALLS, LongCall, Micros, NOT_BUSY, Outcome, Queued,
-    Reading, ScriptRead, ScriptWrite, UNKILLABLE,
+    self, Applied, Effects, ITEMS_OF_CALLS, LongCall, Micros, ScriptRead, ScriptWrite,
 };
 use crate::config::{Flaw, Size, planted};
 use crate::context::{Context, Origin, Request};
@@ -27,20 +25,18 @@ use crate::replica::apply::NextOperation;
 use crate::replica::apply::large_replies::originals_for;
 use crate::replica::pubsub::audience::LoggedAudience;
 use crate::replica::read::changes::index_of;
-use crate::resp::{ArgsBuffer, Bounded, Reply};
-use crate::time::{Instant, LogClock};
+use crate::resp::Bounded;
+use reads::QueuedRead;
 
 /// A script with a heap up to this size never holds up other partitions.
 const SMALL_HEAP: Size = Size::new(256 << 10, 1 << 10);
-
-const KILLS: [CommandId; 2] = [CommandId::named("script|kill"), CommandId::named("function|kill")];
 
 /// The scripts of a replica that need more than a turn.
 #[derive(Debug, Default)]
 pub(in crate::replica) struct Scripts {
     write: ScriptWrite,
-    /// The numbers of the reads, oldest first, and the run of the first one.
-    reads: VecDeque<u64>,
+    /// The reads, oldest first, and the run of the first one.
+    reads: VecDeque<QueuedRead>,
     running: Option<ScriptRead>,
     /// The earliest time that the next read may get from TIME.
     earliest: Micros,
@@ -68,14 +64,6 @@ impl Scripts {
     #[inline]
     pub(in crate::replica) fn has_reads(&self) -> bool {
         !self.reads.is_empty()
-    }
-
-    /// Lets later scripts see a later time than a read has seen, whether they read or write.
-    fn pass_time(&mut self, read: &ScriptRead, log_clock: &mut LogClock, now: Instant) {
-        if let Some(seen) = read.time_seen() {
-            self.earliest = self.earliest.max(seen.next());
-            log_clock.catch_up(seen.next().stamp(), now);
-        }
     }
 
     /// The number of the running script, unless its `command` is large and has a permit already.
@@ -196,107 +184,6 @@ impl Replica {
         Applied::Whole(0)
     }
 
-    /// Lets the script of a read take the steps of one turn. Most need no more.
-    pub(in crate::replica) fn try_script(
-        &mut self,
-        &Request { spec, keyspace, args, .. }: &Request<'_>,
-        reading: Reading<'_>,
-        reply: &mut Bounded<'_>,
-        context: &mut Context<'_>,
-    ) -> Outcome {
-        if !self.admits_script(false, context) {
-            return Outcome::Long;
-        }
-        let mut run = ScriptRead::new(reading, self.scripts.earliest);
-        let command = &Queued { spec, keyspace, args };
-        self.eviction.ask_for_accesses(context);
-        let limits = &context.config.limits;
-        let outcome = run.resume(command, limits, &self.base.store, context.interpreter, reply);
-        self.eviction.note_scripts(context);
-        self.scripts.pass_time(&run, &mut self.base.log_clock, context.now.mono);
-        reading.found.set(run.found.get());
-        outcome
-    }
-
-    /// Queues a read whose script needs more. It begins anew. Returns its number.
-    pub(in crate::replica) fn run_script_later(&mut self, context: &mut Context<'_>) -> u64 {
-        let number = self.long_commands.begin(context);
-        self.scripts.reads.push_back(number);
-        number
-    }
-
-    /// Gives the oldest read that runs a script the steps of this turn.
-    #[inline]
-    pub(in crate::replica) fn resume_script_read(&mut self, context: &mut Context<'_>) {
-        let Some(&number) = self.scripts.reads.front() else { return };
-        cold_path();
-        if !self.may_resume_script_read(context) {
-            return;
-        }
-        let mut run =
-            self.scripts.running.take().unwrap_or_else(|| self.begin_script_read(context));
-        self.eviction.ask_for_accesses(context);
-        // The replica may have lost its leadership since, and returned its reads.
-        if let Some(read) = self.reads.numbered(number) {
-            let mut buffer = ArgsBuffer::default();
-            let mut bytes = Vec::new();
-            let args = buffer.decode(&read.args).expect("it was encoded here");
-            let command = Queued { spec: read.spec, keyspace: read.keyspace, args };
-            let limits = &context.config.limits;
-            let reply = &mut Bounded::new(&mut bytes, read.proto, limits.result_bytes);
-            let outcome =
-                run.resume(&command, limits, &self.base.store, context.interpreter, reply);
-            self.scripts.pass_time(&run, &mut self.base.log_clock, context.now.mono);
-            self.eviction.note_scripts(context);
-            match outcome {
-                Outcome::Long => {
-                    let script = self.scripts.number_for_permit(&read.args, context);
-                    self.note_heap(run.heap(), context);
-                    let detour = run.detour().expect("it has had a turn");
-                    self.long_commands.call_apart(self.base.id, script, detour, context);
-                    return self.scripts.running = Some(run);
-                }
-                Outcome::Done => self.reads.end_script(number, Some(bytes), run.found.get()),
-                Outcome::Overdue => self.reads.end_script(number, None, run.found.get()),
-            }
-        }
-        self.note_heap(0, context);
-        self.scripts.reads.pop_front();
-        if context.sessions.room.is_limited() {
-            self.scripts.held_up = self.base.raft.commit();
-        }
-    }
-
-    /// Whether the oldest read that runs a script may take steps in this turn.
-    fn may_resume_script_read(&self, context: &mut Context<'_>) -> bool {
-        // The read would see a script of the log half done.
-        if self.base.store.has_open_journal() {
-            return false;
-        }
-        if self.long_commands.holds_scripts() {
-            return false;
-        }
-        // The entries that the last read has held up come first, so that reads cannot starve them.
-        if self.is_behind() && self.base.applied < self.scripts.held_up {
-            return false;
-        }
-        self.admits_script(self.scripts.holds_store(), context)
-    }
-
-    /// Begins the script of a read, at the present applied stamp and log clock.
-    fn begin_script_read(&mut self, context: &mut Context<'_>) -> ScriptRead {
-        self.scripts.number += 1;
-        let reading = Reading {
-            log: self.base.applied_at(),
-            clock: self.base.clock(context),
-            chance: context.chance.bits(),
-            found: &Cell::default(),
-            steps: 0,
-            bug: context.config.bug,
-        };
-        ScriptRead::new(reading, self.scripts.earliest)
-    }
-
     /// Notes the heap that a script keeps until the next turn.
     fn note_heap(&self, bytes: u64, context: &mut Context<'_>) {
         let part =
@@ -306,38 +193,5 @@ impl Replica {
             (bytes > part.max(SMALL_HEAP.within(&context.config.limits) as u64)).then_some(bytes),
             context.now.mono,
         );
-    }
-
-    /// Answers a read if it is SCRIPT KILL or FUNCTION KILL. It must not wait, as other reads do.
-    pub(in crate::replica) fn kills_scripts(
-        &mut self,
-        request: &Request<'_>,
-        context: &mut Context<'_>,
-    ) -> bool {
-        if !KILLS.contains(&request.spec.id) {
-            return false;
-        }
-        let numbers = core::mem::take(&mut self.scripts.reads);
-        let mut running = self.scripts.running.take();
-        if running.is_some() {
-            self.note_heap(0, context);
-        }
-        for number in &numbers {
-            let Some(read) = self.reads.numbered(*number) else { continue };
-            let mut bytes = Vec::new();
-            let reply = &mut Reply::new(&mut bytes, read.proto);
-            match running.take() {
-                Some(run) => run.put_killed(reply),
-                None => reply.error(command::KILLED),
-            }
-            self.reads.end_script(*number, Some(bytes), command::Found::default());
-        }
-        let is_writing = self.scripts.write.is_within_script();
-        context.answer(self.base.id, request.origin, request.proto, |reply| match numbers.len() {
-            0 if is_writing => reply.error(UNKILLABLE),
-            0 => reply.error(NOT_BUSY),
-            _ => reply.ok(),
-        });
-        true
     }
 }

@@ -185,7 +185,7 @@ pub(crate) struct Reads {
     /// Those that still need this replica to lead. Later reads of their clients wait for them.
     unfinished: LatestReads,
     /// Bytes in the answers of waiting reads.
-    pub(super) found_bytes: usize,
+    pub(in crate::replica) found_bytes: usize,
     /// The expected size of the next reads.
     pub(super) finds: AnswerBudget,
     /// The round that this turn's reads share; 0 if none was begun.
@@ -320,10 +320,25 @@ impl Reads {
         answer: Option<Vec<u8>>,
         found: command::Found,
     ) {
-        let read = self.waiting.iter_mut().find(|read| read.runs_as(number));
-        self.found_bytes += answer.as_ref().map_or(0, Vec::len);
         let state = answer.map_or(State::Waits, |answer| State::Found(answer, found));
-        read.expect("its script has just run").state = state;
+        self.end_run(number, state);
+    }
+
+    /// The same with an answer that [`Origin::prepare`] has made.
+    pub(in crate::replica) fn end_script_with_long(
+        &mut self,
+        number: u64,
+        answer: Vec<u8>,
+        found: command::Found,
+    ) {
+        self.end_run(number, State::Ran(answer, found));
+    }
+
+    fn end_run(&mut self, number: u64, state: State) {
+        let read = self.waiting.iter_mut().find(|read| read.runs_as(number));
+        let read = read.expect("its script has just run");
+        read.state = state;
+        self.found_bytes += read.found_bytes();
     }
 
     /// The reads that run outside of turns.
@@ -372,6 +387,11 @@ impl Base {
 }
 
 impl Replica {
+    /// Whether the read with this number still runs outside of turns.
+    pub(crate) fn runs_read(&self, number: u64) -> bool {
+        self.reads.numbered(number).is_some()
+    }
+
     /// Answers a read, or keeps it until that is possible.
     pub(crate) fn accept_read(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
         assert!(self.base.raft.leads(), "only a leader answers linearizable reads");

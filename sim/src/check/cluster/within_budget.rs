@@ -6,7 +6,7 @@
 //! Closing clients comes too late for replies that are built already, so their peak counts too.
 //!
 //! Finds: `TransactionsNotCounted`, `SharedMessagesNotCounted`, `ForwardedReadKeepsRoom`,
-//! `WriteReplyNeverWaits`, `BatchIgnoresRoom`.
+//! `WriteReplyNeverWaits`, `BatchIgnoresRoom`, `ScriptRepliesCannotWait`.
 
 use driftless_core::Engine;
 use driftless_core::budget::{Books, Budget, Holder};

@@ -13,7 +13,15 @@ const SCRIPT: &[u8] = b"redis.call('SET', KEYS[1], ARGV[1], 'PX', 1) return 1";
 /// Lets clients at all nodes work at once, beside 24 MB of keys. No node may pass its limit,
 /// nor when it replays their writes.
 fn crowd(nodes: usize, clients: usize, work: impl Fn(usize, &mut Client) + Sync) {
-    let mut cluster = Cluster::start_program(capped(), nodes, &SHAPE);
+    crowd_at(Cluster::start_program(capped(), nodes, &SHAPE), nodes, clients, work);
+}
+
+fn crowd_at(
+    mut cluster: Cluster,
+    nodes: usize,
+    clients: usize,
+    work: impl Fn(usize, &mut Client) + Sync,
+) {
     (0..nodes).for_each(|at| serves(&cluster, at));
     let mut first = Client::to(cluster.address(0));
     for number in 0..24 {
@@ -45,6 +53,20 @@ fn all_scripts_with_large_values_succeed() {
         let answer = client.call(&[b"EVAL", SCRIPT, b"1", key.as_bytes(), &value]);
         assert_eq!(answer, Answer::Integer(1));
     });
+}
+
+#[test]
+fn all_scripts_that_only_read_return_their_large_results() {
+    let script = format!("return string.rep('x', {LARGEST})");
+    let read = |number: usize, client: &mut Client| {
+        let answer = client.call(&["EVAL_RO", &script, "1", &format!("key:{number}")]);
+        let is_whole = matches!(&answer, Answer::Bulk(bytes) if bytes.len() == LARGEST);
+        assert!(is_whole, "{:.200}", format!("{answer:?}"));
+    };
+    crowd(1, 12, read);
+    // One node leads, two follow, and one has no replica.
+    let shape = ["--engines=1", "--partitions=1", "--fsync=never"];
+    crowd_at(Cluster::start_program(capped(), 4, &shape), 4, 24, read);
 }
 
 #[test]

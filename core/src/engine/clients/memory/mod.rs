@@ -130,6 +130,7 @@ impl Clients {
             || memory.wake.is_some()
             || memory.owes_receipt
             || context.read_queue.has_waiting()
+            || context.read_queue.has_scripts()
             || context.read_queue.is_sibling_behind(room.portion(), now)
         {
             self.relieve(is_due, partitions, context);
@@ -140,6 +141,8 @@ impl Clients {
     fn relieve(&mut self, is_due: bool, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
         let log_bytes = context.wal.bytes();
+        let runs = |id, number| partitions.replica(id).is_some_and(|it| it.runs_read(number));
+        context.read_queue.end_scripts(runs);
         let shedding = &mut self.memory.shedding;
         if context.read_queue.has_waiting()
             && shedding.is_due(now, log_bytes, context.sessions.room.portion())

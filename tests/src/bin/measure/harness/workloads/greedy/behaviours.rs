@@ -108,6 +108,8 @@ const CHANGING_VALUES: &str = "SET % <1> EX 900;APPEND % <9>;SET % <100> EX 900;
 const WIDE_SCRIPT: &str = "EVAL return\tredis.call('MGET',unpack(KEYS)) 192 @64 @64 @64";
 const RETURNING_SCRIPT: &str =
     "EVAL redis.call('INCR',KEYS[2])return\tredis.call('GET',KEYS[1]) 2 model {model}n";
+/// It makes no call, so nothing shows its size beforehand.
+const BUILDING_SCRIPT: &str = "EVAL_RO return\tstring.rep('x',15728640) 1 #";
 /// The replies to these calls just fit into the heap of a script, and exceed it.
 const LARGEST_CALLS: &str = "EVAL redis.call('MGET',unpack(KEYS)) 30 @30;\
                              EVAL redis.call('MGET',unpack(KEYS)) 60 @60";
@@ -200,6 +202,7 @@ pub(crate) const AT_LIMITS: [&[Behaviour]; 4] = [
         redis("largest-across", LARGEST_ACROSS, 100).after(CONSENSUS),
         redis("largest-fields", LARGEST_FIELD, 100).after("SELECT 3"),
         redis("largest-reads", LARGEST_READS, 100).after(CONSENSUS),
+        redis("largest-built", BUILDING_SCRIPT, 100).after(CONSENSUS),
         redis("largest-unread", LARGEST_READS, 100).after(CONSENSUS).unread(),
     ],
     &[
