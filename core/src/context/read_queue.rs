@@ -5,7 +5,7 @@
 //! Receivers take turns by bytes, as in fair queueing.
 //!
 //! The *twin* of a write whose reply had no room waits here too. It only reads a copy of its keys.
-//! So does a script that only reads. It keeps nothing, and runs again once its reply has room.
+//! A script that only reads waits here without any keys, and runs again once its reply has room.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -480,7 +480,8 @@ fn takes_permit(id: FlowId, context: &mut Context<'_>) -> bool {
     let read = &context.read_queue.flows[&id].reads[0];
     let Read { name: (partition, number), cost, .. } = *read;
     let config = context.config;
-    // A script takes its turn at its replica. With a permit, it must not wait for other scripts.
+    // A script asks for its permit only when it is next at its replica. Until then it may wait for
+    // other scripts, which need the same allowance.
     let moves = !matches!(read.job, Job::Script);
     // The share of a lone engine is that of its node.
     let rests = config.engines > 1;

@@ -1,6 +1,6 @@
 //! The calls of scripts that may return a large reply. A script holds that reply twice, once in its
 //! heap, and each partition of each engine may run one. So they take turns among the large items.
-//! So does a script that only reads, once it is known to have a large reply of its own.
+//! A script that only reads also takes a turn before it builds a large result again.
 //!
 //! **Invariant: a permit decides when a call runs, never whether.** Its script may be committed.
 

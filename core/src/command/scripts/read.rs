@@ -44,7 +44,7 @@ impl ScriptRead {
         self.script.as_ref().map_or(0, Script::heap)
     }
 
-    /// About the bytes of its reply once it has returned, also if these had no room.
+    /// Estimates the size of its reply once it has returned, even if that reply had no room.
     pub(crate) fn result_bytes(&self) -> usize {
         self.script.as_ref().map_or(0, |script| script.result_bytes)
     }

@@ -1,8 +1,8 @@
 //! Scripts that only read. Most end in their first turn. The others begin anew, one by one.
 //!
 //! **Invariant: a script whose reply has no room holds nothing while it waits for that.** It drops
-//! its result, waits in the [read queue](crate::context::read_queue), and runs again. So a slow
-//! client delays no write.
+//! its result, waits in the [read queue](crate::context::read_queue), and runs again. Writes
+//! wait only for that run, and for its permit if the result is large.
 
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -128,7 +128,7 @@ impl Replica {
         let request =
             Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
         let limits = &context.config.limits;
-        // A reply may grow between two runs. It must double before it waits again.
+        // The result may have grown since the last run. It waits again only if it has doubled.
         let reserved = room.map_or(0, |bytes| limits.result_bytes.min(2 * bytes));
         let most = room_for_reply(&request, self.reads.found_bytes, context).max(reserved);
         let mut bytes = Vec::new();
