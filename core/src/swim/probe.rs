@@ -3,7 +3,7 @@
 //! (section 3.1). If it does not answer them either, they send a nack (Lifeguard). So a failed
 //! probe shows whose connection is bad.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::Swim;
@@ -28,9 +28,11 @@ pub(crate) struct Prober {
     /// When the next period begins; `None` without other members.
     next_at: Option<Instant>,
     sequence: u32,
-    /// The node that last brought an answer to a ping-req. It may be the only one that reaches both
-    /// this node and others, so it is asked each time.
-    helper: Option<NodeId>,
+    /// By target, the node that last brought an answer to a ping-req. It may be the only one that
+    /// reaches both, so it is asked each time.
+    helpers: BTreeMap<NodeId, NodeId>,
+    /// The last of them. It is the best guess for any other target.
+    last_helper: Option<NodeId>,
     chance: Chance,
 }
 
@@ -55,7 +57,8 @@ impl Prober {
             probe: None,
             next_at: None,
             sequence: 0,
-            helper: None,
+            helpers: BTreeMap::new(),
+            last_helper: None,
             chance,
         }
     }
@@ -96,8 +99,9 @@ impl Prober {
     /// Handles an ack. Returns whether it answers the current probe.
     pub(crate) fn on_ack(&mut self, sender: NodeId, sequence: u32, target: NodeId) -> bool {
         let probe = self.probe.take_if(|probe| probe.answers_to(sequence, target));
-        if probe.as_ref().is_some_and(|probe| probe.helpers_asked > 0) {
-            self.helper = Some(sender);
+        if probe.is_some() && sender != target {
+            self.helpers.insert(target, sender);
+            self.last_helper = Some(sender);
         }
         probe.is_some()
     }
@@ -221,17 +225,17 @@ impl Swim {
         }
     }
 
-    /// Random members that get a ping-req. The one that has helped last is among them.
+    /// Random members that get a ping-req. One that has helped before is among them.
     fn pick_helpers(&mut self, target: NodeId) -> Vec<NodeId> {
         let bug = self.config.bug;
         let fits = |member: &Member| member.node != target && member.liveness == Liveness::Alive;
         let count = self.config.timing.indirect;
         let count = planted!(count, bug, NoIndirectProbe => 0);
         let mut helpers = self.view.pick(&mut self.peers, count as usize, fits);
-        let proven = self.prober.helper;
-        let proven = planted!(proven, bug, HelperForgotten => None);
-        let proven = proven.and_then(|node| self.view.member(node));
-        if let Some(proven) = proven.filter(|it| fits(it) && !helpers.contains(&it.node))
+        let proven = [self.prober.helpers.get(&target).copied(), self.prober.last_helper];
+        let proven = planted!(proven, bug, HelperForgotten => [None; 2]);
+        let mut proven = proven.into_iter().flatten().filter_map(|node| self.view.member(node));
+        if let Some(proven) = proven.find(|it| fits(it)).filter(|it| !helpers.contains(&it.node))
             && let Some(last) = helpers.last_mut()
         {
             *last = proven.node;

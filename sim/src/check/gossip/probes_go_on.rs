@@ -26,8 +26,9 @@ pub(super) struct Probes {
     own: Option<Own>,
     /// The end of the present period.
     next_at: Option<Instant>,
-    /// The node that last passed an ack on, or sent it after ping-reqs.
-    helper: Option<NodeId>,
+    /// The node that last passed an ack on: of each member, and of any.
+    helpers: BTreeMap<NodeId, NodeId>,
+    last_helper: Option<NodeId>,
     /// By member: the probes of alive members since its last one.
     passed_over: BTreeMap<NodeId, usize>,
     /// The last target that has not answered, and how often in a row.
@@ -42,7 +43,6 @@ struct Own {
     incarnation: u64,
     /// `None` once it has asked others.
     asks_at: Option<Instant>,
-    has_helpers: bool,
     ends_at: Instant,
 }
 
@@ -158,7 +158,10 @@ impl Probes {
         let Some(own) = &mut self.own else { return Ok(()) };
         let target = own.probe.target;
         if let Some(ack) = ack_of(step, own.probe) {
-            self.helper = own.has_helpers.then_some(ack.sender).or(self.helper);
+            if ack.sender != target {
+                self.helpers.insert(target, ack.sender);
+                self.last_helper = Some(ack.sender);
+            }
             self.silent = None;
             self.own = None;
         } else if let Some((_, incarnation)) = failed {
@@ -173,15 +176,24 @@ impl Probes {
             self.silent = Some((target, earlier + 1));
             self.own = None;
         } else if own.asks_at.take_if(|at| *at <= step.awake).is_some() {
-            own.has_helpers = !helpers.is_empty();
             let able: BTreeMap<_, _> =
                 step.steady(|it| it == Liveness::Alive).filter(|it| it.0 != target).collect();
             let wanted = able.len().min(step.turn.timing.indirect as usize);
             let asked = helpers.len();
             require!(asked >= wanted, "asks {asked} members for help instead of {wanted}");
-            let proven = self.helper.and_then(|it| able.get(&it)).filter(|_| wanted > 0);
+            let was_alive = |node: &&NodeId| {
+                let mut states =
+                    [step.before, step.after].into_iter().filter_map(|it| it.get(node));
+                states.any(|it| it.belief.liveness == Liveness::Alive)
+            };
+            let proven = self.helpers.get(&target).filter(was_alive).or(self.last_helper.as_ref());
+            let proven = proven.and_then(|it| able.get(it)).filter(|_| wanted > 0);
             let is_asked = proven.is_none_or(|it| helpers.contains(&it.address));
-            require!(is_asked, "does not ask the member that has helped last");
+            require!(
+                is_asked,
+                "does not ask the member that has helped last with node {}",
+                target.0
+            );
             return Ok(());
         }
         require!(helpers.is_empty(), "asks for help without a timeout");
@@ -208,13 +220,7 @@ impl Probes {
         let ends_at = step.awake.plus(scale(timing.probe_every));
         let asks_at = Some(step.awake.plus(scale(timing.probe_timeout)));
         self.next_at = Some(ends_at);
-        self.own = Some(Own {
-            probe,
-            incarnation: belief.incarnation,
-            asks_at,
-            has_helpers: false,
-            ends_at,
-        });
+        self.own = Some(Own { probe, incarnation: belief.incarnation, asks_at, ends_at });
         self.check_order(step, target, belief)
     }
 
