@@ -15,11 +15,11 @@ use crate::time::{Instant, Span};
 /// What a large item does at a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Class {
-    /// It stays with a client: an unread reply, or a command behind `MULTI`.
+    /// It stays with a client: a reply until that has read it, or a command behind `MULTI`.
     Rest,
     /// A command is on its way, until its reply.
     Command,
-    /// A reply is built, or any long message travels.
+    /// A reply is built, any long message travels, or the decision of a batch is logged.
     Reply,
     /// A follower receives a write that its leader has committed already.
     CatchUp,
@@ -108,7 +108,8 @@ pub(crate) struct Answer {
 #[derive(Debug, Default)]
 pub(crate) struct Allowance {
     entries: Vec<Entry>,
-    /// By class: since when permits wait, and none was granted.
+    /// By class: since when permits wait, and none was granted. For an urgent class, since when
+    /// they wait only for reports.
     stuck_since: [Option<Instant>; Class::ALL.len()],
 }
 
@@ -197,8 +198,12 @@ impl Allowance {
                 self.entries[at].granted_at = Some(terms.now);
                 self.entries[at].awaits_answer = true;
                 self.stuck_since[class as usize] = None;
-            } else {
-                waits[class as usize] = true;
+                continue;
+            }
+            waits[class as usize] = true;
+            // A wait for a permit must not use up the wait for what its item leaves behind.
+            if is_next && class.is_urgent() && !self.fits(bytes, rivals, terms, Entry::is_permit) {
+                self.stuck_since[class as usize] = None;
             }
         }
         for (since, waits) in self.stuck_since.iter_mut().zip(waits) {
@@ -215,26 +220,44 @@ impl Allowance {
         if class == Class::Command && terms.is_heap_short && waited < Span(patience.0 / 5) {
             return false;
         }
-        let is_stuck = waited >= if class.is_urgent() { Span(patience.0 / 5) } else { patience };
-        let counts = |entry: &&Entry| {
-            let is_ignored = entry.is_reported && is_stuck;
-            entry.granted_at.is_some() && rivals.contains(&entry.id.class) && !is_ignored
-        };
-        let used = self.entries.iter().filter(counts).map(|entry| entry.bytes);
-        let used = used.fold(0, usize::saturating_add);
+        let is_stuck = waited >= if class.is_urgent() { terms.grace() } else { patience };
+        self.fits(bytes, rivals, terms, |entry| entry.is_permit() || !is_stuck)
+    }
+
+    /// Whether an item fits beside the granted entries of its rivals that `count`.
+    fn fits(
+        &self,
+        bytes: usize,
+        rivals: &[Class],
+        terms: Terms<'_>,
+        count: impl Fn(&Entry) -> bool,
+    ) -> bool {
+        let granted = self.entries.iter().filter(|entry| entry.granted_at.is_some());
+        let counted = granted.filter(|entry| rivals.contains(&entry.id.class) && count(entry));
+        let used = counted.map(|entry| entry.bytes).fold(0, usize::saturating_add);
         used == 0 || used.saturating_add(bytes) <= terms.bytes
     }
 
-    /// Whether a permit of a class has lasted long. Others wait longer while the heap is short, but
-    /// less than the command of a twin would.
+    /// Whether a permit of a class has lasted long.
     fn is_slow(&self, class: Class, terms: Terms<'_>) -> bool {
-        let slow = Span(terms.timing.patience.0 / if terms.is_heap_short { 2 } else { 5 });
         let entries = self.entries.iter().filter(|entry| entry.id.class == class);
-        entries.filter_map(|entry| entry.granted_at).any(|at| terms.now.since(at) >= slow)
+        entries.filter_map(|entry| entry.granted_at).any(|at| terms.now.since(at) >= terms.grace())
+    }
+}
+
+impl Terms<'_> {
+    /// How long an item waits for one that may be waiting for it. That is longer while the heap is
+    /// short, but less than the command of a twin would wait.
+    fn grace(self) -> Span {
+        Span(self.timing.patience.0 / if self.is_heap_short { 2 } else { 5 })
     }
 }
 
 impl Entry {
+    fn is_permit(&self) -> bool {
+        !self.is_reported
+    }
+
     fn answer(&mut self, is_awaited: bool) -> Option<Answer> {
         if !core::mem::take(&mut self.awaits_answer) {
             return None;
@@ -343,6 +366,20 @@ mod tests {
         assert_eq!(bench.say(Want, 7, Script, 30), []);
         bench.wait(1_000);
         assert_eq!(bench.say(Keep, 6, Batch, 30), [7], "its participant may wait for the script");
+    }
+
+    #[test]
+    fn a_script_waits_for_what_a_batch_leaves_behind() {
+        let mut bench = Bench::default();
+        assert_eq!(bench.say(Want, 1, Batch, 30), [1]);
+        assert_eq!(bench.say(Want, 2, Script, 30), []);
+        bench.wait(900);
+        assert_eq!(bench.say(Report, 3, Reply, 30), []);
+        assert_eq!(bench.say(Return, 1, Batch, 0), []);
+        bench.wait(900);
+        assert_eq!(bench.say(Want, 2, Script, 30), []);
+        bench.wait(100);
+        assert_eq!(bench.say(Want, 2, Script, 30), [2]);
     }
 
     #[test]

@@ -32,8 +32,8 @@ pub(crate) enum Purpose {
     Batch,
     /// The script with this number, from its first large call on, or for its large reply.
     Script(PartitionId, u64),
-    /// Bytes that the engine holds anyway.
-    Report(Class),
+    /// Bytes that the engine holds anyway, or has on their way to another node.
+    Report(Step),
 }
 
 /// One account that a permit needs.
@@ -125,20 +125,26 @@ impl Permits {
         }
     }
 
-    /// Tells the account of this node what the engine holds without having asked.
-    pub(crate) fn report(&mut self, step: Step, bytes: usize, now: Instant) {
-        let purpose = Purpose::Report(step.class);
-        if bytes == 0 {
-            return self.outbox.extend(self.all.remove(&purpose).iter().flat_map(Permit::returns));
+    /// Tells the accounts all that the engine holds without having asked.
+    pub(crate) fn report(&mut self, held: &BTreeMap<Step, usize>, now: Instant) {
+        for (&step, &bytes) in held {
+            let permit = self.all.entry(Purpose::Report(step)).or_insert_with(|| {
+                self.last_number += 1;
+                Permit { passed: 1, ..Permit::new(self.last_number, 0, [step].into(), now) }
+            });
+            // An item that arrives grows in each turn.
+            if bytes.abs_diff(permit.bytes) > permit.bytes / 2 {
+                permit.bytes = bytes;
+                self.outbox.extend(permit.letters(Request::Report, 1));
+            }
         }
-        let permit = self.all.entry(purpose).or_insert_with(|| {
-            self.last_number += 1;
-            Permit { passed: 1, ..Permit::new(self.last_number, 0, [step].into(), now) }
-        });
-        // An item that arrives grows in each turn.
-        if bytes.abs_diff(permit.bytes) > permit.bytes / 2 {
-            permit.bytes = bytes;
-            self.outbox.extend(permit.letters(Request::Report, 1));
+        // An item may have passed from one report to another, so the new one goes first.
+        let is_over = |purpose: &Purpose, _: &mut Permit| match purpose {
+            Purpose::Report(step) => !held.contains_key(step),
+            _ => false,
+        };
+        for (_, permit) in self.all.extract_if(.., is_over) {
+            self.outbox.extend(permit.returns());
         }
     }
 

@@ -151,6 +151,11 @@ impl ReadQueue {
         *self.passed.entry(Way::Engine(engine)).or_default() += bytes;
     }
 
+    /// The bytes of such replies, for each engine that has not confirmed them.
+    pub(crate) fn passed(&self) -> impl Iterator<Item = usize> {
+        self.passed.values().copied()
+    }
+
     /// Whether another engine lacks room for the replies that other nodes send it through this one.
     #[inline]
     pub(crate) fn is_sibling_behind(&self, window: usize, now: Instant) -> bool {
@@ -483,16 +488,14 @@ fn takes_permit(id: FlowId, context: &mut Context<'_>) -> bool {
     // A script asks for its permit only when it is next at its replica. Until then it may wait for
     // other scripts, which need the same allowance.
     let moves = !matches!(read.job, Job::Script);
-    // The share of a lone engine is that of its node.
-    let rests = config.engines > 1;
-    if cost <= context.large_item() || !(moves || rests) {
+    if cost <= context.large_item() {
         return true;
     }
     let receiver = if let Way::Node(node) = id.0 { node } else { config.node };
     let steps = || {
         let way = [config.node, receiver].map(|node| Step { class: Class::Reply, node });
         let rest = Step { class: Class::Rest, node: receiver };
-        way.into_iter().filter(|_| moves).chain(rests.then_some(rest)).collect()
+        way.into_iter().filter(|_| moves).chain([rest]).collect()
     };
     let permits = &mut context.peers.rooms.permits;
     let next = if moves { Purpose::NextReply(receiver) } else { Purpose::NextResult(receiver) };

@@ -8,7 +8,7 @@ use crate::command::{Draft, LongCall, LongCommand, LongPiece, LongResult};
 use crate::context::{Context, Origin, read_queue};
 use crate::crdt::WriteApart;
 use crate::ids::{ClientId, NodeId, PartitionId};
-use crate::message::{Answer, Piece, Ticket, open_answer};
+use crate::message::{Answer, Opening, Piece, Ticket, open_answer};
 use crate::outputs::{Work, WorkDone};
 use crate::ring::Change;
 use crate::session::LOST;
@@ -37,7 +37,7 @@ pub(crate) enum Done {
     /// Another engine of this node has the answer for a client here.
     Answer { ticket: Ticket, bytes: Vec<u8> },
     /// The long answer of another node is decoded.
-    Opened { from: NodeId, arrived: Instant, answer: Result<(Answer<'static>, Vec<u8>), Malformed> },
+    Opened { opening: Opening, answer: Result<(Answer<'static>, Vec<u8>), Malformed> },
     /// The planner has a plan, or nothing to do.
     Plan(Option<Change>),
     /// Memory is freed.
@@ -165,9 +165,8 @@ impl Context<'_> {
 
 /// Lets another thread decode a long answer.
 pub(crate) fn open_apart(from: NodeId, frame: Vec<u8>, context: &mut Context<'_>) {
-    let arrived = context.now.mono;
-    context.lines.begin_opening(from, arrived);
-    let open = move || Done::Opened { from, arrived, answer: open_answer(frame) };
+    let opening = context.lines.begin_opening(from, &frame, context.now.mono);
+    let open = move || Done::Opened { opening, answer: open_answer(frame) };
     context.out.work.push(Work::new(open));
 }
 

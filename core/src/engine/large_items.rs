@@ -6,7 +6,9 @@
 //! **Invariant: a permit lasts as long as its item, and no longer.** What an item leaves behind in
 //! logs, links and clients is reported, so the next one waits for that too.
 
-use crate::budget::allowance::{Allowance, Answer, Asker, Class, Terms};
+use alloc::collections::BTreeMap;
+
+use crate::budget::allowance::{Allowance, Answer, Asker, Class, Response, Terms};
 use crate::budget::permits::{Letter, Purpose, Step};
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
@@ -37,8 +39,12 @@ impl LargeItems {
         match permit {
             Permit::Request { .. } if context.config.engine != KEEPER => {
                 context.send_memo(KEEPER, Memo::Permit(from, permit));
+                // If it returns an item that has just arrived, this turn has to report that.
+                self.look_at = context.now.mono;
             }
             Permit::Request { .. } => self.on_memo(KEEPER, from, permit, context),
+            // Closing clients here would make no room there.
+            Permit::Response { response: Response::Hurry, .. } if from != context.config.node => {}
             Permit::Response { id, response } => {
                 context.peers.rooms.permits.hear(from, id, response, context.now.mono);
             }
@@ -69,7 +75,8 @@ impl LargeItems {
         partitions: &Partitions,
         context: &mut Context<'_>,
     ) {
-        if context.now.mono >= self.look_at || context.peers.rooms.permits.is_active() {
+        let is_due = context.now.mono >= self.look_at || resting > 0;
+        if is_due || context.peers.rooms.permits.is_active() {
             self.review(resting, partitions, context);
         }
     }
@@ -149,20 +156,40 @@ fn answers(node: NodeId, context: &Context<'_>) -> bool {
 }
 
 /// Reports the large items that this engine holds, whether or not any permit covers them.
+///
+/// A reply rests at the node of its client from its permit on, without a gap: its sender reports it
+/// up to the last piece, the receiver while it decodes it or passes it on, and then its share.
 fn report(resting: usize, partitions: &Partitions, context: &mut Context<'_>) {
     let large = context.large_item();
     let now = context.now.mono;
     let config = context.config;
     let since = Instant(now.0.saturating_sub(config.timing.usual_silence().0));
-    let in_logs = partitions.iter().map(|partition| unapplied(partition, context));
-    let held = [
-        (Class::Rest, if config.engines > 1 && resting > large { resting } else { 0 }),
-        (Class::Command, in_logs.filter(|bytes| *bytes > large).sum()),
-        (Class::Reply, context.lines.large_frames(large, since)),
-    ];
-    for (class, bytes) in held {
-        context.peers.rooms.permits.report(Step { class, node: config.node }, bytes, now);
+    let mut held = BTreeMap::new();
+    let mut add = |class, node, bytes| *held.entry(Step { class, node }).or_default() += bytes;
+    if resting > 0 {
+        add(Class::Rest, config.node, resting);
     }
+    let mut add_large = |class, node, bytes| {
+        if bytes > large {
+            add(class, node, bytes);
+        }
+    };
+    for (receiver, bytes) in context.lines.longest_answers() {
+        add_large(Class::Rest, receiver, bytes);
+    }
+    for bytes in context.lines.opening().chain(context.read_queue.passed()) {
+        add_large(Class::Rest, config.node, bytes);
+    }
+    add_large(Class::Reply, config.node, context.lines.large_frames(large, since));
+    for partition in partitions.iter() {
+        // Items pass a slow command, which may wait for a script. No script runs in partition 0.
+        let class = if partition.id == PartitionId::RING { Class::Reply } else { Class::Command };
+        add_large(class, config.node, unapplied(partition, context));
+    }
+    if let Some(replica) = partitions.replica(PartitionId::RING) {
+        add_large(Class::Command, config.node, replica.transaction_bytes(context));
+    }
+    context.peers.rooms.permits.report(&held, now);
 }
 
 /// The bytes of the large write that a partition is working on.

@@ -408,17 +408,17 @@ impl Turn<'_> {
                 clients.memory.owes_receipt = context.sessions.room.is_limited();
                 context.answer_long(Origin::Client(ticket), bytes);
             }
-            Done::Opened { from, arrived, answer: Ok((answer, bytes)) } => {
-                context.lines.end_opening(from, arrived);
+            Done::Opened { opening, answer: Ok((answer, bytes)) } => {
+                context.lines.end_opening(opening);
                 partitions.on_long_answer(&answer, bytes, context);
             }
             Done::Twin { name, origin, bytes } => context.answer_twin(name, origin, bytes),
             Done::Plan(plan) => planner.take_plan(plan),
             Done::Freed => {}
-            Done::Opened { from, arrived, answer: Err(Malformed) } => {
-                context.lines.end_opening(from, arrived);
+            Done::Opened { opening, answer: Err(Malformed) } => {
+                context.lines.end_opening(opening);
                 context.counts.malformed += 1;
-                context.out.events.push(Event::PeerMalformed { from });
+                context.out.events.push(Event::PeerMalformed { from: opening.from });
             }
         }
     }

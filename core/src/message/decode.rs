@@ -5,14 +5,14 @@ use alloc::vec::Vec;
 use super::{
     ACCESSES, ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS,
     ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, Agreed, Answer, AppendEntries, AppendRefused,
-    AppendReply, AudienceReport, BLANK, CROWDED, DEPARTED, DIGEST, DISK_SHARE, DiskShare, EVENTUAL,
-    EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff,
-    Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply,
-    LEADING, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, NEEDS_DISKS, NUMBERED_ROOM,
-    PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Permit, Piece, Published, QUERY, QUERY_REPLY, RELAY,
-    REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote,
-    RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket,
-    WITHDRAWN, check, eventual, memo, query, room,
+    AppendReply, AudienceReport, BLANK, CROWDED, CommandName, DEPARTED, DIGEST, DISK_SHARE,
+    DiskShare, EVENTUAL, EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT,
+    Handback, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot,
+    InstallSnapshotReply, LEADING, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, NEEDS_DISKS,
+    NUMBERED_ROOM, PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Permit, Piece, Published, QUERY,
+    QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM,
+    Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList,
+    TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, memo, query, room,
 };
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
@@ -81,6 +81,12 @@ pub(super) type TakeArgs<'a> = fn(&mut Reader<'a>) -> Result<&'a [u8], Malformed
 /// Whether a frame is an [`Answer`].
 pub(crate) fn is_answer(frame: &[u8]) -> bool {
     frame.get(HEADER) == Some(&ANSWER)
+}
+
+/// The command that a whole frame answers, if it is an [`Answer`].
+pub(super) fn answered_by(frame: &[u8]) -> Option<CommandName> {
+    let body = frame.get(HEADER + 1..).filter(|_| is_answer(frame))?;
+    take_answer(&mut Reader::new(body)).ok().map(|answer| answer.command())
 }
 
 /// Takes an answer out of its frame: all fields but the bytes, which stay in their buffer.

@@ -48,7 +48,7 @@ pub(crate) use encode::{
 pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead, Synced};
 pub(crate) use memo::Memo;
 pub(crate) use permit::Permit;
-pub(crate) use pieces::{LOCAL_PIECE, Lines, decode_long};
+pub(crate) use pieces::{LOCAL_PIECE, Lines, Opening, decode_long};
 pub(crate) use query::{ChangedKeys, Finding, Query, QueryReply, Question, Rank, UserList};
 pub(crate) use room::DiskShare;
 pub(crate) use transaction::{Order, Report};
@@ -407,7 +407,19 @@ pub(crate) struct Answer<'a> {
     pub(crate) bytes: &'a [u8],
 }
 
+/// Tells a forwarded command from all others of its node, in any attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CommandName {
+    pub(crate) partition: PartitionId,
+    pub(crate) life: Life,
+    pub(crate) id: u64,
+}
+
 impl Answer<'_> {
+    pub(crate) fn command(&self) -> CommandName {
+        CommandName { partition: self.partition, life: self.life, id: self.id }
+    }
+
     /// The entry that [`Fate::Early`] names. Malformed bytes name one that no log has.
     pub(crate) fn entry(&self) -> (Term, Index) {
         (self.term, Index(self.bytes.try_into().map_or(u64::MAX, u64::from_le_bytes)))

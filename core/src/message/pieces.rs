@@ -5,9 +5,12 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::mem::take;
 
-use super::decode::{decode, length_of};
+use super::decode::{answered_by, decode, is_answer, length_of};
 use super::encode::{finish_before, put};
-use super::{Eventual, Finding, Message, Order, Piece, Query, QueryReply, Question, Report, send};
+use super::{
+    CommandName, Eventual, Finding, Message, Order, Piece, Query, QueryReply, Question, Report,
+    send,
+};
 use crate::bytes::{BufferPool, Malformed};
 use crate::config::Size;
 use crate::ids::{BatchId, EngineId, NodeId};
@@ -59,6 +62,16 @@ struct Arriving {
     length: Option<u64>,
     /// When its latest piece came from another node.
     heard_at: Instant,
+}
+
+/// An answer that another thread decodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Opening {
+    pub(crate) from: NodeId,
+    arrived: Instant,
+    bytes: usize,
+    /// `None` if it is malformed.
+    command: Option<CommandName>,
 }
 
 /// Frames of any size that may arrive from one node at once.
@@ -280,8 +293,7 @@ pub(crate) struct Lines {
     by_engine: BTreeMap<EngineId, Line>,
     /// The number of frames that wait to be sent, to all nodes together.
     waiting: usize,
-    /// The answers that another thread decodes: their senders, and when they arrived.
-    opening: Vec<(NodeId, Instant)>,
+    opening: Vec<Opening>,
     /// Memory for frames.
     pub(crate) pool: BufferPool,
     /// Whether a link could have taken more in the last turn.
@@ -315,9 +327,23 @@ impl Lines {
     /// For each node, the memory of these frames. A frame is freed only after its last piece.
     pub(crate) fn answers(&self) -> impl Iterator<Item = usize> {
         self.by_node.iter().map(|line| {
-            let is_answer = line.frames.front().is_some_and(|frame| !frame.is_command);
-            line.unsent - line.commands + if is_answer { line.sent } else { 0 }
+            let is_first = line.frames.front().is_some_and(|frame| !frame.is_command);
+            line.unsent - line.commands + if is_first { line.sent } else { 0 }
         })
+    }
+
+    /// Each node with the length of the longest answer to a command that waits to be sent to it.
+    pub(crate) fn longest_answers(&self) -> impl Iterator<Item = (NodeId, usize)> {
+        (0..).map(NodeId).zip(&self.by_node).filter_map(|(node, line)| {
+            let answers = line.frames.iter().filter(|frame| is_answer(&frame.head));
+            Some((node, answers.map(Leaving::len).max()?))
+        })
+    }
+
+    /// Whether the answer to a command of a node has yet to send its last piece.
+    pub(crate) fn is_answering(&self, node: NodeId, command: CommandName) -> bool {
+        let mut frames = self.by_node.get(node.0 as usize).into_iter().flat_map(|it| &it.frames);
+        frames.any(|frame| answered_by(&frame.head) == Some(command))
     }
 
     /// The memory of all frames for a node.
@@ -407,20 +433,33 @@ impl Lines {
     }
 
     /// Another thread begins to decode an answer.
-    pub(crate) fn begin_opening(&mut self, from: NodeId, arrived: Instant) {
-        self.opening.push((from, arrived));
+    pub(crate) fn begin_opening(&mut self, from: NodeId, frame: &[u8], now: Instant) -> Opening {
+        let command = answered_by(frame);
+        let opening = Opening { from, arrived: now, bytes: frame.len(), command };
+        self.opening.push(opening);
+        opening
+    }
+
+    /// Whether that is the case for the answer to a command.
+    pub(crate) fn is_opening_answer(&self, command: CommandName) -> bool {
+        self.opening.iter().any(|it| it.command == Some(command))
+    }
+
+    /// The length of each such answer.
+    pub(crate) fn opening(&self) -> impl Iterator<Item = usize> {
+        self.opening.iter().map(|it| it.bytes)
     }
 
     /// That thread is done.
-    pub(crate) fn end_opening(&mut self, from: NodeId, arrived: Instant) {
-        if let Some(at) = self.opening.iter().position(|it| *it == (from, arrived)) {
-            self.opening.swap_remove(at);
+    pub(crate) fn end_opening(&mut self, opening: Opening) {
+        if let Some(at) = self.opening.iter().position(|it| *it == opening) {
+            self.opening.remove(at);
         }
     }
 
     /// Whether an answer of a node has arrived by a deadline, and is still being decoded.
     pub(crate) fn is_opening(&self, node: NodeId, deadline: Instant) -> bool {
-        self.opening.iter().any(|&(from, arrived)| from == node && arrived <= deadline)
+        self.opening.iter().any(|it| it.from == node && it.arrived <= deadline)
     }
 
     /// A node begins a frame with this piece. If that has more than `most` bytes, forgets earlier

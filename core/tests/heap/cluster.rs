@@ -63,8 +63,19 @@ impl Cluster {
 
     /// Four partitions of each kind and a coordinator, without a memory limit.
     pub(crate) fn sharded() -> Self {
-        let limits = Limits { shares_entries: true, ..Limits::default() };
-        let mut cluster = Self::with(4, &limits, Budget::default(), |placement| {
+        Self::founded(&Limits { shares_entries: true, ..Limits::default() }, Budget::default())
+    }
+
+    /// The same in a process whose clients have half an [`ITEM`] at each engine.
+    pub(crate) fn small() -> Self {
+        let share = |budget: Budget, holder| budget.with_share(holder, ITEM / 2 / HOLDERS.len());
+        let holders = HOLDERS.into_iter().chain([Holder::Links]);
+        let budget = holders.fold(Budget::of_process(8 << 30), share);
+        Self::founded(&Limits { result_bytes: ITEM, ..Limits::default() }, budget)
+    }
+
+    fn founded(limits: &Limits, budget: Budget) -> Self {
+        let mut cluster = Self::with(4, limits, budget, |placement| {
             let founders = placement.nodes().iter().copied().map(Member::new).collect();
             Ring::found(placement, founders, Settings::default())
         });
@@ -147,6 +158,11 @@ impl Cluster {
             self.millis += 5;
             (0..self.places()).for_each(|place| self.turn(place));
         }
+    }
+
+    /// Lets time pass in which no engine runs, so no client gets a byte.
+    pub(crate) fn stall(&mut self, millis: u64) {
+        self.millis += millis;
     }
 
     fn now(&self) -> Now {

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod large;
+mod readers;
 
 use std::alloc::System;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -16,6 +16,8 @@ use crate::context::read_queue::{push_twin, room_for};
 use crate::context::{Context, Origin};
 use crate::effort;
 use crate::entry::Forwarded;
+use crate::ids::PartitionId;
+use crate::message::CommandName;
 use crate::replica::apply::{NextOperation, tell_answer};
 use crate::replica::forwarding::LARGE_ANSWER;
 use crate::replica::{Outbox, Replica, Waiter};
@@ -119,6 +121,19 @@ pub(super) fn originals_for(
     let may_wait = may_wait && !Flaw::WriteReplyNeverWaits.active(context.flaw);
     (may_wait && origin != Origin::None && room_for(origin, context) <= room.small())
         .then(|| Originals::new(op, store).into())
+}
+
+/// Whether the reply to an earlier attempt of a forwarded write still waits or travels. It was too
+/// large to keep, and an `UNKNOWN` would overtake it.
+#[cold]
+pub(super) fn is_on_its_way(partition: PartitionId, origin: Origin, context: &Context<'_>) -> bool {
+    let name_of = |origin| match origin {
+        Origin::Peer { node, life, id, .. } => Some((node, CommandName { partition, life, id })),
+        Origin::None | Origin::Client(_) | Origin::Engine(..) => None,
+    };
+    let Some(name @ (node, command)) = name_of(origin) else { return false };
+    context.lines.is_answering(node, command)
+        || context.read_queue.twins_of(partition).any(|twin| name_of(twin) == Some(name))
 }
 
 impl Replica {

@@ -24,7 +24,7 @@ use crate::extra::AppliedFlush;
 use crate::ids::{Index, Term};
 use crate::message::Fate;
 use crate::raft::Log;
-use crate::replica::apply::large_replies::{Receivers, Twin};
+use crate::replica::apply::large_replies::{Receivers, Twin, is_on_its_way};
 use crate::replica::base::Base;
 use crate::replica::forwarding::{LARGE_ANSWER, Outbox, Verdict};
 use crate::replica::read::changes::version_of;
@@ -32,6 +32,7 @@ use crate::replica::read::reads::Position;
 use crate::replica::write::step_down;
 use crate::replica::{Replica, Waiter, verify_batch};
 use crate::resp::{ArgsBuffer, Bounded, Proto};
+use crate::session::LOST;
 use crate::store::{Prefetch, Store, TOGETHER, Version};
 use crate::time::{Stamp, WallTime};
 
@@ -508,7 +509,10 @@ impl Replica {
         match verdict {
             Verdict::Fresh => unreachable!("it is applied"),
             Verdict::Repeated => {
-                if let Some(answer) = self.answers.answer(node, sequence) {
+                let Some(answer) = self.answers.answer(node, sequence) else { return };
+                if answer == LOST && is_on_its_way(self.base.id, waiter.origin, context) {
+                    context.not_taken(self.base.id, waiter.origin, Fate::Running, Term(0), None);
+                } else {
                     tell_answer(&self.base, waiter, Some(forwarded), &answer, outbox, context);
                 }
             }

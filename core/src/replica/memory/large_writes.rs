@@ -11,7 +11,7 @@ use crate::budget::permits::{Purpose, Step};
 use crate::command::Piece;
 use crate::config::Flaw;
 use crate::context::Context;
-use crate::ids::{Index, PartitionId};
+use crate::ids::Index;
 use crate::message::AppendEntries;
 use crate::replica::Replica;
 
@@ -35,16 +35,12 @@ impl Replica {
     pub(crate) fn large_write_bytes(&self, context: &Context<'_>) -> usize {
         let patience = context.config.timing.patience;
         let advances = self.has_large_batch() && self.base.raft.commits(context.now.mono, patience);
-        let in_log = if advances { self.base.batch.bytes().max(self.logged_parts()) } else { 0 };
-        if self.base.id == PartitionId::RING {
-            in_log.max(self.transaction_bytes(context))
-        } else {
-            in_log
-        }
+        if advances { self.base.batch.bytes().max(self.logged_parts()) } else { 0 }
     }
 
-    /// A transaction across partitions goes on after its client has left, and after its reply.
-    fn transaction_bytes(&self, context: &Context<'_>) -> usize {
+    /// The bytes that partition 0 holds for transactions across partitions. These go on after their
+    /// clients have left, and after their replies.
+    pub(crate) fn transaction_bytes(&self, context: &Context<'_>) -> usize {
         let may_be_large = self.base.store.live_memory() > context.large_item();
         self.submissions.bytes()
             + if may_be_large { Piece::kept_bytes(&self.base.store) } else { 0 }

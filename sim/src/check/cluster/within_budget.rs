@@ -46,9 +46,10 @@ pub(crate) fn applies(limits: &Limits) -> bool {
     limits.waiting_bytes == SHARE
 }
 
-/// Adds the share of clients to a budget, if the run has one.
+/// Adds the share of clients to a budget, if the run has one. Links get a part too, so that the
+/// largest replies take turns, as on a real node.
 pub(crate) fn limit(budget: Budget, limits: &Limits) -> Budget {
-    let holders = HOLDERS.into_iter().filter(|_| applies(limits));
+    let holders = HOLDERS.into_iter().chain([Holder::Links]).filter(|_| applies(limits));
     holders.fold(budget, |budget, holder| budget.with_share(holder, SHARE / HOLDERS.len()))
 }
 

@@ -64,6 +64,7 @@ fn all_scripts_that_only_read_return_their_large_results() {
         assert!(is_whole, "{:.200}", format!("{answer:?}"));
     };
     crowd(1, 12, read);
+    crowd(4, 24, read);
     // One node leads, two follow, and one has no replica.
     let shape = ["--engines=1", "--partitions=1", "--fsync=never"];
     crowd_at(Cluster::start_program(capped(), 4, &shape), 4, 24, read);

@@ -44,6 +44,8 @@ use crate::time::{Instant, Span};
 const HOLDERS: [Holder; 4] = [Holder::Commands, Holder::Replies, Holder::Sessions, Holder::Output];
 /// How long commands wait for clients that make no room.
 const PATIENCE: Span = Span::millis(1_000);
+/// No client can read while its engine stalls. So one turn uses up at most this much of that time.
+const LONGEST_TURN: Span = Span::millis(100);
 /// The time between two counts while there is much room.
 const COUNT_EVERY: Span = Span::millis(500);
 /// The time between two turns while anything waits. A client that reads causes no turn.
@@ -67,8 +69,7 @@ pub(in crate::engine) struct Memory {
     commands: u64,
     /// Whether a command was refused in this turn.
     has_refused: bool,
-    /// Since when commands wait without relief, and the most unread bytes since.
-    waiting: Option<(Instant, usize)>,
+    waiting: Option<Waiting>,
     /// Whether the other engines and the other nodes were asked to pause, and when to repeat it.
     paused: (bool, bool),
     repeat_at: Instant,
@@ -80,6 +81,15 @@ pub(in crate::engine) struct Memory {
     pub(in crate::engine) wake: Option<Instant>,
     /// The clients that were closed for their memory.
     pub(in crate::engine) evicted: u64,
+}
+
+/// Commands wait without relief.
+#[derive(Debug)]
+struct Waiting {
+    /// The time that clients have had to make room, and when it was last added to.
+    lasted: Span,
+    seen_at: Instant,
+    most_unread: usize,
 }
 
 impl Clients {
@@ -165,7 +175,8 @@ impl Clients {
         let waits = core::mem::take(&mut memory.has_refused) || context.read_queue.has_waiting();
         let may_go_on = has_closed || context.out.replies.filled().next().is_some();
         let pause = if may_go_on { Span(0) } else { POLL_EVERY };
-        memory.wake = (waits || memory.paused.1).then(|| now.plus(pause));
+        memory.wake =
+            (waits || memory.paused.1 || memory.waiting.is_some()).then(|| now.plus(pause));
     }
 
     /// Counts what clients hold, here and in all partitions.
@@ -366,17 +377,19 @@ impl Memory {
             self.waiting = None;
             return false;
         }
-        let (since, most) = self.waiting.get_or_insert((now, unread));
-        if unread + room.portion() / 2 < *most && !room.is_tight_without_replies() {
-            *since = now;
-            *most = unread;
+        let begun = || Waiting { lasted: Span(0), seen_at: now, most_unread: unread };
+        let waiting = self.waiting.get_or_insert_with(begun);
+        waiting.lasted.0 += now.since(waiting.seen_at).min(LONGEST_TURN).0;
+        waiting.seen_at = now;
+        if unread + room.portion() / 2 < waiting.most_unread && !room.is_tight_without_replies() {
+            *waiting = begun();
         }
-        *most = unread.max(*most);
+        waiting.most_unread = waiting.most_unread.max(unread);
         if room.is_tight() && permits.has_recent_command(&context.config.timing, now) {
             // That command will make room, and no further one begins meanwhile.
-            *since = now;
+            waiting.lasted = Span(0);
         }
-        self.waiting.take_if(|(since, _)| now.since(*since) >= PATIENCE).is_some()
+        self.waiting.take_if(|waiting| waiting.lasted >= PATIENCE).is_some()
     }
 
     /// Closes the clients that hold most, if that is due. Returns whether there were any.

@@ -22,7 +22,8 @@ use crate::time::Instant;
 
 impl Outbox {
     /// Takes the fate of a command, as [`Outbox::on_answer`] does. A leader keeps no large reply to
-    /// a write. But a `replica` that is still on its way to that write will build the same.
+    /// a write. But that reply may have arrived just before, and a `replica` that is still on its
+    /// way to the write will build the same.
     #[inline]
     pub(crate) fn on_answer_beside(
         &mut self,
@@ -31,7 +32,11 @@ impl Outbox {
         context: &mut Context<'_>,
     ) -> bool {
         let is_lost = answer.fate == Fate::Done && answer.bytes == LOST;
-        if is_lost && replica.is_some_and(|it| self.is_ahead_of(answer.id, it, context)) {
+        let will_come = || {
+            context.lines.is_opening_answer(answer.command())
+                || replica.is_some_and(|it| self.is_ahead_of(answer.id, it, context))
+        };
+        if is_lost && will_come() {
             return self.on_answer(&Answer { fate: Fate::Running, bytes: &[], ..*answer }, context);
         }
         self.on_answer(answer, context)
