@@ -99,6 +99,19 @@ fn only_silent_clients_time_out() {
 }
 
 #[test]
+fn a_client_is_not_silent_while_its_engine_stalls() {
+    let mut node = Node::new();
+    assert_eq!(node.ask(0, "CONFIG SET timeout 2"), "+OK\r\n");
+    assert_eq!(node.request(0, 1, "BLPOP q 1"), Admission::Taken);
+    node.run(100);
+    node.now += 5_000 * MS;
+    node.run(500);
+    assert!(!node.threads[0].closes.contains(&1), "it has just got its reply");
+    node.run(4_000);
+    assert!(node.threads[0].closes.contains(&1));
+}
+
+#[test]
 fn a_client_that_reads_or_is_paused_is_not_silent() {
     let mut node = Node::new();
     assert_eq!(node.ask(0, "CONFIG SET timeout 2"), "+OK\r\n");

@@ -1,6 +1,7 @@
 //! Disconnects clients that were silent for too long, by Redis's setting `timeout`. A client that
 //! sends a command byte by byte stays silent until all of it has arrived. A client is not silent
-//! while it waits for an answer or for messages, or reads a long answer or a backup.
+//! while it waits for an answer or for messages, or reads a long answer or a backup. Nor does the
+//! time count by which a stalled engine is late, since the client may have been waiting for it.
 
 use core::hint::cold_path;
 
@@ -36,9 +37,7 @@ impl Idle {
     /// Disconnects silent clients, if a check is due.
     pub(in crate::engine) fn hang_up(&mut self, backups: &Backups, context: &mut Context<'_>) {
         let now = context.now.mono;
-        if self.check_at.is_none_or(|at| at > now) {
-            return;
-        }
+        let Some(due) = self.check_at.filter(|at| *at <= now) else { return };
         cold_path();
         self.check_at = Some(now.plus(CHECK_EVERY));
         for (id, client) in context.sessions.iter_mut() {
@@ -50,7 +49,11 @@ impl Idle {
             {
                 // Its wait may end at any time before the next check.
                 client.active_until = now.plus(CHECK_EVERY);
-            } else if connection.last_used.max(client.active_until).plus(self.most) <= now {
+                continue;
+            }
+            let silent_since = connection.last_used.max(client.active_until);
+            client.active_until = silent_since.plus(now.since(due)).min(now);
+            if client.active_until.plus(self.most) <= now {
                 client.kill(&mut context.out.closes);
             }
         }
