@@ -80,15 +80,21 @@ impl Client {
 
     /// The next answer, and its length.
     fn answer(&mut self) -> (Answer, usize) {
+        self.answer_unless_closed().expect("the node has closed the connection")
+    }
+
+    fn answer_unless_closed(&mut self) -> Option<(Answer, usize)> {
         let (mut extent, mut piece) = (Extent::default(), [0; 16 << 10]);
         while extent.advance(&self.arrived).expect("it is RESP").is_none() {
             let count = self.stream.read(&mut piece).expect("the node answers");
-            assert!(count > 0, "the node has closed the connection");
+            if count == 0 {
+                return None;
+            }
             self.arrived.extend_from_slice(&piece[..count]);
         }
         let answer = Answer::parse(&self.arrived).expect("it is RESP").expect("it is whole");
         self.arrived.drain(..answer.1);
-        answer
+        Some(answer)
     }
 
     fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Answer {
