@@ -130,7 +130,9 @@ impl Ground {
         let is_live = |view: &View, node| view.get(node).is_some_and(|it| it.belief.is_live());
         let known = || step.after.keys();
         let heard_live = |node: &NodeId| step.heard_of(*node).any(|it| it.belief.is_live());
-        let least = 1 + step.steadily_live().count();
+        // A node that has left still follows suspicions, but is no live member itself.
+        let own = usize::from(is_live(step.after, &step.turn.node));
+        let least = own + step.steadily_live().count();
         let most = known().filter(|it| is_live(step.before, *it) || heard_live(it)).count();
         Self {
             belief,
