@@ -15,7 +15,7 @@ use crate::time::{Instant, Span};
 /// What a large item does at a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Class {
-    /// It stays with a client: a reply until that has read it, or a command behind `MULTI`.
+    /// It stays with a client: a reply that is in transit or unread, or a command behind `MULTI`.
     Rest,
     /// A command is on its way, until its reply.
     Command,

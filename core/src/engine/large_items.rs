@@ -39,7 +39,7 @@ impl LargeItems {
         match permit {
             Permit::Request { .. } if context.config.engine != KEEPER => {
                 context.send_memo(KEEPER, Memo::Permit(from, permit));
-                // If it returns an item that has just arrived, this turn has to report that.
+                // The sender may return a reply that has just arrived. Then this turn reports it.
                 self.look_at = context.now.mono;
             }
             Permit::Request { .. } => self.on_memo(KEEPER, from, permit, context),
@@ -157,8 +157,8 @@ fn answers(node: NodeId, context: &Context<'_>) -> bool {
 
 /// Reports the large items that this engine holds, whether or not any permit covers them.
 ///
-/// A reply rests at the node of its client from its permit on, without a gap: its sender reports it
-/// up to the last piece, the receiver while it decodes it or passes it on, and then its share.
+/// A reply counts at the node of its client from its permit on. The sender reports it up to its
+/// last piece. Then the receiver does, while it decodes it, passes it on, or exceeds its share.
 fn report(resting: usize, partitions: &Partitions, context: &mut Context<'_>) {
     let large = context.large_item();
     let now = context.now.mono;

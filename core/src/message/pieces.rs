@@ -440,7 +440,7 @@ impl Lines {
         opening
     }
 
-    /// Whether that is the case for the answer to a command.
+    /// Whether another thread is decoding the answer to a command.
     pub(crate) fn is_opening_answer(&self, command: CommandName) -> bool {
         self.opening.iter().any(|it| it.command == Some(command))
     }

@@ -1,7 +1,7 @@
 //! Disconnects clients that were silent for too long, by Redis's setting `timeout`. A client that
 //! sends a command byte by byte stays silent until all of it has arrived. A client is not silent
-//! while it waits for an answer or for messages, or reads a long answer or a backup. Nor does the
-//! time count by which a stalled engine is late, since the client may have been waiting for it.
+//! while it waits for an answer or for messages, or reads a long answer or a backup. A stall of
+//! the engine does not count as silence, since the client may have been waiting for it.
 
 use core::hint::cold_path;
 

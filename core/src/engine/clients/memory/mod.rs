@@ -44,7 +44,7 @@ use crate::time::{Instant, Span};
 const HOLDERS: [Holder; 4] = [Holder::Commands, Holder::Replies, Holder::Sessions, Holder::Output];
 /// How long commands wait for clients that make no room.
 const PATIENCE: Span = Span::millis(1_000);
-/// No client can read while its engine stalls. So one turn uses up at most this much of that time.
+/// No client can read while its engine stalls. So a turn uses at most this much of the patience.
 const LONGEST_TURN: Span = Span::millis(100);
 /// The time between two counts while there is much room.
 const COUNT_EVERY: Span = Span::millis(500);
@@ -83,10 +83,10 @@ pub(in crate::engine) struct Memory {
     pub(in crate::engine) evicted: u64,
 }
 
-/// Commands wait without relief.
+/// A period in which commands wait, and clients read too little to make room.
 #[derive(Debug)]
 struct Waiting {
-    /// The time that clients have had to make room, and when it was last added to.
+    /// The time that clients have had to make room, counted up to `seen_at`.
     lasted: Span,
     seen_at: Instant,
     most_unread: usize,
