@@ -102,11 +102,11 @@ fn only_silent_clients_time_out() {
 fn a_client_is_not_silent_while_its_engine_stalls() {
     let mut node = Node::new();
     assert_eq!(node.ask(0, "CONFIG SET timeout 2"), "+OK\r\n");
-    assert_eq!(node.request(0, 1, "BLPOP q 1"), Admission::Taken);
+    assert_eq!(node.request(0, 1, "PING"), Admission::Taken);
     node.run(100);
     node.now += 5_000 * MS;
     node.run(500);
-    assert!(!node.threads[0].closes.contains(&1), "it has just got its reply");
+    assert!(!node.threads[0].closes.contains(&1), "it was silent for only 600 ms beside the stall");
     node.run(4_000);
     assert!(node.threads[0].closes.contains(&1));
 }
