@@ -16,7 +16,7 @@ use crate::releases::{KEYSPACES, Unpacked, keys, load, run};
 
 /// The lists show a longer value by its hash.
 const LONGEST_VALUE: usize = 500;
-const NEWEST_FORMAT: u32 = 19;
+const NEWEST_FORMAT: u32 = 20;
 
 /// Compares all nodes, and again after `ring upgrade` and a crash. Returns the running nodes.
 pub(super) fn check(unpacked: &Unpacked, nodes: usize, format: u32, expected: &str) -> Cluster {
