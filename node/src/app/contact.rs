@@ -1,6 +1,7 @@
 //! The node at which a command asks for the state of a cluster.
 //!
-//! The user gives its port for Redis clients, and the node names its HTTP port. Behind a tunnel or
+//! The user gives its port for Redis clients. With TLS, that port gives the report too, so it may
+//! be that of a load balancer. Otherwise the node names its HTTP port. Behind a tunnel or
 //! `docker run -p`, that number may lead nowhere, or to another cluster.
 
 use std::io;
@@ -9,7 +10,7 @@ use driftless::overview::Report;
 
 use super::Failure;
 use super::hint::with_other_nodes;
-use super::http::{Access, NO_HTTP_PORT, http_port_in, is_denial};
+use super::http::{Access, Exchange, NO_HTTP_PORT, http_port_in, is_denial};
 use super::login::Login;
 use super::naming::ClusterFlags;
 use super::outage::{self, Outage};
@@ -40,7 +41,15 @@ pub(super) struct Contact {
 pub(super) struct Reached {
     pub(super) body: String,
     pub(super) report: Report,
-    pub(super) http_port: u16,
+    pub(super) door: Door,
+}
+
+/// A port of the given host that serves HTTP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Door {
+    /// The given port. Each connection may lead to another node.
+    Redis,
+    Http(u16),
 }
 
 impl Contact {
@@ -61,9 +70,13 @@ impl Contact {
             return Err(Outage::of_lobby(reason).into());
         }
         let http = self.http_port(&info).ok_or_else(|| format!("{host}:{port}: {NO_HTTP_PORT}"))?;
-        let refusal = |problem| format!("{host}:{port} answers, but HTTP port {http} {problem}");
-        let error = match self.ask(access, http) {
-            Ok(reached) if is_same_node(&info, &reached.report) => return Ok(reached),
+        let (door, exchange) = self.connect(access, http);
+        let refusal = |problem| match door {
+            Door::Redis => format!("{host}:{port} answers, but {problem}"),
+            Door::Http(http) => format!("{host}:{port} answers, but HTTP port {http} {problem}"),
+        };
+        let error = match ask(door, exchange) {
+            Ok(reached) if is_same_server(&info, &reached) => return Ok(reached),
             Ok(_) => return Err(refusal(format!("belongs to another node; {ADVICE}")).into()),
             Err(error) => error,
         };
@@ -77,11 +90,12 @@ impl Contact {
         }
         // A node that has just started lets a request wait for its users.
         if is_silence(&error)
-            && let Some(problems) = outage::by_probe(access, host, http)
+            && let Some(problems) = self.probe(access, http)
         {
             return Err(Outage { refusal: None, problems }.into());
         }
-        Err(refusal(format!("gives no status: {error}; {ADVICE}")).into())
+        let advice = if door == Door::Redis { String::new() } else { format!("; {ADVICE}") };
+        Err(refusal(format!("gives no status: {error}{advice}")).into())
     }
 
     /// The login has failed, perhaps only because the cluster is down.
@@ -102,9 +116,10 @@ impl Contact {
             return Err(refusal.into());
         };
         let Some(http) = self.http_port(&info) else { return Err(refusal.into()) };
-        let problems = match (!is_denied).then(|| self.ask(access, http)) {
+        let connected = (!is_denied).then(|| self.connect(access, http));
+        let problems = match connected.map(|(door, exchange)| ask(door, exchange)) {
             // The users have come meanwhile.
-            Some(Ok(reached)) if is_same_node(&info, &reached.report) => return Ok(reached),
+            Some(Ok(reached)) if is_same_server(&info, &reached) => return Ok(reached),
             Some(Err(error)) => outage::in_refusal(&error),
             _ => None,
         };
@@ -132,10 +147,16 @@ impl Contact {
 
     /// Adds to a refusal why the node is not ready, if it is not.
     fn explain(&self, access: Access<'_>, http: u16, refusal: String) -> Failure {
-        match outage::by_probe(access, &self.server.host, http) {
+        match self.probe(access, http) {
             Some(problems) => Outage { refusal: Some(refusal), problems }.into(),
             None => refusal.into(),
         }
+    }
+
+    /// What the readiness probe tells anybody, unless it passes.
+    fn probe(&self, access: Access<'_>, http: u16) -> Option<Vec<String>> {
+        let (_, exchange) = self.connect(Access { login: &Login::default(), ..access }, http);
+        outage::in_probe(&exchange.ok()?.get("/health/ready").err()?)
     }
 
     fn open(&self, access: Access<'_>) -> io::Result<Connection> {
@@ -151,10 +172,21 @@ impl Contact {
         Some(self.http_port.unwrap_or(if is_mixed { self.server.port } else { own }))
     }
 
-    fn ask(&self, access: Access<'_>, http_port: u16) -> io::Result<Reached> {
-        let body = io::read_to_string(access.get(&self.server.host, http_port, "/status")?)?;
-        Ok(Reached { report: serde_json::from_str(&body)?, body, http_port })
+    /// Prefers the given port, unless the user has named the HTTP port.
+    fn connect(&self, access: Access<'_>, http: u16) -> (Door, io::Result<Exchange>) {
+        let Server { host, port, .. } = &self.server;
+        if self.http_port.is_none()
+            && let Ok(exchange) = access.at_redis_port(host, *port)
+        {
+            return (Door::Redis, Ok(exchange));
+        }
+        (Door::Http(http), access.at_http_port(host, http))
     }
+}
+
+fn ask(door: Door, exchange: io::Result<Exchange>) -> io::Result<Reached> {
+    let body = io::read_to_string(exchange?.get("/status")?)?;
+    Ok(Reached { report: serde_json::from_str(&body)?, body, door })
 }
 
 /// The `run_id` of a node, unless it is down or older than 0.5.0.
@@ -162,7 +194,11 @@ pub(super) fn run_id(report: &Report, node: u32) -> Option<&str> {
     report.details.iter().find(|it| it.node == node)?.run_id.as_deref()
 }
 
-fn is_same_node(info: &Info, report: &Report) -> bool {
+/// Whether a report comes from the address that gave the INFO, or else from the same node.
+fn is_same_server(info: &Info, Reached { report, door, .. }: &Reached) -> bool {
+    if *door == Door::Redis {
+        return true;
+    }
     let node = report.overview.seen_from;
     let agrees = |name: &str, value: &str| info.get(name).is_none_or(|it| it == value);
     agrees("node_id", &node.to_string())

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::login::Login;
 use super::resp::Connection;
-use super::secure::Secure;
+use super::secure::{Link, Secure};
 
 pub(super) const NO_HTTP_PORT: &str = "this node has no HTTP port: see setting http-port";
 
@@ -22,6 +22,13 @@ pub(super) struct Access<'a> {
     pub(super) login: &'a Login,
     /// The time limit for each read and write.
     pub(super) patience: Duration,
+}
+
+/// A connection that takes one HTTP request.
+pub(super) struct Exchange {
+    link: Link,
+    /// The header lines of the request.
+    headers: String,
 }
 
 impl Access<'_> {
@@ -40,14 +47,42 @@ impl Access<'_> {
         Ok(connection)
     }
 
+    /// Sends a request to an HTTP port: see [`Exchange::get`].
+    pub(super) fn get(self, host: &str, port: u16, path: &str) -> io::Result<impl Read + use<>> {
+        self.at_http_port(host, port)?.get(path)
+    }
+
+    pub(super) fn at_http_port(self, host: &str, port: u16) -> io::Result<Exchange> {
+        let link = self.secure.connect(host, port, self.patience)?;
+        Ok(Exchange { link, headers: self.headers(host, port) })
+    }
+
+    /// A port for Redis clients serves a few paths: see [`Secure::connect_as_tool`].
+    pub(super) fn at_redis_port(self, host: &str, port: u16) -> io::Result<Exchange> {
+        let link = self.secure.connect_as_tool(host, port, self.patience)?;
+        Ok(Exchange { link, headers: self.headers(host, port) })
+    }
+
+    fn headers(self, host: &str, port: u16) -> String {
+        let name = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+        format!("host: {name}:{port}\r\n{}", self.authorization())
+    }
+
+    fn authorization(self) -> String {
+        let (user, password) = match (self.login.user.as_deref(), self.login.password.as_deref()) {
+            (None, None) => return String::new(),
+            (user, password) => (user.unwrap_or("default"), password.unwrap_or_default()),
+        };
+        format!("authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{password}")))
+    }
+}
+
+impl Exchange {
     /// Returns the body of a response. A refused login has the kind `PermissionDenied`, and an
     /// unknown path `NotFound`.
-    pub(super) fn get(self, host: &str, port: u16, path: &str) -> io::Result<impl Read + use<>> {
-        let name = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
-        let request =
-            format!("GET {path} HTTP/1.0\r\nhost: {name}:{port}\r\n{}\r\n", self.authorization());
-        let mut link = self.secure.connect(host, port, self.patience)?;
-        link.write_all(request.as_bytes())?;
+    pub(super) fn get(self, path: &str) -> io::Result<impl Read + use<>> {
+        let Self { mut link, headers } = self;
+        link.write_all(format!("GET {path} HTTP/1.0\r\n{headers}\r\n").as_bytes())?;
         link.flush()?;
         let mut response = BufReader::with_capacity(64 << 10, link);
         let mut head = response.by_ref().lines();
@@ -63,14 +98,6 @@ impl Access<'_> {
         let detail = problem["detail"].as_str().or(problem["reason"].as_str()).unwrap_or(&first);
         let text = format!("GET {path}: {detail}");
         Err(io::Error::new(kind, Refusal { text, body: problem }))
-    }
-
-    fn authorization(self) -> String {
-        let (user, password) = match (self.login.user.as_deref(), self.login.password.as_deref()) {
-            (None, None) => return String::new(),
-            (user, password) => (user.unwrap_or("default"), password.unwrap_or_default()),
-        };
-        format!("authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{password}")))
     }
 }
 

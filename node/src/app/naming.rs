@@ -217,14 +217,9 @@ impl Named {
     /// Reads a URL, or the connection file at a path.
     fn read(given: &str) -> Result<Self, String> {
         if given.contains("://") {
-            let Uri { tls, login, addresses, keyspace } =
+            let Uri { secure, login, addresses, keyspace } =
                 Uri::parse(given).map_err(|problem| format!("the URL is not {FORM}: {problem}"))?;
-            return Ok(Self {
-                addresses,
-                login,
-                secure: Secure { tls, ..Secure::default() },
-                keyspace,
-            });
+            return Ok(Self { addresses, login, secure, keyspace });
         }
         let neither = || format!("it is neither a connection file nor {FORM}");
         let path = PathBuf::read(given).map_err(|_| neither())?;

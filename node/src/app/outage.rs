@@ -6,8 +6,7 @@ use std::{fmt, io};
 
 use serde_json::Value;
 
-use super::http::{Access, body_of};
-use super::login::Login;
+use super::http::body_of;
 
 /// Why a node serves nothing.
 #[derive(Debug)]
@@ -37,11 +36,9 @@ pub(super) fn in_refusal(error: &io::Error) -> Option<Vec<String>> {
     serde_json::from_value(body_of(error)?["problems"].clone()).ok()
 }
 
-/// What the readiness probe tells anybody, unless it passes.
-pub(super) fn by_probe(access: Access<'_>, host: &str, port: u16) -> Option<Vec<String>> {
-    let anonymous = Access { login: &Login::default(), ..access };
-    let error = anonymous.get(host, port, "/health/ready").err()?;
-    let body = body_of(&error)?;
+/// The causes in a failure of the readiness probe.
+pub(super) fn in_probe(error: &io::Error) -> Option<Vec<String>> {
+    let body = body_of(error)?;
     let said = [&body["reason"], &body["problem"]].into_iter().filter_map(Value::as_str);
     Some(said.map(str::to_owned).collect()).filter(|all: &Vec<_>| !all.is_empty())
 }

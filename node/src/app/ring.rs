@@ -4,6 +4,8 @@ use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
 use driftless::settings::find;
+use driftless_core::Keyspace;
+use driftless_core::ring::{Kind, Setting};
 use serde_json::Value;
 
 use super::Failure;
@@ -15,6 +17,8 @@ use super::status::table;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Time limit for a new ring to reach the node that is asked.
 const RING_ARRIVES: Duration = Duration::from_secs(10);
+/// Time limit for the ring's decision on the kind of a keyspace, which takes up to 10 s.
+const KIND_IS_DECIDED: Duration = Duration::from_secs(30);
 /// Pause between two looks at the ring.
 const LOOK: Duration = Duration::from_millis(200);
 const COLUMNS: [&str; 8] =
@@ -83,8 +87,20 @@ pub(crate) fn run(wanted: &Ring) -> Result<(), Failure> {
     if let Action::Remove { node } = action {
         warn_if_needed(to, *node, &epoch);
     }
+    let setting = match action {
+        Action::Set { name, value } => Some((name.to_ascii_lowercase(), value)),
+        _ => None,
+    };
+    if let Some((name, value)) = &setting
+        && let Ok(Setting::Kind(keyspace, Kind::Eventual)) = Setting::parse(name, value)
+    {
+        await_kind(to, keyspace, &epoch)?;
+    }
     if wanted.wait {
-        wait(to, &epoch)?;
+        let status = wait(to, &epoch)?;
+        if let Some(why) = setting.and_then(|(name, _)| given_up(&name, &status)) {
+            return Err(why.into());
+        }
     }
     if matches!(action, Action::Status) {
         for (name, value) in ask(to, &["status"])?.as_object().into_iter().flatten() {
@@ -125,13 +141,58 @@ fn warn_if_needed(connection: &mut Connection, node: u32, epoch: &Value) {
     }
 }
 
+/// Fails if the ring, which has accepted the request at an epoch, does not make a keyspace eventual.
+fn await_kind(
+    connection: &mut Connection,
+    keyspace: Keyspace,
+    epoch: &Value,
+) -> Result<(), Failure> {
+    let until = Instant::now() + KIND_IS_DECIDED;
+    // The request stands, even if this user may not look, or the node has stopped.
+    while let Ok(status) = ask(connection, &["status"]) {
+        if status["epoch"].as_u64() >= epoch.as_u64()
+            && let Some(verdict) = verdict_on_kind(keyspace, &status)
+        {
+            return Ok(verdict?);
+        }
+        if Instant::now() >= until {
+            break;
+        }
+        std::thread::sleep(LOOK);
+    }
+    eprintln!("Warning: the ring may still refuse this: see `driftless ring status`");
+    Ok(())
+}
+
+/// `None` while the partitions close the keyspace.
+fn verdict_on_kind(Keyspace(number): Keyspace, status: &Value) -> Option<Result<(), String>> {
+    if items(&status["kinds"]).contains(&format!("kind.{number} eventual").into()) {
+        return Some(Ok(()));
+    }
+    match note(status, &format!("keyspace {number} ")) {
+        Some(note) if note.contains("becomes eventual") => None,
+        Some(note) => Some(Err(note)),
+        None => Some(Err(format!("keyspace {number} keeps its kind: another change came first"))),
+    }
+}
+
+/// Why a settled ring has withdrawn a setting that moves all keys. Setting either clears that note.
+fn given_up(name: &str, status: &Value) -> Option<String> {
+    let moves_all = matches!(name, "partitions" | "colocate");
+    note(status, "the resharding to ").filter(|note| moves_all && note.contains("gave up"))
+}
+
+fn note(status: &Value, start: &str) -> Option<String> {
+    items(&status["notes"]).iter().map(plain).find(|note| note.starts_with(start))
+}
+
 /// Whether RING STATUS shows that the change of an epoch is done.
 pub(super) fn is_done(status: &Value, epoch: &Value) -> bool {
     status["state"] == "settled" && status["epoch"].as_u64() >= epoch.as_u64()
 }
 
-/// Prints each new move and note, until the change of an epoch is done.
-fn wait(connection: &mut Connection, epoch: &Value) -> Result<(), Failure> {
+/// Prints each new move and note, until the change of an epoch is done. Returns the last status.
+fn wait(connection: &mut Connection, epoch: &Value) -> Result<Value, Failure> {
     let mut shown = Vec::new();
     loop {
         let status = ask(connection, &["status"])?;
@@ -141,7 +202,7 @@ fn wait(connection: &mut Connection, epoch: &Value) -> Result<(), Failure> {
         }
         if is_done(&status, epoch) {
             say!("settled at epoch {}", status["epoch"]);
-            return Ok(());
+            return Ok(status);
         }
         shown = lines;
         std::thread::sleep(LOOK);
@@ -158,5 +219,22 @@ fn plain(value: &Value) -> String {
         Some("") => "-".to_owned(),
         Some(text) => text.to_owned(),
         None => value.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_resharding_that_gave_up_fails_only_the_settings_that_ask_for_one() {
+        let why = "the resharding to 8 partitions gave up, because partition 1 did not copy";
+        let status = json!({"notes": ["with two copies, writes need both nodes", why]});
+        assert_eq!(given_up("partitions", &status).as_deref(), Some(why));
+        assert_eq!(given_up("colocate", &status).as_deref(), Some(why));
+        assert_eq!(given_up("factor", &status), None);
+        assert_eq!(given_up("partitions", &json!({"notes": []})), None);
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use driftless::NodeError;
 use driftless::settings::{ClientCertificates, Extras, Flags};
-use driftless::tls::{Check, Pem, to_checked_server};
+use driftless::tls::{Check, Pem, TOOL_PROTOCOL, to_checked_server};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
 use serde::{Deserialize, Serialize};
@@ -210,24 +210,42 @@ impl Secure {
 
     /// Connects to the first address of `host` that answers. `patience` limits each read and write.
     pub(crate) fn connect(&self, host: &str, port: u16, patience: Duration) -> io::Result<Link> {
-        let mut last = io::Error::new(io::ErrorKind::NotFound, "no such host");
-        for address in (host, port).to_socket_addrs()? {
-            match open(address, patience) {
-                Ok(stream) => return self.speak(host, stream),
-                Err(error) => last = error,
-            }
-        }
-        Err(last)
-    }
-
-    fn speak(&self, host: &str, mut stream: TcpStream) -> io::Result<Link> {
+        let stream = dial(host, port, patience)?;
         if !self.tls {
             return Ok(Link::Plain(stream));
         }
+        self.shake_hands(host, stream, Vec::new())
+    }
+
+    /// Connects to a port for Redis clients, to speak HTTP there. That needs TLS, and a node of
+    /// 0.7.0 or newer that has loaded.
+    pub(super) fn connect_as_tool(
+        &self,
+        host: &str,
+        port: u16,
+        patience: Duration,
+    ) -> io::Result<Link> {
+        let unsupported = || io::Error::new(io::ErrorKind::Unsupported, "this port serves no HTTP");
+        if !self.tls {
+            return Err(unsupported());
+        }
+        let stream = dial(host, port, patience)?;
+        let link = self.shake_hands(host, stream, vec![TOOL_PROTOCOL.to_vec()])?;
+        let agrees = matches!(&link, Link::Secured(it, _) if it.state().alpn_protocol().is_some());
+        if agrees { Ok(link) } else { Err(unsupported()) }
+    }
+
+    fn shake_hands(
+        &self,
+        host: &str,
+        mut stream: TcpStream,
+        protocols: Vec<Vec<u8>>,
+    ) -> io::Result<Link> {
         let rules = self.rules(host).map_err(io::Error::other)?;
         let name = self.sni.as_deref().unwrap_or(host).to_owned();
         let name = ServerName::try_from(name).map_err(io::Error::other)?;
-        let mut session = ClientConnection::new(rules, name).map_err(io::Error::other)?;
+        let mut session =
+            ClientConnection::new_with_alpn(rules, name, protocols).map_err(io::Error::other)?;
         while session.is_handshaking() {
             session.complete_io(&mut stream).map_err(super::resp::name_silence)?;
         }
@@ -291,6 +309,17 @@ impl Session {
         stream.write_all(&records)?;
         Ok(taken)
     }
+}
+
+fn dial(host: &str, port: u16, patience: Duration) -> io::Result<TcpStream> {
+    let mut last = io::Error::new(io::ErrorKind::NotFound, "no such host");
+    for address in (host, port).to_socket_addrs()? {
+        match open(address, patience) {
+            Ok(stream) => return Ok(stream),
+            Err(error) => last = error,
+        }
+    }
+    Err(last)
 }
 
 fn open(address: SocketAddr, patience: Duration) -> io::Result<TcpStream> {

@@ -4,14 +4,20 @@
 
 use std::fmt;
 use std::net::Ipv6Addr;
+use std::path::Path;
 
+use driftless::tls::Pem;
 use percent_encoding::percent_decode_str;
 
 use super::login::Login;
+use super::secure::Secure;
 
 /// The host and the port of an address that names none.
 pub(super) const USUAL_HOST: &str = "127.0.0.1";
 pub(super) const USUAL_PORT: u16 = 6379;
+
+const UNKNOWN_OPTION: &str = "behind a `?`, only ssl_ca_data, ssl_ca_certs, \
+    ssl_cert_reqs=required and ssl_check_hostname=true are supported";
 
 /// A host, and its port for Redis clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,10 +26,10 @@ pub(super) struct Address {
     pub(super) port: u16,
 }
 
-/// `redis://user:password@host:port,host:port/keyspace`; only one host is required.
+/// `redis://user:password@host:port,host:port/keyspace?options`; only one host is required.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Uri {
-    pub(super) tls: bool,
+    pub(super) secure: Secure,
     pub(super) login: Login,
     /// At least one.
     pub(super) addresses: Vec<Address>,
@@ -70,8 +76,9 @@ impl Uri {
             return Err("it has several URLs, but only the hosts may repeat");
         }
         let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
-        if place.contains('?') {
-            return Err("it has options behind a `?`, which are not supported");
+        let (place, options) = place.split_once('?').unwrap_or((place, ""));
+        if !tls && !options.is_empty() {
+            return Err("options behind a `?` are supported only for rediss://");
         }
         // A single word is the password.
         let (user, password) = login.split_once(':').unwrap_or(("", login));
@@ -82,12 +89,32 @@ impl Uri {
         };
         let keyspace = text(keyspace).map(|it| it.parse()).transpose();
         Ok(Self {
-            tls,
+            secure: Secure { tls, cacert: authorities_in(options)?, ..Secure::default() },
             login: Login { user: text(user), password: text(password) },
             addresses: addresses.split(',').map(Address::parse).collect::<Result<_, _>>()?,
             keyspace: keyspace.map_err(|_| "the keyspace is not a number")?,
         })
     }
+}
+
+/// Reads the TLS options of redis-py and Celery. None of them may turn a check off.
+fn authorities_in(options: &str) -> Result<Option<Pem>, &'static str> {
+    let mut authorities = None;
+    for option in options.split('&').filter(|it| !it.is_empty()) {
+        let (name, value) = option.split_once('=').ok_or(UNKNOWN_OPTION)?;
+        let value = percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned();
+        let given = match name {
+            "ssl_cert_reqs" if matches!(&*value, "required" | "CERT_REQUIRED") => continue,
+            "ssl_check_hostname" if value.eq_ignore_ascii_case("true") => continue,
+            "ssl_ca_certs" => Pem::file(Path::new(&value)),
+            "ssl_ca_data" => Pem::within(Path::new("ssl_ca_data"), value),
+            _ => return Err(UNKNOWN_OPTION),
+        };
+        if authorities.replace(given).is_some() {
+            return Err("it names its authorities twice");
+        }
+    }
+    Ok(authorities)
 }
 
 #[cfg(test)]
@@ -103,11 +130,35 @@ mod tests {
         let parsed = Uri::parse("rediss://ann:p%40s,/s@[::1]:6380,db,10.0.0.1:7/3").unwrap();
         assert_eq!(listed(&parsed), ["::1:6380", "db:6379", "10.0.0.1:7"]);
         let login = Login { user: Some("ann".to_owned()), password: Some("p@s,/s".to_owned()) };
-        assert_eq!((parsed.tls, parsed.login, parsed.keyspace), (true, login, Some(3)));
+        assert_eq!((parsed.secure.tls, parsed.login, parsed.keyspace), (true, login, Some(3)));
         let parsed = Uri::parse("redis://secret@db").unwrap();
         assert_eq!(listed(&parsed), ["db:6379"]);
         assert_eq!(parsed.login, Login { user: None, password: Some("secret".to_owned()) });
         for wrong in ["db:6379", "http://db", "redis://", "redis://db:x", "redis://db/x"] {
+            assert!(Uri::parse(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn options_name_the_authorities_and_turn_no_check_off() {
+        let text = Pem::within(Path::new("ssl_ca_data"), "A B\n+/=".to_owned());
+        let file = Pem::file(Path::new("/etc/ca.pem"));
+        for (url, expected) in [
+            ("rediss://a:p?w@db:1?ssl_check_hostname=True&ssl_ca_data=A+B%0A%2B%2F%3D", Some(text)),
+            ("rediss://db:1/2?ssl_cert_reqs=CERT_REQUIRED&ssl_ca_certs=/etc/ca.pem", Some(file)),
+            ("rediss://db:1?ssl_cert_reqs=required", None),
+        ] {
+            let parsed = Uri::parse(url).unwrap();
+            assert_eq!(listed(&parsed), ["db:1"]);
+            assert_eq!(parsed.secure, Secure { tls: true, cacert: expected, ..Secure::default() });
+        }
+        for wrong in [
+            "redis://db?ssl_cert_reqs=required",
+            "rediss://db?ssl_cert_reqs=none",
+            "rediss://db?ssl_check_hostname=false",
+            "rediss://db?ssl_ca_certs=a&ssl_ca_data=b",
+            "rediss://db?db=3",
+        ] {
             assert!(Uri::parse(wrong).is_err(), "{wrong}");
         }
     }

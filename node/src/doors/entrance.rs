@@ -4,14 +4,15 @@ use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
 
+use axum::Router;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
-use super::ACCEPT_PAUSE;
 use super::context::{Connection, Context};
+use super::{ACCEPT_PAUSE, http};
 use crate::admission::{Admission, LOOK, Limit};
 use crate::net::{self, BoundPort, Claimant, Stream, TcpStream};
-use crate::tls::{Incoming, Port};
+use crate::tls::{Incoming, Port, TOOL_PROTOCOL};
 
 /// Passes the clients of a port to `serve`.
 pub(super) fn accept<F: Future<Output = ()> + Send + 'static>(
@@ -24,7 +25,9 @@ pub(super) fn accept<F: Future<Output = ()> + Send + 'static>(
     let most = context.runtime_settings.memory.most_connections().filter(|_| port != Port::Redis);
     let memory = Arc::new(Semaphore::new(most.unwrap_or(Semaphore::MAX_PERMITS)));
     let places = context.runtime_settings.places();
-    let entrance = Arc::new(Entrance { context: context.clone(), port, places });
+    let serves_tools = port == Port::Redis && context.settings.http_port() > 0;
+    let tools = serves_tools.then(|| http::tools::router(context.clone()));
+    let entrance = Arc::new(Entrance { context: context.clone(), port, places, tools });
     let serve = Arc::new(serve);
     net::spawn(async move {
         loop {
@@ -43,7 +46,14 @@ pub(super) fn accept<F: Future<Output = ()> + Send + 'static>(
             net::spawn(async move {
                 let admitted = entrance.admit(stream, pass).await;
                 if let Some(connection) = admitted {
-                    serve(connection).await;
+                    match entrance.routes_for(&connection.stream) {
+                        // The future of each Redis client would otherwise be as large as this one.
+                        Some(routes) => {
+                            let context = entrance.context.clone();
+                            Box::pin(http::serve(context, routes, connection)).await;
+                        }
+                        None => serve(connection).await,
+                    }
                 }
                 drop(memory);
             });
@@ -56,6 +66,8 @@ struct Entrance {
     context: Arc<Context>,
     port: Port,
     places: Arc<Semaphore>,
+    /// The HTTP paths that tools may ask for at a port for Redis clients.
+    tools: Option<Router>,
 }
 
 /// The right of an accepted connection to stay open.
@@ -70,6 +82,11 @@ enum Pass {
 impl Entrance {
     fn admission(&self) -> &Admission {
         &self.context.runtime_settings.admission
+    }
+
+    /// The HTTP paths of a client, if it is a tool.
+    fn routes_for(&self, stream: &Stream) -> Option<Router> {
+        self.tools.as_ref().filter(|_| stream.protocol() == Some(TOOL_PROTOCOL)).cloned()
     }
 
     /// A shared reference would not do, because the streams of madsim are not `Sync`.
@@ -149,7 +166,7 @@ impl Entrance {
 
     /// Completes the TLS handshake of a client, or accepts a node that has connected to a door.
     async fn greet(&self, stream: TcpStream) -> Option<Stream> {
-        match self.context.tls.accept(self.port, stream).await? {
+        match self.context.tls.accept_with(self.port, self.tools.is_some(), stream).await? {
             Incoming::Client(stream) => Some(stream),
             Incoming::Node(stream) => {
                 self.context.links.accept_node(stream).await;

@@ -36,6 +36,7 @@ mod rights;
 mod ring;
 mod room;
 mod status;
+pub(super) mod tools;
 mod undo;
 
 use std::future::ready;

@@ -140,6 +140,14 @@ impl Stream {
         (text(self.peer_addr()), text(self.local_addr()))
     }
 
+    /// The protocol that the TLS handshake has chosen, if any.
+    pub(crate) fn protocol(&self) -> Option<&[u8]> {
+        match self {
+            Self::Plain(_) => None,
+            Self::Tls(tls) => tls.session.alpn_protocol(),
+        }
+    }
+
     /// Whether accepted bytes still wait in the TLS buffer. Then the stream needs a flush once the
     /// socket takes more.
     pub fn wants_flush(&self) -> bool {

@@ -15,7 +15,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig};
 
 use super::trust::{NodeVerifier, PeerVerifier};
-use super::{GRPC, HTTP, NODE, Pem};
+use super::{GRPC, HTTP, NODE, Pem, TOOL_PROTOCOL};
 use crate::clock;
 use crate::error::NodeError;
 use crate::settings::{TlsFiles, TlsSettings};
@@ -27,6 +27,8 @@ pub(super) struct Configs {
     pub(super) plain: Option<Arc<ServerConfig>>,
     /// For HTTP clients.
     pub(super) http: Option<Arc<ServerConfig>>,
+    /// For tools that ask for HTTP at a port for Redis clients.
+    pub(super) tools: Option<Arc<ServerConfig>>,
     /// For gRPC clients.
     pub(super) grpc: Option<Arc<ServerConfig>>,
     /// For connections from other nodes.
@@ -90,6 +92,7 @@ pub(super) fn load(
         let server = |names| Some(Arc::new(builder.server(shown.clone(), names)));
         (configs.plain, configs.http, configs.grpc) =
             (server(&[]), server(&[HTTP]), server(&[GRPC]));
+        configs.tools = server(&[TOOL_PROTOCOL]);
         configs.to_http = node.clone().map(|node| Arc::new(builder.client(node, HTTP)));
     }
     if let Some((roots, node)) = roots.as_ref().zip(node).filter(|_| settings.nodes) {

@@ -52,6 +52,9 @@ const KNOWN: [[u8; 4]; 5] = [MAGIC, METHODS[0], METHODS[1], METHODS[2], METHODS[
 const NODE: &[u8] = b"driftless";
 const HTTP: &[u8] = b"http/1.1";
 const GRPC: &[u8] = b"h2";
+/// The ALPN name by which `driftless status` and `driftless restore` ask for HTTP at a port for
+/// Redis clients.
+pub const TOOL_PROTOCOL: &[u8] = b"driftless-http";
 
 /// The purpose of a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,18 +146,35 @@ impl Tls {
     /// Finds the protocol of a new connection and completes its TLS handshake. Returns `None` if
     /// the connection was refused.
     pub async fn accept(&self, port: Port, stream: TcpStream) -> Option<Incoming> {
+        self.accept_with(port, false, stream).await
+    }
+
+    /// The same for a port that may also speak [`TOOL_PROTOCOL`].
+    pub(crate) async fn accept_with(
+        &self,
+        port: Port,
+        serves_tools: bool,
+        stream: TcpStream,
+    ) -> Option<Incoming> {
         if port == (Port::Nodes { http: false }) && !self.settings.nodes {
             return Some(Incoming::Node(Stream::Plain(stream)));
         }
-        timeout(HANDSHAKE_TIMEOUT, self.detect(port, stream)).await.ok().flatten()
+        timeout(HANDSHAKE_TIMEOUT, self.detect(port, serves_tools, stream)).await.ok().flatten()
     }
 
-    async fn detect(&self, port: Port, mut stream: TcpStream) -> Option<Incoming> {
+    async fn detect(
+        &self,
+        port: Port,
+        serves_tools: bool,
+        mut stream: TcpStream,
+    ) -> Option<Incoming> {
         let known = if matches!(port, Port::Nodes { .. }) { &KNOWN[..] } else { &KNOWN[..1] };
         let first = timeout(FIRST_BYTES_TIMEOUT, net::first_bytes(&stream, known)).await;
         let protocol = protocol_of(port, first.ok().and_then(Result::ok));
         let is_node = match protocol {
-            Protocol::Tls if self.allows_tls(port) => return self.accept_tls(port, stream).await,
+            Protocol::Tls if self.allows_tls(port) => {
+                return self.accept_tls(port, serves_tools, stream).await;
+            }
             Protocol::Node => true,
             Protocol::Client => false,
             // The port's own protocol decides about unknown bytes.
@@ -189,13 +209,24 @@ impl Tls {
         self.settings.nodes || (self.settings.doors && port != Port::Nodes { http: false })
     }
 
-    async fn accept_tls(&self, port: Port, mut stream: TcpStream) -> Option<Incoming> {
+    async fn accept_tls(
+        &self,
+        port: Port,
+        serves_tools: bool,
+        mut stream: TcpStream,
+    ) -> Option<Incoming> {
         let peer = stream.peer_addr().ok()?;
         let configs = self.configs();
         let handshake = async {
             let accepted = net::read_hello(&mut stream).await?;
-            let is_node = is_node(&accepted.client_hello());
-            let config = if is_node { configs.nodes } else { config_for_clients(configs, port) };
+            let is_node = offers(&accepted.client_hello(), NODE);
+            let config = if is_node {
+                configs.nodes
+            } else if serves_tools && offers(&accepted.client_hello(), TOOL_PROTOCOL) {
+                configs.tools
+            } else {
+                config_for_clients(configs, port)
+            };
             let config = config.ok_or_else(|| {
                 io::Error::other("this port does not support TLS for this protocol")
             })?;
@@ -339,8 +370,8 @@ fn hint(port: Port) -> &'static [u8] {
     }
 }
 
-fn is_node(hello: &ClientHello<'_>) -> bool {
-    hello.alpn().is_some_and(|mut names| names.any(|name| name == NODE))
+fn offers(hello: &ClientHello<'_>, protocol: &[u8]) -> bool {
+    hello.alpn().is_some_and(|mut names| names.any(|name| name == protocol))
 }
 
 fn config_for_clients(configs: Configs, port: Port) -> Option<Arc<ServerConfig>> {

@@ -190,6 +190,15 @@ fn ipv6_addresses_get_brackets_and_folders_without_colons() {
 }
 
 #[test]
+fn haproxy_prefers_the_ip_version_on_which_a_named_node_listens() {
+    let operator = Operator::new("versions");
+    operator.run("init db1 192.0.2.2");
+    let written = operator.read("haproxy.cfg");
+    assert_has(&written, "server node1 ipv4@db1:6379\n    server node2 192.0.2.2:6379\n");
+    assert!(written.ends_with("allbackups\n    server node1-any db1:6379 backup\n"), "{written}");
+}
+
+#[test]
 fn secrets_are_random_and_private_under_any_umask() {
     let mut seen = Vec::new();
     for umask in ["000", "277"] {

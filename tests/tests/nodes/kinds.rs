@@ -137,9 +137,14 @@ fn only_an_empty_keyspace_becomes_eventual_and_it_never_goes_back() {
     ring::settled(&cluster, 1);
     let mut client = connect(&cluster, 0, 3);
     until("a key is written", || client.set::<_, _, ()>("a", 1).ok());
-    make_eventual(&cluster, "kind.3");
-    let shown = status(&cluster);
     let note = "keyspace 3 has keys: save them, flush it, set its kind, and load them";
+    for words in [&["set", "kind.3", "eventual"][..], &["set", "KIND.3", "Eventual", "--wait"]] {
+        until("the change is refused", || {
+            let error = ring::command(&cluster, words).expect_err("the keyspace has a key");
+            error.contains(note).then_some(())
+        });
+    }
+    let shown = status(&cluster);
     assert!(shown.contains(note) && !shown.contains("kind.3"), "{shown}");
     assert_eq!(client.get("a"), Ok(1));
 

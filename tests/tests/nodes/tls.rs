@@ -1,5 +1,6 @@
 //! TLS at every door and between nodes: only valid certificates are accepted.
 
+mod balanced;
 mod half_close;
 mod loading;
 mod named;

@@ -1,7 +1,9 @@
 //! The files for all who connect to the cluster: operators, applications, the load balancer and
 //! Prometheus.
 
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use std::net::IpAddr;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 
 use super::authority::TRUSTED;
@@ -14,13 +16,19 @@ use crate::app::Failure;
 pub(super) const CONNECTION: &str = "connection.toml";
 const ALERTS: &str = include_str!("../../../packaging/alerts.yaml");
 
+/// Where Node.js finds the authorities. A file of variables cannot name its own folder, and a
+/// fixed path stays right wherever the file is copied.
+const INSTALLED_AUTHORITIES: &str = "/etc/driftless/ca.pem";
+/// The bytes of PEM text that a URL has to escape.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-');
+
 /// Writes the files that have changed.
 pub(super) fn write(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
     let trusted = folder.read(TRUSTED)?.ok_or_else(|| format!("the folder lacks {TRUSTED}"))?;
     let path = folder.path(TRUSTED)?;
     let ca_file = path.file_name().unwrap_or_default().to_string_lossy();
-    folder.put(CONNECTION, connection(plan, trusted), Access::Owner)?;
-    folder.put("application.env", application(plan, &ca_file), Access::Owner)?;
+    folder.put(CONNECTION, connection(plan, trusted.clone()), Access::Owner)?;
+    folder.put("application.env", application(plan, &ca_file, &trusted), Access::Owner)?;
     folder.put("haproxy.cfg", haproxy(plan, &ca_file), Access::Anybody)?;
     folder.put("prometheus.yaml", prometheus(plan, &ca_file), Access::Owner)?;
     if !folder.has("alerts.yaml")? {
@@ -45,14 +53,29 @@ cacert = {trusted}
     )
 }
 
-fn application(plan: &Plan, ca_file: &str) -> String {
+/// A shell, systemd and Docker Compose all take text in single quotes as it is.
+fn application(plan: &Plan, ca_file: &str, trusted: &str) -> String {
     let password = utf8_percent_encode(&plan.secrets.application_password, NON_ALPHANUMERIC);
     let host = bracketed(plan.proxies().first().map_or("127.0.0.1", String::as_str));
     let port = plan.proxy_port();
+    let url = format!("rediss://{APPLICATION_USER}:{password}@{host}:{port}");
+    let trusted = utf8_percent_encode(trusted, ESCAPED);
+    // Without the first option, Celery checks nothing. Without the second, redis-py 5 checks no name.
+    let checked =
+        format!("{url}?ssl_cert_reqs=required&ssl_check_hostname=true&ssl_ca_data={trusted}");
     format!(
-        "# For applications, through HAProxy. They must trust {ca_file}.
-# This user can neither flush nor configure.
-REDIS_URL=rediss://{APPLICATION_USER}:{password}@{host}:{port}
+        "# For applications, through HAProxy. This user can neither flush nor configure.
+
+# For Redis.from_url of redis-py, and for `driftless -u`. It contains {ca_file}.
+REDIS_PY_URL='{checked}'
+
+# Celery reads these by itself, and prefers them to the settings in its code.
+CELERY_BROKER_URL='{checked}'
+CELERY_RESULT_BACKEND='{checked}'
+
+# For ioredis and other clients, which must trust {ca_file}. For Node.js, copy it to this path.
+NODE_EXTRA_CA_CERTS={INSTALLED_AUTHORITIES}
+REDIS_URL={url}
 "
     )
 }
@@ -70,10 +93,7 @@ fn haproxy(plan: &Plan, ca_file: &str) -> String {
     } else {
         format!(":{port}")
     };
-    let server = |node: &Node| {
-        format!("    server node{} {}\n", node.number, node.host.for_clients(ports.redis))
-    };
-    let servers: String = plan.nodes().iter().map(server).collect();
+    let servers = servers(plan);
     let http = ports.http;
     format!(
         "# For HAProxy 2.4 or newer, with {ca_file} beside this file. TLS passes through to the nodes,
@@ -105,6 +125,29 @@ listen driftless
     default-server init-addr libc,none
 {servers}"
     )
+}
+
+/// HAProxy tries only one address of a name, and prefers IPv6. But unless the plan has an IPv6
+/// address, a node listens on IPv6 only if its name has nothing else.
+fn servers(plan: &Plan) -> String {
+    let port = plan.ports().redis;
+    let listen_on_both =
+        plan.nodes().iter().filter_map(|it| it.host.address()).any(|it| it.is_ipv6());
+    let (mut lines, mut backups) = (Vec::new(), Vec::new());
+    for Node { number, host, .. } in plan.nodes() {
+        let address = host.for_clients(port);
+        if listen_on_both || host.name().parse::<IpAddr>().is_ok() {
+            lines.push(format!("    server node{number} {address}\n"));
+        } else {
+            lines.push(format!("    server node{number} ipv4@{address}\n"));
+            backups.push(format!("    server node{number}-any {address} backup\n"));
+        }
+    }
+    if !backups.is_empty() {
+        let why = "    # Nodes listen on IPv4 if their names have such an address. These are for IPv6 alone.\n";
+        lines.push(format!("{why}    option allbackups\n"));
+    }
+    lines.concat() + &backups.concat()
 }
 
 /// JSON values are YAML too.

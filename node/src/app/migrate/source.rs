@@ -76,8 +76,8 @@ impl SourceFlags {
         };
         let pem = |path: &Option<PathBuf>| path.as_deref().map(Pem::file);
         let secure = Secure {
-            tls: uri.tls || self.source_cacert.is_some() || self.source_insecure,
-            cacert: pem(&self.source_cacert),
+            tls: uri.secure.tls || self.source_cacert.is_some() || self.source_insecure,
+            cacert: pem(&self.source_cacert).or(uri.secure.cacert),
             cert: pem(&self.source_cert),
             key: pem(&self.source_key),
             sni: self.source_sni.clone(),

@@ -13,7 +13,7 @@ use super::goal::Goal;
 use super::spool::Spool;
 use crate::app::Failure;
 use crate::app::cli::progress::{Progress, Unit};
-use crate::app::contact::{Contact, Reached, run_id};
+use crate::app::contact::{Contact, Door, Reached, run_id};
 use crate::app::http::Access;
 use crate::app::server::Server;
 
@@ -23,13 +23,25 @@ pub(super) struct Nodes<'a> {
     report: Report,
     /// The address for Redis clients that the user has given.
     given: (&'a str, u16),
+    /// Whether that address gives the files of all nodes. It may then be a load balancer.
+    relays: bool,
+    /// The nodes whose addresses lead to other servers from this machine.
+    hidden: Vec<u32>,
 }
 
-/// The HTTP port of one node.
+/// A way to the files of a node.
+#[derive(Clone, Copy)]
+enum Route<'a> {
+    /// Through whichever node answers at this address for Redis clients.
+    Relayed { host: &'a str, port: u16, node: u32 },
+    /// At its own HTTP port.
+    Direct { host: &'a str, port: u16 },
+}
+
+/// The files of one node.
 struct Files<'a> {
     access: Access<'a>,
-    host: &'a str,
-    port: u16,
+    route: Route<'a>,
     progress: Option<Progress>,
 }
 
@@ -40,25 +52,35 @@ impl<'a> Nodes<'a> {
     /// Asks one node for the others.
     pub(super) fn discover(access: Access<'a>, contact: &'a Contact) -> Result<Self, Failure> {
         let Server { host, port, .. } = &contact.server;
-        let Reached { mut report, http_port, .. } = contact.reach(access)?;
+        let Reached { mut report, door, .. } = contact.reach(access)?;
         if report.details.iter().all(|node| node.http_port.is_none()) {
             return Err(format!("{host}:{port} runs a release without this command").into());
         }
-        if let Some(own) = report.details.iter_mut().find(|it| it.node == report.overview.seen_from)
-        {
+        let own = report.details.iter_mut().find(|it| it.node == report.overview.seen_from);
+        if let (Some(own), Door::Http(http_port)) = (own, door) {
             own.http_port = Some(http_port);
         }
         for node in &report.unheard_nodes {
             warn_left_out(*node, &format!("{host}:{port} has not heard of it since its start"));
         }
-        let mut nodes = Self { access, report, given: (host, *port) };
-        let mut members = std::mem::take(&mut nodes.report.overview.nodes);
-        for hidden in members.extract_if(.., |it| nodes.is_hidden(it)) {
-            let (node, host, port) = (hidden.node, nodes.host_of(&hidden), hidden.port);
-            eprintln!("Warning: node {node} is left out: {host}:{port} is another server here");
+        let relays = door == Door::Redis;
+        let mut nodes = Self { access, report, given: (host, *port), relays, hidden: Vec::new() };
+        for member in &nodes.report.overview.nodes {
+            if !nodes.is_hidden(member) {
+                continue;
+            }
+            if !relays {
+                let (node, host, port) = (member.node, nodes.host_of(member), member.port);
+                eprintln!("Warning: node {node} is left out: {host}:{port} is another server here");
+            }
+            nodes.hidden.push(member.node);
         }
-        nodes.report.overview.nodes = members;
         Ok(nodes)
+    }
+
+    /// Whether the given address surely belongs to this node.
+    fn is_given(&self, node: &NodeOverview) -> bool {
+        !self.relays && node.node == self.report.overview.seen_from
     }
 
     /// Whether another server has the loopback address of a node, as on this side of a tunnel.
@@ -69,8 +91,7 @@ impl<'a> Nodes<'a> {
                 self.access.probe(self.host_of(node), node.port.try_into().ok()?).ok()?;
             Some(found.info("server").ok()?.get("run_id")? != expected)
         };
-        let is_given = node.node == self.report.overview.seen_from;
-        !is_given && is_loopback(&node.host) && differs() == Some(true)
+        !self.is_given(node) && is_loopback(&node.host) && differs() == Some(true)
     }
 
     pub(super) fn is_eventual(&self, keyspace: u8) -> bool {
@@ -91,9 +112,17 @@ impl<'a> Nodes<'a> {
     /// The addresses for Redis clients, the given one first.
     pub(super) fn redis_addresses(&self) -> Vec<(&str, u16)> {
         let nodes = self.report.overview.nodes.iter();
-        let others = nodes.filter(|it| it.node != self.report.overview.seen_from);
+        let others = nodes.filter(|it| !self.is_given(it) && !self.hidden.contains(&it.node));
         let others = others.filter_map(|it| Some((self.host_of(it), it.port.try_into().ok()?)));
-        [self.given].into_iter().chain(others).collect()
+        let mut all = vec![self.given];
+        for other in others.filter(|it| *it != self.given) {
+            // A load balancer may be all that this machine reaches, so it gets every second try.
+            if self.relays && all.len() > 1 {
+                all.push(self.given);
+            }
+            all.push(other);
+        }
+        all
     }
 
     /// The present ring, and the consensus partitions as they were.
@@ -119,31 +148,51 @@ impl<'a> Nodes<'a> {
     /// counts as dead is asked: it may only be cut off from the given one.
     fn copy(&self, node: &NodeOverview, copies: &mut Copies, spool: &Spool) -> Result<(), Failure> {
         let details = self.report.details.iter().find(|it| it.node == node.node);
-        let copied = match details.and_then(|it| it.http_port) {
-            None => Err(io::Error::other("it has no HTTP port")),
-            Some(port) => {
-                let (access, host) = (self.access, self.host_of(node));
-                copies.add(NodeId(node.node), &mut Files { access, host, port, progress: None })
-            }
+        let Some(http_port) = details.and_then(|it| it.http_port) else {
+            warn_left_out(node.node, "it has no HTTP port");
+            return Ok(());
         };
-        let Err(error) = copied else { return Ok(()) };
-        match error.kind() {
-            io::ErrorKind::PermissionDenied => Err(format!("node {}: {error}", node.node).into()),
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-                Err(spool.failed(&error).into())
-            }
-            _ => {
-                warn_left_out(node.node, &error.to_string());
-                Ok(())
+        let mut failures = Vec::new();
+        for route in self.routes(node, http_port) {
+            let mut files = Files { access: self.access, route, progress: None };
+            let Err(error) = copies.add(NodeId(node.node), &mut files) else { return Ok(()) };
+            match error.kind() {
+                io::ErrorKind::PermissionDenied => {
+                    return Err(format!("node {}: {error}", node.node).into());
+                }
+                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+                    return Err(spool.failed(&error).into());
+                }
+                _ => failures.push(error.to_string()),
             }
         }
+        if !failures.is_empty() {
+            warn_left_out(node.node, &failures.join("; at its own address: "));
+        }
+        Ok(())
+    }
+
+    /// The ways to a node, in the order to try them.
+    fn routes<'s>(&'s self, node: &'s NodeOverview, http_port: u16) -> Vec<Route<'s>> {
+        let mut routes = Vec::new();
+        if self.relays {
+            let (host, port) = self.given;
+            routes.push(Route::Relayed { host, port, node: node.node });
+        }
+        if !self.hidden.contains(&node.node) {
+            routes.push(Route::Direct { host: self.host_of(node), port: http_port });
+        }
+        routes
     }
 
     /// A node with a loopback address runs on the machine of the given one.
     fn host_of<'s>(&'s self, node: &'s NodeOverview) -> &'s str {
         let is_beside = is_loopback(&node.host) && !is_loopback(self.given.0);
-        let is_given = node.node == self.report.overview.seen_from;
-        if is_given || is_beside && self.given.0 != "localhost" { self.given.0 } else { &node.host }
+        if self.is_given(node) || is_beside && self.given.0 != "localhost" {
+            self.given.0
+        } else {
+            &node.host
+        }
     }
 }
 
@@ -155,14 +204,25 @@ fn is_loopback(host: &str) -> bool {
     host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
 }
 
+impl Files<'_> {
+    fn get(&self, path: &str) -> io::Result<impl Read + use<>> {
+        match self.route {
+            Route::Relayed { host, port, node } => {
+                self.access.at_redis_port(host, port)?.get(&format!("{path}?node={node}"))
+            }
+            Route::Direct { host, port } => self.access.at_http_port(host, port)?.get(path),
+        }
+    }
+}
+
 impl Remote for Files<'_> {
     fn list(&mut self) -> io::Result<Listing> {
-        Ok(serde_json::from_reader(self.access.get(self.host, self.port, "/files")?)?)
+        Ok(serde_json::from_reader(self.get("/files")?)?)
     }
 
     fn open(&mut self, file: &Listed) -> io::Result<Option<Box<dyn Read + '_>>> {
         let path = format!("/files/{}", file.route());
-        match self.access.get(self.host, self.port, &path) {
+        match self.get(&path) {
             Ok(body) => Ok(Some(Box::new(Arriving(body, self.progress.as_ref())))),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),

@@ -5,6 +5,7 @@
 //! report that quotes users has the time of the request too, so its signature expires.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use axum::body::Body;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Request, StatusCode, Uri, header};
+use axum::response::Response;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use driftless_core::NodeId;
@@ -133,18 +135,30 @@ async fn get(
 }
 
 async fn ask(tls: &Tls, address: SocketAddr, request: Request<Body>) -> Option<Value> {
-    net::may_connect(net::Claimant::Http).then_some(())?;
-    let stream = net::dial(address).await.ok()?;
-    let stream = tls.connect_to_http(stream, address).await.ok()?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
-    // The connection closes when the sender is dropped.
-    net::spawn(async move {
-        let _ = connection.await;
-    });
-    let response = sender.send_request(request).await.ok()?;
+    let response = send(tls, address, request).await.ok()?;
     if response.status() != StatusCode::OK {
         return None;
     }
-    let body = axum::body::to_bytes(Body::new(response.into_body()), MOST_BYTES).await.ok()?;
+    let body = axum::body::to_bytes(response.into_body(), MOST_BYTES).await.ok()?;
     serde_json::from_slice(&body).ok()
+}
+
+/// Sends one request to the HTTP door of a node, and returns once the head of the response is here.
+pub(super) async fn send(
+    tls: &Tls,
+    address: SocketAddr,
+    request: Request<Body>,
+) -> io::Result<Response> {
+    if !net::may_connect(net::Claimant::Http) {
+        return Err(io::Error::other("too many open files"));
+    }
+    let stream = net::dial(address).await?;
+    let stream = tls.connect_to_http(stream, address).await?;
+    let (mut sender, connection) =
+        http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+    // The connection closes when the sender and the response are dropped.
+    net::spawn(async move {
+        let _ = connection.await;
+    });
+    Ok(sender.send_request(request).await.map_err(io::Error::other)?.map(Body::new))
 }

@@ -1,7 +1,7 @@
 //! Nodes with the settings and certificates of their folders.
 
 use std::fs::{self, File};
-use std::process::Child;
+use std::process::{Child, Command};
 
 use driftless_tests::cluster::until;
 use driftless_tests::launched::ports_in_a_row;
@@ -80,6 +80,28 @@ fn applications_can_neither_flush_nor_configure() {
     assert_has(&operator.ask("acl deluser app"), "1");
     assert_has(&operator.run("init --found"), "founded already");
     assert_has(&operator.ask_as_application("get a"), "WRONGPASS");
+}
+
+#[test]
+fn tools_take_the_urls_of_applications_as_a_shell_reads_them() {
+    let operator = Operator::new("urls");
+    let port = ports_in_a_row(1);
+    operator.run(&format!("init {} --first-port {port}", HOSTS[0]));
+    let _node = operator.start(HOSTS[0], "node.pem", "ca.pem");
+    operator.run("init --found");
+    let stranger = Operator::new("urls-of-another-cluster");
+    stranger.run(&format!("init {}", HOSTS[0]));
+    let ask = |owner: &Operator, variable: &str| {
+        let script = format!(". cluster/application.env; printf %s \"${variable}\"");
+        let url = outcome(Command::new("sh").args(["-c", &script]).current_dir(&owner.0)).unwrap();
+        outcome(
+            &mut operator.command(&format!("cli -u {url} -h {} -p {port} acl whoami", HOSTS[0])),
+        )
+    };
+    for variable in ["REDIS_PY_URL", "CELERY_BROKER_URL", "CELERY_RESULT_BACKEND"] {
+        assert_has(&ask(&operator, variable).unwrap(), "app");
+        assert_has(&ask(&stranger, variable).unwrap_err(), "certificate");
+    }
 }
 
 #[test]
