@@ -1,6 +1,7 @@
 //! Merges the answers of the parts of a command into one.
 
-use alloc::string::String;
+use alloc::collections::BTreeSet;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
@@ -14,6 +15,14 @@ pub(crate) enum MergeRule {
     Basic(Merge),
     /// The offsets of all engines are added (ROLE).
     Roles,
+    /// Each part has the number of clients that it has reached, and then the nodes that it has
+    /// missed (CLIENT KILL and UNBLOCK on all nodes).
+    Reached {
+        /// Whether the answer is OK instead of a count.
+        by_address: bool,
+        /// Whether the cluster has the feature level at which nodes ask each other.
+        is_upgraded: bool,
+    },
 }
 
 impl From<Merge> for MergeRule {
@@ -37,6 +46,10 @@ impl MergeRule {
                     merge_roles(&arrays(values)?, reply);
                 }
                 Ok(())
+            }
+            Self::Reached { by_address, is_upgraded } => {
+                let Some(values) = values_of(parts, reply)? else { return Ok(()) };
+                reached(arrays(values)?, by_address, is_upgraded, reply)
             }
         }
     }
@@ -182,6 +195,40 @@ fn killed(values: &[Value<'_>], reply: &mut Reply<'_>) -> Result<(), Malformed> 
     Ok(())
 }
 
+fn reached(
+    parts: Vec<Items<'_>>,
+    by_address: bool,
+    is_upgraded: bool,
+    reply: &mut Reply<'_>,
+) -> Result<(), Malformed> {
+    let mut count = 0_i64;
+    let mut missed = BTreeSet::new();
+    for (at, value) in parts.into_iter().flat_map(Iterator::enumerate) {
+        match value {
+            Value::Integer(clients) if at == 0 => count = count.saturating_add(clients),
+            Value::Integer(node) => _ = missed.insert(node),
+            _ => return Err(Malformed),
+        }
+    }
+    let clients = if count == 1 { "client" } else { "clients" };
+    if by_address && (count > 0 || missed.is_empty()) {
+        return killed(&[Value::Integer(count)], reply);
+    } else if missed.is_empty() {
+        reply.integer(count);
+    } else if is_upgraded {
+        let nodes: Vec<String> = missed.iter().map(i64::to_string).collect();
+        let nodes = nodes.join(" and node ");
+        reply.error_format(format_args!(
+            "PARTIAL Reached {count} {clients}, but got no answer from node {nodes}"
+        ));
+    } else {
+        reply.error_format(format_args!(
+            "PARTIAL Reached {count} {clients} of this node. Other nodes need RING UPGRADE first"
+        ));
+    }
+    Ok(())
+}
+
 fn lines(texts: &[&str], reply: &mut Reply<'_>) {
     let mut lines: Vec<&str> = texts.iter().flat_map(|text| text.lines()).collect();
     lines.sort_by_key(|line| number_of(line));
@@ -278,6 +325,25 @@ mod tests {
         let ordered = "$28\r\nid=7 name=\nid=9 y\nid=12 x=1\n\r\n";
         check(Merge::Lines, &lists, &[], Ok(ordered));
         check(Merge::Lines, &[":1\r\n"], &[], Err(Malformed));
+    }
+
+    #[test]
+    fn a_kill_names_the_nodes_that_it_has_missed() {
+        let check = |by_address, parts: [&str; 2], expected: &str| {
+            let mut bytes = Vec::new();
+            let mut reply = Reply::new(&mut bytes, crate::resp::Proto::Resp2);
+            let rule = MergeRule::Reached { by_address, is_upgraded: true };
+            assert_eq!(rule.apply(&parts.map(str::as_bytes), 0..0, &mut reply), Ok(()));
+            assert_eq!(String::from_utf8_lossy(&bytes).trim_end(), expected);
+        };
+        let [none, two] = ["*1\r\n:0\r\n", "*1\r\n:2\r\n"];
+        let misses = "*3\r\n:0\r\n:3\r\n:5\r\n";
+        check(false, [two, two], ":4");
+        check(true, [none, none], "-ERR No such client");
+        check(true, [two, misses], "+OK");
+        let partial = "clients, but got no answer from node 3 and node 5";
+        check(false, [two, misses], &alloc::format!("-PARTIAL Reached 2 {partial}"));
+        check(true, [misses, misses], &alloc::format!("-PARTIAL Reached 0 {partial}"));
     }
 
     #[test]

@@ -316,6 +316,12 @@ pub enum Flaw {
     EntryOutlastsTurn,
     /// With the first event of its term, a leader forgets the entries whose events it still owes.
     HeldUpEntriesForgotten,
+    /// CLIENT KILL and UNBLOCK do not report the nodes that they have missed.
+    MissedNodeUnreported,
+    /// A stream of redirected invalidations goes on after a gap.
+    RedirectGapIgnored,
+    /// The targets of such a stream stay open although its sender has fallen silent.
+    LateRedirectTrusted,
 }
 
 impl Flaw {

@@ -98,6 +98,7 @@ impl Engine {
         clients.parked.waits.notice_answers(context);
         clients.router.send_notices(context);
         clients.tracking.end_turn(context);
+        clients.cluster_wide.end_turn(context);
         clients.report_script_calls(context);
         clients.audience.send_changes(context);
         clients.delays.end_turn(context);
@@ -152,6 +153,7 @@ impl Engine {
         sooner(clients.parked.census.wake(), "census");
         sooner(shared.sessions.has_work().then_some(now), "parked");
         sooner(clients.tracking.wake(now), "tracking");
+        sooner(clients.cluster_wide.wake(), "clients of other nodes");
         sooner(shared.sessions.urgent.then_some(now), "transaction");
         // The next turn takes the commands that were held back.
         sooner(shared.sessions.pause.end(now), "pause");

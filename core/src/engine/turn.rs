@@ -295,6 +295,7 @@ impl Turn<'_> {
             Message::Published(published) => context.on_published(from, &published),
             Message::Audience(report) => clients.audience.take(from, report, context)?,
             Message::AskAudience => clients.audience.answer(from, context),
+            Message::Clients(about) => clients.on_other_node(from, about, partitions, context)?,
             Message::MessagesLost
             | Message::Departed(_)
             | Message::Memo(_)
@@ -338,6 +339,7 @@ impl Turn<'_> {
             | Message::QueryReply(_)
             | Message::Subscribers(_)
             | Message::Audience(_)
+            | Message::Clients(_)
             | Message::Published(_)) => self.on_message(from, &message)?,
             _ => return Err(Malformed),
         }

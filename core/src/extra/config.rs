@@ -74,6 +74,11 @@ pub struct ClientSettings {
     /// `force-maint-notifications`: whether each client in cluster mode that asks for notices gets
     /// them, whatever its library is.
     pub force_maint_notifications: bool,
+    /// `cluster-wide-clients`: whether CLIENT LIST, KILL, UNBLOCK and REDIRECT cover the
+    /// connections of all nodes, except in cluster mode.
+    pub cluster_wide_clients: bool,
+    /// `withhold-moving`: whether a drained node stops without naming another one to its clients.
+    pub withhold_moving: bool,
 }
 
 /// Whose keyspace notifications and subscribers a client in cluster mode sees.
@@ -117,13 +122,15 @@ impl Default for ClientSettings {
             cluster_pubsub: PubSubScope::All,
             cluster_stale_reads: false,
             force_maint_notifications: false,
+            cluster_wide_clients: false,
+            withhold_moving: false,
         }
     }
 }
 
 impl ClientSettings {
     /// Their names and values, as CONFIG GET shows them.
-    pub(crate) fn texts(&self) -> [(&'static str, String); 11] {
+    pub(crate) fn texts(&self) -> [(&'static str, String); 13] {
         let yes_or_no = |is_on| String::from(if is_on { "yes" } else { "no" });
         [
             ("maxmemory-clients", self.memory_bytes.to_string()),
@@ -137,6 +144,8 @@ impl ClientSettings {
             ("cluster-pubsub", self.cluster_pubsub.name().into()),
             ("cluster-stale-reads", yes_or_no(self.cluster_stale_reads)),
             ("force-maint-notifications", yes_or_no(self.force_maint_notifications)),
+            ("cluster-wide-clients", yes_or_no(self.cluster_wide_clients)),
+            ("withhold-moving", yes_or_no(self.withhold_moving)),
         ]
     }
 
@@ -155,6 +164,8 @@ impl ClientSettings {
             "cluster-pubsub" => self.cluster_pubsub = PubSubScope::named(text).unwrap_or_default(),
             "cluster-stale-reads" => self.cluster_stale_reads = text == "yes",
             "force-maint-notifications" => self.force_maint_notifications = text == "yes",
+            "cluster-wide-clients" => self.cluster_wide_clients = text == "yes",
+            "withhold-moving" => self.withhold_moving = text == "yes",
             _ => {}
         }
     }

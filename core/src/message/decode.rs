@@ -4,15 +4,15 @@ use alloc::vec::Vec;
 
 use super::{
     ACCESSES, ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS,
-    ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, Agreed, Answer, AppendEntries, AppendRefused,
-    AppendReply, AudienceReport, BLANK, CROWDED, CommandName, DEPARTED, DIGEST, DISK_SHARE,
-    DiskShare, EVENTUAL, EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT,
-    Handback, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot,
-    InstallSnapshotReply, LEADING, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, NEEDS_DISKS,
-    NUMBERED_ROOM, PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Permit, Piece, Published, QUERY,
-    QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM,
-    Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList,
-    TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, memo, query, room,
+    ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, AboutClients, Agreed, Answer, AppendEntries,
+    AppendRefused, AppendReply, AudienceReport, BLANK, CLIENTS, CROWDED, CommandName, DEPARTED,
+    DIGEST, DISK_SHARE, DiskShare, EVENTUAL, EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF,
+    HEADER, HEARTBEAT, Handback, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY,
+    InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message,
+    NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Permit, Piece, Published,
+    QUERY, QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES,
+    ROOM, Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence,
+    SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, memo, query, room,
 };
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
@@ -162,6 +162,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         SUBSCRIBERS => Message::Subscribers(take_subscribers(&mut reader)?),
         PUBLISHED => Message::Published(take_published(&mut reader)?),
         AUDIENCE => Message::Audience(AudienceReport::take(&mut reader)?),
+        CLIENTS => Message::Clients(AboutClients::take(&mut reader)?),
         ASK_AUDIENCE => Message::AskAudience,
         MESSAGES_LOST => Message::MessagesLost,
         MEMO => Message::Memo(memo::take(&mut reader)?),
@@ -298,8 +299,14 @@ pub(super) fn take_leader(reader: &mut Reader<'_>) -> Result<Option<NodeId>, Mal
 
 fn take_agreed(reader: &mut Reader<'_>) -> Result<Agreed, Malformed> {
     let bits = reader.u8()?;
-    let eventual = (bits >> 3).checked_sub(1).map(eventual::level_of).transpose()?;
-    Ok(Agreed { moves: bits & 1 != 0, stale: bits & 2 != 0, local: bits & 4 != 0, eventual })
+    let eventual = (bits >> 4).checked_sub(1).map(eventual::level_of).transpose()?;
+    Ok(Agreed {
+        moves: bits & 1 != 0,
+        stale: bits & 2 != 0,
+        local: bits & 4 != 0,
+        eventual,
+        all_nodes: bits & 8 != 0,
+    })
 }
 
 pub(super) fn take_keyspace(reader: &mut Reader<'_>) -> Result<Keyspace, Malformed> {

@@ -204,6 +204,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::Subscribers(list) => put_subscribers(buffer, list),
         Message::Published(published) => put_published(buffer, published),
         Message::Audience(report) => report.put(buffer),
+        Message::Clients(about) => about.put(buffer),
         Message::AskAudience => begin(buffer, ASK_AUDIENCE),
         Message::MessagesLost => begin(buffer, MESSAGES_LOST),
         Message::Memo(note) => memo::put(buffer, note),
@@ -429,9 +430,10 @@ fn put_handoff(buffer: &mut Vec<u8>, handoff: &Handoff<'_>) -> usize {
     put_ticket(buffer, handoff.ticket);
     put_proto(buffer, handoff.proto);
     put_u8(buffer, handoff.keyspace.0);
-    let Agreed { moves, stale, local, eventual } = handoff.agreed;
+    let Agreed { moves, stale, local, eventual, all_nodes } = handoff.agreed;
     let level = eventual.map_or(0, |level| level as u8 + 1);
-    put_u8(buffer, u8::from(moves) | u8::from(stale) << 1 | u8::from(local) << 2 | level << 3);
+    let flags = u8::from(moves) | u8::from(stale) << 1 | u8::from(local) << 2;
+    put_u8(buffer, flags | u8::from(all_nodes) << 3 | level << 4);
     put_bytes(buffer, handoff.args);
     start
 }

@@ -7,6 +7,7 @@
 
 mod audience;
 mod backup;
+mod clients;
 mod decode;
 mod encode;
 mod eventual;
@@ -37,6 +38,7 @@ pub(crate) use audience::AudienceReport;
 pub(crate) use backup::{
     BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead, PageRange,
 };
+pub(crate) use clients::{AboutClients, Exchange, Feedback, RedirectStep};
 pub(crate) use decode::{
     decode, head_of_command, is_answer, is_too_long, length_of, open_answer, take_entry,
     take_proto, take_sequence,
@@ -161,6 +163,8 @@ pub(crate) enum Message<'a> {
     Audience(AudienceReport<'a>),
     /// The sender has missed a [`Message::Audience`], and asks for a whole one.
     AskAudience,
+    /// For `cluster-wide-clients`. Nodes before 0.7 get none.
+    Clients(AboutClients<'a>),
     /// From another engine of this node: messages in channels were lost.
     MessagesLost,
     /// From another engine of this node.
@@ -459,6 +463,8 @@ pub(crate) struct Agreed {
     pub(crate) local: bool,
     /// The keyspace is eventual, so any replica may answer. A write waits for this level.
     pub(crate) eventual: Option<Ack>,
+    /// Its command on connections covers those of all nodes.
+    pub(crate) all_nodes: bool,
 }
 
 /// The answer to [`Message::AskSubscribers`].
@@ -571,6 +577,7 @@ const LEADING: u8 = 43;
 const DISK_SHARE: u8 = 45;
 const NEEDS_DISKS: u8 = 46;
 const PERMIT: u8 = 47;
+const CLIENTS: u8 = 48;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use super::encode::put;
+use super::{AboutClients, Exchange, Feedback, RedirectStep};
 use super::{
     Agreed, Answer, AppendEntries, AppendRefused, AppendReply, AudienceReport, ChangedKeys,
     DiskShare, EventPlace, Fate, Finding, Forward, Handback, Handoff, Heartbeat, InstallSnapshot,
@@ -145,6 +146,30 @@ fn messages_of_eventual_partitions_come_back() {
         assert_eq!(decode(&frame), Err(Malformed), "its version is unknown");
     }
     check(&Message::StoredUsers(b"users"));
+}
+
+#[test]
+fn messages_about_clients_come_back() {
+    let exchange = Exchange { life: Life(2), serial: 3 };
+    let at = crate::time::Instant(5);
+    check(&Message::Clients(AboutClients::Command { exchange, args: b"abc" }));
+    check(&Message::Clients(AboutClients::Part { exchange, bytes: b":1\r\n" }));
+    for step in [
+        RedirectStep::Add(7),
+        RedirectStep::Invalidate { id: 7, keys: b"keys" },
+        RedirectStep::Remove(7),
+        RedirectStep::Echo(at),
+    ] {
+        check(&Message::Clients(AboutClients::Redirect { stream: exchange, number: 4, step }));
+    }
+    for feedback in [
+        Feedback::Poll(at),
+        Feedback::Target { id: 7, added: 4, is_open: true },
+        Feedback::Target { id: 7, added: 4, is_open: false },
+        Feedback::Ended,
+    ] {
+        check(&Message::Clients(AboutClients::Feedback { stream: exchange, feedback }));
+    }
 }
 
 #[test]
@@ -441,6 +466,7 @@ fn commands_and_their_answers_come_back() {
             local: true,
             moves: false,
             stale: true,
+            all_nodes: true,
             eventual: Some(crate::ring::Ack::All),
         },
         args: b"abc",

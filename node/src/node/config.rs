@@ -53,6 +53,8 @@ pub(super) fn extra(settings: &Settings, extras: &Extras, budget: Budget) -> Ext
     clients.cluster_pubsub = extras.cluster_pubsub;
     clients.cluster_stale_reads = extras.cluster_stale_reads;
     clients.force_maint_notifications = extras.force_maint_notifications;
+    clients.cluster_wide_clients = extras.cluster_wide_clients;
+    clients.withhold_moving = extras.withhold_moving;
     let mut extra = ExtraConfig::default();
     (extra.budget, extra.syncs_overlap, extra.clients) = (budget, true, Some(clients));
     extra.reads_files = true;

@@ -413,10 +413,18 @@ Extras {
     /// Let replicas answer READONLY clients on the cluster-port too, within max-staleness-ms
     cluster_stale_reads: bool = false => "true if max-staleness-ms is set",
         env "DRIFTLESS_CLUSTER_STALE_READS", value "BOOL";
-    /// Send maintenance notifications on the cluster-port even to go-redis before 9.22, which takes
-    /// them for replies, and to clients without a library name
+    /// Send maintenance notifications on the cluster-port even to go-redis before 9.22.0, which
+    /// takes them for replies, and to clients without a library name
     force_maint_notifications: bool = false,
         env "DRIFTLESS_FORCE_MAINT_NOTIFICATIONS", value "BOOL";
+    /// Let CLIENT LIST, KILL, UNBLOCK and TRACKING with REDIRECT cover the clients of all nodes,
+    /// except on the cluster-port. Use it behind a load balancer
+    cluster_wide_clients: bool = false,
+        env "DRIFTLESS_CLUSTER_WIDE_CLIENTS", value "BOOL";
+    /// Send no MOVING when this node is drained and stops. Use it behind a load balancer, which
+    /// that notification would lead clients around
+    withhold_moving: bool = false,
+        env "DRIFTLESS_WITHHOLD_MOVING", value "BOOL";
     /// Bytes of memory for the commands and replies of all clients; 0: by memory
     maxmemory_clients: Bytes = Bytes(0),
         env "DRIFTLESS_MAXMEMORY_CLIENTS", value "BYTES";

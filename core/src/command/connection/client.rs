@@ -460,7 +460,10 @@ impl KillFilter {
                     return false;
                 }
             }
-            b"user" if facts.users.find(value).is_some() => self.user = Some(value.to_vec()),
+            // The engine of the client has checked the name, and may know of newer users.
+            b"user" if self.own == 0 || facts.users.find(value).is_some() => {
+                self.user = Some(value.to_vec());
+            }
             b"user" => {
                 reply.error_bytes(&[b"ERR No such user '", value, b"'"]);
                 return false;
@@ -504,6 +507,20 @@ impl KillFilter {
             (true, 0) => reply.error(NO_SUCH_CLIENT),
             (true, _) => reply.ok(),
         }
+    }
+}
+
+impl Effect {
+    /// The numbers of the connections that it may concern, or an empty list for any. `None` if it
+    /// concerns none.
+    pub(crate) fn connections(&self) -> Option<&[u64]> {
+        let (kind, ids) = match self {
+            Self::List(filter) => (filter.kind, filter.ids.as_slice()),
+            Self::Kill(filter) => (filter.kind, filter.id.as_slice()),
+            Self::Unblock { id, .. } => (None, core::slice::from_ref(id)),
+            _ => return None,
+        };
+        (kind != Some(ClientType::Node)).then_some(ids)
     }
 }
 

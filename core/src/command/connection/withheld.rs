@@ -1,10 +1,10 @@
-//! What a client in cluster mode does not get, although it asks. Its library asks by default, and
-//! the application would then read wrong or stale answers.
+//! What a client does not get, although it asks. Its library asks by default, and the application
+//! would then read wrong or stale answers, or lose its way to the cluster.
 
 use crate::extra::ClientSettings;
 
 /// Earlier releases of go-redis take a notice within a pipeline for a reply.
-const FIRST_SAFE_GO_REDIS: [u32; 2] = [9, 22];
+const FIRST_SAFE_GO_REDIS: [u32; 3] = [9, 22, 0];
 
 /// The default withholds nothing.
 #[derive(Clone, Copy, Debug, Default)]
@@ -13,13 +13,20 @@ pub(crate) struct Withheld {
     pub(crate) stale_reads: bool,
     /// Notices of maintenance, unless the library [reads them](reads_notices).
     pub(crate) risky_notices: bool,
+    /// `MOVING`, which names a node. A client behind a balancer may not reach that.
+    pub(crate) moving: bool,
 }
 
 impl Withheld {
+    pub(crate) fn outside_cluster_mode(settings: &ClientSettings) -> Self {
+        Self { moving: settings.withhold_moving, ..Self::default() }
+    }
+
     pub(crate) fn in_cluster_mode(settings: &ClientSettings) -> Self {
         Self {
             stale_reads: !settings.cluster_stale_reads,
             risky_notices: !settings.force_maint_notifications,
+            moving: true,
         }
     }
 }
@@ -31,8 +38,15 @@ pub(super) fn reads_notices(library: &[u8], version: &[u8]) -> bool {
         return !library.is_empty();
     }
     let version = str::from_utf8(version).unwrap_or_default();
-    let numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
-    numbers.ge(FIRST_SAFE_GO_REDIS)
+    let (release, suffix) = version.split_at(version.find(['-', '+']).unwrap_or(version.len()));
+    let mut numbers = release.split('.').map_while(|number| number.parse::<u32>().ok());
+    let release = [(); 3].map(|()| numbers.next().unwrap_or(0));
+    // A pre-release comes before its release.
+    if suffix.starts_with('-') {
+        release > FIRST_SAFE_GO_REDIS
+    } else {
+        release >= FIRST_SAFE_GO_REDIS
+    }
 }
 
 #[cfg(test)]
@@ -47,7 +61,11 @@ mod tests {
             ("go-redis(,go1.26.3)", "9.9.0", false),
             ("go-redis(shop,go1.26.3)", "9.21.7", false),
             ("go-redis(,go1.26.3)", "9.x", false),
-            ("go-redis(,go1.26.3)", "9.22.0-beta.1", true),
+            ("go-redis(,go1.26.3)", "9.22.0-beta.1", false),
+            ("go-redis(,go1.26.3)", "9.22.0-rc.2+build.5", false),
+            ("go-redis(,go1.26.3)", "9.22.0", true),
+            ("go-redis(,go1.26.3)", "9.22.0+my-build", true),
+            ("go-redis(,go1.26.3)", "9.23.0-beta.1", true),
             ("go-redis(,go1.26.3)", "10.0.0", true),
             ("redis-py", "", true),
         ] {

@@ -33,7 +33,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::connection::{Connection, Measured, Refusals, Settings};
+use crate::command::connection::{Connection, Measured, Refusals, Settings, Withheld};
 use crate::command::spec::flag;
 use crate::command::{self, Collected, CommandId, Counting, KEYRANGE, Scope, Spec};
 use crate::config::EngineConfig;
@@ -50,6 +50,8 @@ use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::Router;
 use crate::engine::clients::route::{cluster_mode, departed, guards};
 use crate::engine::clients::scripts::Scripts;
+use crate::engine::clients::server::client_ids::ClientIds;
+use crate::engine::clients::server::cluster_wide::ClusterWide;
 use crate::engine::clients::server::flushes;
 use crate::engine::clients::server::monitors::Monitors;
 use crate::engine::clients::server::shared_settings::names_shared_setting;
@@ -93,6 +95,8 @@ pub(super) struct Clients {
     pub(super) delays: Delays,
     pub(super) tracking: Tracking,
     monitors: Monitors,
+    ids: ClientIds,
+    pub(super) cluster_wide: ClusterWide,
     /// Whether there are monitors or tracking clients.
     is_observed: bool,
     sentinel: Sentinel,
@@ -135,6 +139,8 @@ impl Clients {
             delays: Delays::default(),
             tracking: Tracking::default(),
             monitors: Monitors::default(),
+            ids: ClientIds::new(config),
+            cluster_wide: ClusterWide::default(),
             is_observed: false,
             sentinel: Sentinel::default(),
             settings,
@@ -150,9 +156,10 @@ impl Clients {
     /// A client has connected.
     pub(super) fn open(&mut self, client: ClientId, context: &mut Context<'_>) {
         self.connections += 1;
-        let id = self.connections << 8 | u64::from(context.config.engine.0);
-        let budget = context.config.limits.client_bytes;
-        context.sessions.open(client, Connection::new(id, context.now), budget);
+        let open = context.sessions.iter().map(|(_, client)| client.connection.id);
+        let mut connection = Connection::new(self.ids.next(context.config, open), context.now);
+        connection.withheld = Withheld::outside_cluster_mode(self.settings.clients());
+        context.sessions.open(client, connection, context.config.limits.client_bytes);
     }
 
     /// A client has disconnected.
@@ -396,6 +403,7 @@ fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
     let to_shard = spec.scope == Scope::Publish && !spec.keys.is_empty();
     Agreed {
         local: false,
+        all_nodes: false,
         eventual: None,
         moves: connection.in_cluster_mode && (reads || writes || to_shard),
         stale: connection.read_only

@@ -330,7 +330,7 @@ fn settings_and_connections_are_shared_by_all_engines() {
         .collect();
     assert_eq!(ids.len(), 4, "{list}");
     assert!(ids.is_sorted(), "{list}");
-    let other = ids.iter().find(|id| *id % 256 == 0).expect("engine 0 has two clients");
+    let other = ids.iter().find(|id| *id % 2 == 0).expect("engine 0 has two clients");
     assert_eq!(node.ask(1, &format!("CLIENT KILL ID {other}")), ":1\r\n");
     assert_eq!(node.threads[0].closes, [0], "the client of the other engine is disconnected");
     assert_eq!(node.ask(1, "CLIENT KILL 1.2.3.4:5"), "-ERR No such client\r\n");

@@ -87,11 +87,12 @@ fn a_monitor_sees_the_commands_of_all_engines_until_it_resets() {
 fn invalidations_are_redirected_to_a_subscriber_of_any_engine() {
     for at in 0..2 {
         let mut node = Node::new();
-        let missing = node.ask(0, &format!("CLIENT TRACKING ON REDIRECT {}", 2_560 + at));
+        assert_eq!(node.request(at, 1, "CLIENT ID"), Admission::Taken);
+        let id: u64 = heard(&mut node, at, 1)[1..].trim_end().parse().expect("it is a number");
+        let missing = node.ask(0, &format!("CLIENT TRACKING ON REDIRECT {}", id + 100));
         assert_eq!(missing, "-ERR The client ID you want redirect to does not exist\r\n");
         assert_eq!(node.request(at, 1, "SUBSCRIBE __redis__:invalidate"), Admission::Taken);
         heard(&mut node, at, 1);
-        let id = 512 + at;
         node.ask(0, "HELLO 3");
         assert_eq!(node.ask(0, &format!("CLIENT TRACKING ON BCAST REDIRECT {id}")), "+OK\r\n");
         assert_eq!(node.ask(0, "CLIENT GETREDIR"), format!(":{id}\r\n"));

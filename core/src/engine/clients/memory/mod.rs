@@ -208,7 +208,7 @@ impl Clients {
             for_others += partition.replica.as_ref().map_or(0, Replica::held_for_others);
             false
         });
-        held.commands += self.parked.memory();
+        held.commands += self.parked.memory() + self.cluster_wide.memory();
         held.sessions += self.tracking.count_memory(context);
         let copies = for_others + audience.local;
         let counts = [held.commands, held.replies, held.sessions + copies, held.output];

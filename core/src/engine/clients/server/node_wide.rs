@@ -1,22 +1,25 @@
 //! Connection commands, which the engine answers by itself. Some concern the whole node, and each
-//! of its engines adds its part.
+//! of its engines adds its part. [A few](super::cluster_wide) may concern all nodes.
 
 use alloc::vec::Vec;
 
+use crate::bytes::Malformed;
 use crate::command::connection::{self, Connection, Effect, ExtraFacts, KillFilter, put_list};
-use crate::command::{Merge, MergeRule, Spec};
-use crate::context::Context;
+use crate::command::{self, Merge, MergeRule, Spec};
+use crate::context::read_queue::is_swamped;
+use crate::context::{Context, Origin};
 use crate::engine::clients::memory::idle::Idle;
 use crate::engine::clients::parked::login::Looked;
+use crate::engine::clients::server::cluster_wide::{self, covers_all_nodes};
 use crate::engine::clients::server::slowlog::{KEEPER, needs_keeper};
 use crate::engine::clients::topology::Topology;
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;
-use crate::ids::{ClientId, EngineId, PartitionId};
-use crate::message::{self, Agreed, Handback, Handoff, Message, Ticket};
-use crate::resp::{Proto, Reply};
-use crate::session::Client;
+use crate::ids::{ClientId, EngineId, NodeId, PartitionId};
+use crate::message::{self, AboutClients, Agreed, Exchange, Handoff, Message, Ticket};
+use crate::resp::{ArgsBuffer, Proto, Reply};
+use crate::session::{Client, ENGINE};
 
 /// Stands for an engine itself instead of a partition.
 pub(in crate::engine) const NO_PARTITION: PartitionId = PartitionId(u32::MAX);
@@ -47,6 +50,8 @@ impl Clients {
         let mut connection = core::mem::replace(&mut state.connection, Connection::new(0, now));
         let effect = self.execute(asked, &mut connection, looked, &mut bytes, partitions, context);
         let state = context.sessions.client_mut(ticket.client).expect("it was just there");
+        let covers_all_nodes = covers_all_nodes(&connection, self.settings.clients());
+        let moves = connection.in_cluster_mode;
         state.connection = connection;
         if let Effect::CheckLogin(login) = effect {
             *context.scratch = bytes;
@@ -58,7 +63,7 @@ impl Clients {
         }
         if matches!(effect, Effect::Track(_) | Effect::Backup(_) | Effect::Save { waits: true }) {
             *context.scratch = bytes;
-            return self.answer_later(effect, asked, context);
+            return self.answer_later(effect, asked, covers_all_nodes, context);
         }
         if effect == Effect::Monitor {
             self.monitors.add(ticket);
@@ -66,29 +71,38 @@ impl Clients {
         if self.is_observed || effect == Effect::Monitor {
             self.review_observer(ticket.client, context);
         }
-        let merge = merge_of(spec, &effect).filter(|_| context.config.engines > 1);
+        let all_nodes = covers_all_nodes && effect.connections().is_some();
+        let merge = if all_nodes {
+            Some(cluster_wide::merge_of(&effect, context))
+        } else {
+            merge_of(spec, &effect).filter(|_| context.config.engines > 1)
+        };
         if let Some(merge) = merge {
             let engines = usize::from(context.config.engines);
             context.sessions.split(ticket, merge, proto, engines, Vec::new());
         }
-        self.carry_out(effect, Some(ticket.client), merge, proto, &mut bytes, context);
-        context.reply_bytes(ticket, &bytes);
+        let asked = &Asked { agreed: Agreed { moves, all_nodes, ..Agreed::default() }, ..*asked };
+        self.carry_out(&effect, Some(ticket.client), merge, proto, &mut bytes, context);
+        self.give_part(Origin::Client(ticket), asked, &effect, &bytes, context);
         if merge.is_some() {
-            let state = context.sessions.client(ticket.client);
-            let moves = state.is_some_and(|state| state.connection.in_cluster_mode);
-            let agreed = Agreed { moves, ..Agreed::default() };
             let own = context.config.engine.0;
             let others = (0..context.config.engines).filter(|&engine| engine != own);
-            ask_engines((1..).zip(others), &Asked { agreed, ..*asked }, &mut bytes, context);
+            ask_engines((1..).zip(others), asked, &mut bytes, context);
         }
         *context.scratch = bytes;
     }
 
     /// Passes a command to the part of the engine that will answer it.
-    fn answer_later(&mut self, effect: Effect, asked: &Asked<'_>, context: &mut Context<'_>) {
+    fn answer_later(
+        &mut self,
+        effect: Effect,
+        asked: &Asked<'_>,
+        covers_all_nodes: bool,
+        context: &mut Context<'_>,
+    ) {
         match effect {
             Effect::Track(options) => {
-                self.tracking.join(asked.ticket, options, context);
+                self.tracking.join(asked.ticket, options, covers_all_nodes, context);
                 self.count_observers();
             }
             Effect::Backup(command) => {
@@ -109,19 +123,99 @@ impl Clients {
     ) {
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
-        let mut nobody = Connection::new(0, context.now);
-        nobody.in_cluster_mode = asked.agreed.moves;
-        let looked = Looked::NotYet;
-        let effect = self.execute(asked, &mut nobody, &looked, &mut bytes, partitions, context);
+        let effect = self.run_part(asked, &mut bytes, partitions, context);
         if effect == Effect::Monitor {
             self.monitors.note_engine(from, true);
             self.count_observers();
         }
-        let merge = merge_of(asked.spec, &effect);
-        self.carry_out(effect, None, merge, asked.proto, &mut bytes, context);
-        let handback = Handback { ticket: asked.ticket, bytes: &bytes };
-        message::send(&mut context.out.handoffs, from.0.into(), &Message::Handback(handback));
+        self.give_part(Origin::Engine(from, asked.ticket), asked, &effect, &bytes, context);
         *context.scratch = bytes;
+    }
+
+    /// Takes a message of the same engine of another node.
+    pub(in crate::engine) fn on_other_node(
+        &mut self,
+        from: NodeId,
+        message: AboutClients<'_>,
+        partitions: &Partitions,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        match message {
+            AboutClients::Command { exchange, args } => {
+                self.on_command_of_node(from, exchange, args, partitions, context)?;
+            }
+            AboutClients::Part { exchange, bytes } => {
+                self.cluster_wide.take_part(from, exchange, bytes, context)?;
+            }
+            AboutClients::Redirect { stream, number, step } => {
+                self.tracking.take_step(from, stream, number, step, context);
+            }
+            AboutClients::Feedback { stream, feedback } => {
+                self.tracking.take_feedback(from, stream, feedback, context);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the part of this engine to a command of another node's client.
+    fn on_command_of_node(
+        &mut self,
+        from: NodeId,
+        exchange: Exchange,
+        args: &[u8],
+        partitions: &Partitions,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        let mut buffer = ArgsBuffer::default();
+        let args = buffer.decode(args)?;
+        let name =
+            (!args.is_empty()).then(|| command::resolve(&args).ok()).flatten().map(|it| it.name);
+        if !matches!(name, Some("client|list" | "client|kill" | "client|unblock")) {
+            return Err(Malformed);
+        }
+        if !self.cluster_wide.admits(from, exchange) {
+            return Ok(());
+        }
+        let mut bytes = Vec::new();
+        let ticket = Ticket { client: ENGINE, generation: 0, sequence: 0, part: 0 };
+        _ = self.run_part(&Asked::internal(ticket, args), &mut bytes, partitions, context);
+        if !is_swamped(from, context) {
+            let part = Message::Clients(AboutClients::Part { exchange, bytes: &bytes });
+            context.send_any_length(from, &part, bytes.len());
+        }
+        Ok(())
+    }
+
+    /// Runs the command of a client that is not here, and writes the part of this engine.
+    fn run_part(
+        &mut self,
+        asked: &Asked<'_>,
+        bytes: &mut Vec<u8>,
+        partitions: &Partitions,
+        context: &mut Context<'_>,
+    ) -> Effect {
+        let mut nobody = Connection::new(0, context.now);
+        nobody.in_cluster_mode = asked.agreed.moves;
+        let effect = self.execute(asked, &mut nobody, &Looked::NotYet, bytes, partitions, context);
+        let merge = merge_of(asked.spec, &effect);
+        self.carry_out(&effect, None, merge, asked.proto, bytes, context);
+        effect
+    }
+
+    /// Gives the part of this engine, if need be together with those of other nodes.
+    fn give_part(
+        &mut self,
+        origin: Origin,
+        asked: &Asked<'_>,
+        effect: &Effect,
+        part: &[u8],
+        context: &mut Context<'_>,
+    ) {
+        if asked.agreed.all_nodes {
+            self.cluster_wide.begin(origin, asked, effect, part, context);
+        } else {
+            context.answer_bytes(NO_PARTITION, origin, part);
+        }
     }
 
     pub(in crate::engine::clients) fn execute(
@@ -175,7 +269,7 @@ impl Clients {
     /// Carries out the effect of a command on this engine. `own` is its client, if that is here.
     fn carry_out(
         &mut self,
-        effect: Effect,
+        effect: &Effect,
         own: Option<ClientId>,
         merge: Option<MergeRule>,
         proto: Proto,
@@ -183,7 +277,7 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let now = context.now;
-        match effect {
+        match *effect {
             // The answer is complete already.
             Effect::None | Effect::ShowRefusals | Effect::Monitor => {}
             Effect::Pause { span, reads } => {
@@ -200,8 +294,8 @@ impl Clients {
             }
             Effect::Save { .. } => _ = self.parked.savers.ask(context),
             Effect::ResetSlowLog => self.delays.slow_log.truncate(0),
-            Effect::ForgetSpikes(events) => self.delays.spikes.forget(&events),
-            Effect::LoginFailed(user) => self.note_failed_login(own, &user, context),
+            Effect::ForgetSpikes(ref events) => self.delays.spikes.forget(events),
+            Effect::LoginFailed(ref user) => self.note_failed_login(own, user, context),
             Effect::GeneratePassword { digits } => {
                 let hexadecimal = |_| b"0123456789abcdef"[context.chance.up_to(15) as usize];
                 let text: Vec<u8> = (0..digits).map(hexadecimal).collect();
@@ -209,14 +303,14 @@ impl Clients {
             }
             Effect::ForgetRefusals => self.refusals.clear(),
             Effect::Shutdown { now } => context.out.shutdown = Some(now),
-            Effect::List(filter) => {
+            Effect::List(ref filter) => {
                 let mut all: Vec<&Connection> =
                     context.sessions.iter().map(|(_, client)| &client.connection).collect();
                 all.sort_by_key(|connection| connection.id);
-                put_list(&filter, all.into_iter(), now, &mut Reply::new(bytes, proto));
+                put_list(filter, all.into_iter(), now, &mut Reply::new(bytes, proto));
             }
-            Effect::Kill(filter) => {
-                kill(&filter, own, merge, &mut Reply::new(bytes, proto), context);
+            Effect::Kill(ref filter) => {
+                kill(filter, own, merge, &mut Reply::new(bytes, proto), context);
             }
             Effect::Unblock { id, error } => {
                 let named = |(_, client): &(ClientId, &Client)| client.connection.id == id;
@@ -224,8 +318,8 @@ impl Clients {
                 let ended = client.is_some_and(|it| self.parked.unblock(it, error, context));
                 Reply::new(bytes, proto).count(ended.into());
             }
-            Effect::SetConfig(changes) => {
-                self.settings.apply(&changes);
+            Effect::SetConfig(ref changes) => {
+                self.settings.apply(changes);
                 context.out.settings.extend(changes.named());
                 self.idle = Idle::new(&self.settings, now.mono);
                 self.checks.configure(&self.settings);

@@ -10,7 +10,8 @@
 //! a command at the wrong node is forwarded, and its connection gets a notice of its own. `MOVED`
 //! is for clients that ignore it: some ask for notices, but know only `MOVING`.
 //!
-//! Notices are [withheld](crate::command::connection::Withheld) from some libraries.
+//! Notices are [withheld](crate::command::connection::Withheld) from some libraries, and `MOVING`
+//! by a setting.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -250,7 +251,7 @@ fn has_leaving(sessions: &Sessions, now: Instant) -> bool {
 
 /// Whether a client gets `MOVING`.
 fn is_sent_away(connection: &Connection) -> bool {
-    connection.wants_notices() && !connection.in_cluster_mode
+    connection.wants_notices() && !connection.withheld.moving
 }
 
 /// The slots of some partitions, such as `0-1023,2048-3071`.

@@ -14,8 +14,10 @@
 //!   answer: see [`Trackers`].
 //! * A key that no feed covers is invalidated right behind its answer.
 //! * Writes through this engine do not wait for the feed: see [`OpenWrites`].
+//! * A redirection to another node may take a further second: see [`streams`].
 
 mod feed;
+mod streams;
 mod trackers;
 mod writes;
 
@@ -30,15 +32,18 @@ use crate::command::{CommandId, Scope, Spec, is_flush};
 use crate::config::{Size, planted};
 use crate::context::Context;
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
+use crate::engine::clients::server::client_ids::Place;
+use crate::engine::clients::server::cluster_wide::is_upgraded;
 use crate::engine::partitions::Partitions;
-use crate::ids::{ClientId, EngineId, Epoch, Key, Keyspace, PartitionId, Term};
-use crate::message::{ChangedKeys, Memo, Ticket};
+use crate::ids::{ClientId, EngineId, Epoch, Key, Keyspace, NodeId, PartitionId, Term};
+use crate::message::{ChangedKeys, Exchange, Feedback, Memo, RedirectStep, Ticket};
 use crate::resp::{Args, Proto};
 use crate::session::{NAME_BYTES, Parked};
 use crate::time::Instant;
 
 use feed::{Feed, News, PATIENCE};
-use trackers::{Reader, Trackers, engine_of};
+use streams::{IncomingStreams, Outcome};
+use trackers::{Reader, Trackers, UNKNOWN_KEYS};
 use writes::{OpenWrite, OpenWrites, Written};
 
 /// Bytes for the names of all tracked keys of an engine, with their readers.
@@ -48,6 +53,12 @@ const SWAPDB: CommandId = CommandId::named("swapdb");
 
 const NO_LEADER: &str = "CLUSTERDOWN BCAST needs the leaders of all partitions; nothing was done";
 const NO_TARGET: &str = "ERR The client ID you want redirect to does not exist";
+const OTHER_NODE: &str = "ERR The client ID you want redirect to does not exist on this node. Other \
+                          nodes need cluster-wide-clients, and a client outside of cluster mode";
+const NOT_UPGRADED: &str = "ERR The client ID you want redirect to does not exist on this node. \
+                            Other nodes need RING UPGRADE first";
+const SILENT_NODE: &str =
+    "TRYAGAIN The node of the client you want redirect to does not answer; nothing was done";
 
 /// The keys of a command that matter for tracking.
 #[derive(Debug, Default)]
@@ -67,6 +78,8 @@ pub(in crate::engine) struct Tracking {
     bytes: usize,
     joining: Vec<Joining>,
     writes: OpenWrites,
+    /// The invalidations of other nodes for connections of this one.
+    incoming: IncomingStreams,
     /// The epoch of the ring whose partitions the feeds follow.
     epoch: Option<Epoch>,
 }
@@ -76,10 +89,26 @@ pub(in crate::engine) struct Tracking {
 struct Joining {
     ticket: Ticket,
     options: Box<TrackingOptions>,
-    /// Whether the connection for its invalidations is open, once that is known.
-    has_target: Option<bool>,
-    /// It waits for its feeds until then.
+    target: Target,
+    /// It waits until then.
     until: Instant,
+}
+
+/// What is known of the connection that gets the invalidations of a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Target {
+    /// Its node is not in contact yet.
+    Unasked,
+    Asked,
+    Open,
+    /// The command gets this error.
+    Refused(&'static str),
+}
+
+impl Target {
+    fn known(is_open: bool) -> Self {
+        if is_open { Self::Open } else { Self::Refused(NO_TARGET) }
+    }
 }
 
 /// Clients.
@@ -99,22 +128,27 @@ impl Tracking {
         &mut self,
         ticket: Ticket,
         options: Box<TrackingOptions>,
+        covers_all_nodes: bool,
         context: &mut Context<'_>,
     ) {
-        let has_target = match options.redirect.map(|id| (id, engine_of(id, context))) {
-            None => Some(true),
-            Some((id, None)) => Some(self.trackers.find_target(id, context).is_some()),
-            Some((id, Some(engine))) => {
-                context.send_memo(engine, Memo::AskConnection(id));
-                None
+        let target = match options.redirect.map(|id| (id, Place::of(id, context))) {
+            None => Target::Open,
+            Some((id, Place::Here | Place::Engine(_))) => {
+                self.trackers.ask_for(id, context).map_or(Target::Asked, Target::known)
             }
+            Some((_, Place::Node(node))) if !context.ring.nodes().any(|it| it == node) => {
+                Target::Refused(NO_TARGET)
+            }
+            Some((_, Place::Node(_))) if !covers_all_nodes => Target::Refused(OTHER_NODE),
+            Some((_, Place::Node(_))) if !is_upgraded(context) => Target::Refused(NOT_UPGRADED),
+            Some((_, Place::Node(_))) => Target::Unasked,
         };
         if options.mode == TrackingMode::Broadcast {
             self.follow_all(context);
         }
         context.sessions.park(ticket, Parked::Tracking);
         let until = context.now.mono.plus(context.config.timing.patience);
-        self.joining.push(Joining { ticket, options, has_target, until });
+        self.joining.push(Joining { ticket, options, target, until });
         self.admit(context);
     }
 
@@ -217,20 +251,108 @@ impl Tracking {
         keys: Option<&[u8]>,
         context: &mut Context<'_>,
     ) {
-        let target = self.trackers.find_target(id, context);
-        match target.zip(keys) {
-            Some((target, keys)) => trackers::deliver(target, keys, context),
-            None => context.send_memo(from, Memo::Connection { id, is_open: target.is_some() }),
+        let is_open = match keys {
+            Some(keys) if self.trackers.pass_on(id, keys, context) => return,
+            Some(_) => false,
+            None => self.trackers.ask_for(id, context).expect("the connection would be here"),
+        };
+        context.send_memo(from, Memo::Connection { id, is_open });
+    }
+
+    /// Another engine or node tells whether one of its connections is open.
+    pub(super) fn note_target(&mut self, id: u64, is_open: bool, context: &mut Context<'_>) {
+        self.settle_target(id, Target::known(is_open), context);
+        self.incoming.report(id, is_open, context);
+    }
+
+    /// Takes a step in the invalidations of another node.
+    pub(super) fn take_step(
+        &mut self,
+        from: NodeId,
+        stream: Exchange,
+        number: u64,
+        step: RedirectStep<'_>,
+        context: &mut Context<'_>,
+    ) {
+        if !self.incoming.take_step(from, stream, number, step, context) {
+            return;
+        }
+        match step {
+            RedirectStep::Add(id) => {
+                if let Some(is_open) = self.trackers.ask_for(id, context) {
+                    self.incoming.report(id, is_open, context);
+                }
+            }
+            RedirectStep::Invalidate { id, keys } => {
+                if !self.trackers.pass_on(id, keys, context) {
+                    self.incoming.report(id, false, context);
+                }
+            }
+            RedirectStep::Remove(_) | RedirectStep::Echo(_) => {}
         }
     }
 
-    /// Another engine tells whether one of its connections is open.
-    pub(super) fn note_target(&mut self, id: u64, is_open: bool, context: &mut Context<'_>) {
-        for joining in self.joining.iter_mut().filter(|it| it.options.redirect == Some(id)) {
-            joining.has_target = Some(is_open);
+    /// Takes the feedback of a node that gets invalidations from here.
+    pub(super) fn take_feedback(
+        &mut self,
+        from: NodeId,
+        stream: Exchange,
+        feedback: Feedback,
+        context: &mut Context<'_>,
+    ) {
+        match self.trackers.streams.take_feedback(from, stream, feedback, context) {
+            Outcome::Nothing => {}
+            Outcome::Target { id, is_open } => {
+                self.settle_target(id, Target::known(is_open), context);
+            }
+            Outcome::Lost(ids) => self.lose_targets(ids, context),
         }
-        if !is_open {
+    }
+
+    /// Tells the clients that redirect to a connection, or are about to, what has become of it.
+    fn settle_target(&mut self, id: u64, target: Target, context: &mut Context<'_>) {
+        for joining in self.joining.iter_mut().filter(|it| it.options.redirect == Some(id)) {
+            if matches!(joining.target, Target::Asked | Target::Open) {
+                joining.target = target;
+            }
+        }
+        if target != Target::Open {
             self.trackers.lose_target(id, context);
+        }
+    }
+
+    fn lose_targets(&mut self, ids: Vec<u64>, context: &mut Context<'_>) {
+        for id in ids {
+            self.settle_target(id, Target::Refused(SILENT_NODE), context);
+        }
+    }
+
+    /// Keeps the streams to other nodes to the targets that are in use and within reach.
+    #[cold]
+    fn review_streams(&mut self, context: &mut Context<'_>) {
+        let mut used = self.trackers.used_targets(context);
+        used.extend(self.joining.iter().filter_map(|it| it.options.redirect));
+        let lost = self.trackers.streams.review(&used, context);
+        self.lose_targets(lost, context);
+    }
+
+    /// Asks for the targets at other nodes once these are in contact, and gives up on late ones.
+    fn reach_targets(&mut self, context: &mut Context<'_>) {
+        for Joining { options, target, until, .. } in &mut self.joining {
+            let Some(id) = options.redirect else { continue };
+            let Place::Node(node) = Place::of(id, context) else { continue };
+            if *target == Target::Unasked {
+                context.need(node);
+                if context.begun && context.peers.connected(node) {
+                    self.trackers.streams.add(node, id, context);
+                    *target = Target::Asked;
+                } else if !context.seems_alive(node) {
+                    *target = Target::Refused(SILENT_NODE);
+                }
+            }
+            if matches!(target, Target::Unasked | Target::Asked) && *until <= context.now.mono {
+                *target = Target::Refused(SILENT_NODE);
+            }
         }
     }
 
@@ -242,21 +364,25 @@ impl Tracking {
 
     /// Answers the clients whose CLIENT TRACKING ON waits no longer.
     fn admit(&mut self, context: &mut Context<'_>) {
+        self.reach_targets(context);
         let has_places = self.feeds.values().all(Feed::has_place);
         let now = context.now.mono;
         // A feed that finds its place closes all clients in broadcast mode.
         let has_feeds = |it: &TrackingOptions| has_places || it.mode != TrackingMode::Broadcast;
         let is_ready = |it: &mut Joining| {
-            it.has_target.is_some() && (has_feeds(&it.options) || it.until <= now)
+            matches!(it.target, Target::Open | Target::Refused(_))
+                && (has_feeds(&it.options) || it.until <= now)
         };
-        for Joining { ticket, options, has_target, .. } in self.joining.extract_if(.., is_ready) {
+        for Joining { ticket, options, target, .. } in self.joining.extract_if(.., is_ready) {
             if !context.sessions.is_open(ticket) {
                 continue;
             }
             context.sessions.resume(ticket, Parked::Tracking);
             if !has_feeds(&options) {
                 context.reply(ticket, Proto::Resp2, |reply| reply.error(NO_LEADER));
-            } else if has_target == Some(true) {
+            } else if let Target::Refused(text) = target {
+                context.reply(ticket, Proto::Resp2, |reply| reply.error(text));
+            } else {
                 if options.no_loop {
                     self.feeds.values_mut().for_each(|feed| feed.ask_now(context.now.mono));
                 }
@@ -264,8 +390,6 @@ impl Tracking {
                 let client = context.sessions.client_mut(ticket.client).expect("it is open");
                 client.connection.tracking = Some(options);
                 context.reply(ticket, Proto::Resp2, |reply| reply.simple("OK"));
-            } else {
-                context.reply(ticket, Proto::Resp2, |reply| reply.error(NO_TARGET));
             }
         }
     }
@@ -316,6 +440,12 @@ impl Tracking {
     /// Sends what has waited for the answers of this turn.
     #[inline]
     pub(in crate::engine) fn end_turn(&mut self, context: &mut Context<'_>) {
+        if self.trackers.streams.wake().is_some_and(|at| at <= context.now.mono) {
+            self.review_streams(context);
+        }
+        for id in self.incoming.end_turn(context) {
+            self.trackers.pass_on(id, UNKNOWN_KEYS, context);
+        }
         if !self.joining.is_empty() {
             self.admit(context);
         }
@@ -333,10 +463,11 @@ impl Tracking {
         self.trackers.send_repeated(context);
     }
 
-    /// When a feed needs a turn.
+    /// When a feed or a stream needs a turn.
     #[inline]
     pub(in crate::engine) fn wake(&self, now: Instant) -> Option<Instant> {
-        self.feeds.values().map(|feed| feed.wake(now)).min()
+        let streams = self.trackers.streams.wake().into_iter().chain(self.incoming.wake());
+        self.feeds.values().map(|feed| feed.wake(now)).chain(streams).min()
     }
 
     /// Takes the answer of a leader.

@@ -12,13 +12,15 @@ use crate::command::access::Users;
 use crate::command::connection::{TrackingCounts, TrackingMode, TrackingOptions};
 use crate::config::planted;
 use crate::context::Context;
-use crate::ids::{ClientId, EngineId};
+use crate::engine::clients::server::client_ids::Place;
+use crate::engine::clients::tracking::streams::OutgoingStreams;
+use crate::ids::ClientId;
 use crate::message::Memo;
 use crate::resp::{Proto, Reply};
 use crate::session::NAME_BYTES;
 
 /// Stands in for the encoded keys of an invalidation, if their names are not known.
-const UNKNOWN_KEYS: &[u8] = b"?";
+pub(super) const UNKNOWN_KEYS: &[u8] = b"?";
 
 /// A client from one CLIENT TRACKING ON until it turns that off. Tables may name it for longer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +41,8 @@ pub(super) struct Trackers {
     repeating: BTreeSet<ClientId>,
     /// The connections of this engine that get the invalidations of others, by their numbers.
     targets: BTreeMap<u64, ClientId>,
+    /// The way to targets at other nodes.
+    pub(super) streams: OutgoingStreams,
     last_serial: u32,
 }
 
@@ -276,7 +280,7 @@ impl Trackers {
     }
 
     /// The client of this engine whose connection has a number, unless the node itself uses it.
-    pub(super) fn find_target(&mut self, id: u64, context: &Context<'_>) -> Option<ClientId> {
+    fn find_target(&mut self, id: u64, context: &Context<'_>) -> Option<ClientId> {
         let is_open = |id: u64, client: ClientId| {
             context
                 .sessions
@@ -292,7 +296,34 @@ impl Trackers {
         Some(client)
     }
 
-    /// A connection is closed. Tells the clients that have redirected their invalidations there.
+    /// Whether a connection of this node is open. `None`: another engine will tell.
+    pub(super) fn ask_for(&mut self, id: u64, context: &mut Context<'_>) -> Option<bool> {
+        if let Place::Engine(engine) = Place::of(id, context) {
+            context.send_memo(engine, Memo::AskConnection(id));
+            return None;
+        }
+        Some(self.find_target(id, context).is_some())
+    }
+
+    /// Sends an invalidation to a connection of this node. Returns `false` if that is closed, unless
+    /// another engine will tell.
+    pub(super) fn pass_on(&mut self, id: u64, keys: &[u8], context: &mut Context<'_>) -> bool {
+        if let Place::Engine(engine) = Place::of(id, context) {
+            context.send_memo(engine, Memo::Invalidation { id, keys });
+            return true;
+        }
+        let Some(target) = self.find_target(id, context) else { return false };
+        deliver(target, keys, context);
+        true
+    }
+
+    /// The connections that get the invalidations of these clients.
+    pub(super) fn used_targets(&self, context: &Context<'_>) -> BTreeSet<u64> {
+        let options = self.clients.keys().filter_map(|id| options_of(*id, context));
+        options.filter(|it| !it.is_redirect_broken).filter_map(|it| it.redirect).collect()
+    }
+
+    /// A connection is closed or out of reach. Tells the clients that redirect there.
     pub(super) fn lose_target(&self, target: u64, context: &mut Context<'_>) {
         for id in self.clients.keys() {
             let client = context.sessions.client_mut(*id).expect("a closed client is removed");
@@ -337,22 +368,18 @@ impl Trackers {
         let Some(options) = options_of(id, context).filter(|it| !it.is_redirect_broken) else {
             return;
         };
-        match options.redirect.map(|target| (target, engine_of(target, context))) {
-            None => deliver(id, keys, context),
-            Some((id, Some(engine))) => {
-                context.send_memo(engine, Memo::Invalidation { id, keys });
-            }
-            Some((target, None)) => match self.find_target(target, context) {
-                Some(target) => deliver(target, keys, context),
-                None => self.lose_target(target, context),
-            },
+        let Some(target) = options.redirect else { return deliver(id, keys, context) };
+        if let Place::Node(node) = Place::of(target, context) {
+            self.streams.invalidate(node, target, keys, context);
+        } else if !self.pass_on(target, keys, context) {
+            self.lose_target(target, context);
         }
     }
 }
 
 /// Sends an invalidation to a connection: an encoded array of keys, or nothing for a flush. In
 /// RESP2, only subscribers can tell it from an answer. [`UNKNOWN_KEYS`] closes the connection.
-pub(super) fn deliver(id: ClientId, keys: &[u8], context: &mut Context<'_>) {
+fn deliver(id: ClientId, keys: &[u8], context: &mut Context<'_>) {
     let Some(client) = context.sessions.client_mut(id).filter(|it| !it.closing) else { return };
     if keys == UNKNOWN_KEYS {
         return client.hang_up(context.out);
@@ -380,12 +407,6 @@ pub(super) fn deliver(id: ClientId, keys: &[u8], context: &mut Context<'_>) {
         context.config.limits.result_bytes,
         (context.out, context.extra),
     );
-}
-
-/// The other engine of this node that a connection belongs to, by the last byte of its number.
-pub(super) fn engine_of(id: u64, context: &Context<'_>) -> Option<EngineId> {
-    Some(EngineId(id as u8))
-        .filter(|it| *it != context.config.engine && it.0 < context.config.engines)
 }
 
 fn options_of<'c>(id: ClientId, context: &'c Context<'_>) -> Option<&'c TrackingOptions> {

@@ -96,6 +96,7 @@ const MESSAGES: &[Variant] = &[
     ([45, 45], 15, &[Fixed(28)]),         // DiskShare
     ([46, 46], 15, &[Fixed(4)]),          // NeedsDisks
     ([47, 47], 15, &[Fixed(18)]),         // Permit
+    ([48, 48], 16, &[Fixed(33), Bytes]),  // Clients
 ];
 
 const POLICY: Field = OneOf("policy", &[([0, 7], 5, &[])]);
