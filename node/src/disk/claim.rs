@@ -24,7 +24,7 @@ use super::errors::check_access;
 use super::guard::Watched;
 use super::past::Past;
 use super::private::{create_directory, private_draft, private_file};
-use super::rescue::{Rescue, refuse_beside_rescue};
+use super::rescue::{Rescue, refuse_beside_rescue, report_rescue};
 use super::retention::{Policy, Retention};
 use super::spare;
 use super::synced::{HadLog, prepare_folders};
@@ -366,6 +366,7 @@ impl Disks for Claim {
             None => self.identity.write(&self.path).map_err(failed)?,
         }
         spare::refresh(&self.path);
+        report_rescue(&self.path);
         Ok(())
     }
 

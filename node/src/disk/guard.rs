@@ -1,5 +1,5 @@
 //! Notices that the files of a running node are lost or replaced. All its engines then stop, and
-//! write their keys into a [`Rescue`].
+//! write their keys into a [`Rescue`], unless the node was told to stop before.
 //!
 //! **Invariant: after the alarm, no engine takes a turn for clients or peers, and no segment or
 //! snapshot in an engine's folder is created or removed.**
@@ -9,7 +9,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use driftless_core::{EngineId, FileId};
 
@@ -39,6 +39,8 @@ pub(super) struct Watched {
     instance: u64,
     rescue: Rescue,
     alarm: AtomicBool,
+    /// Whether the engines write their keys again. It is decided once, after the alarm.
+    rescues: OnceLock<bool>,
     is_marked: AtomicBool,
     /// Whether the last check was denied access.
     lacks_rights: AtomicBool,
@@ -60,6 +62,7 @@ impl Watched {
             instance,
             rescue,
             alarm: AtomicBool::new(false),
+            rescues: OnceLock::new(),
             is_marked: AtomicBool::new(false),
             lacks_rights: AtomicBool::new(false),
             state: Mutex::default(),
@@ -114,10 +117,8 @@ impl Watched {
     }
 
     fn raise(&self, engine: Option<EngineId>, fate: Fate, file: String) {
-        if !self.alarm.swap(true, Ordering::Relaxed) {
-            tracing::error!(file, "a file in use is gone or replaced: saves its keys, and stops");
-        }
         self.lock().loss.note(engine, fate, file);
+        self.alarm.store(true, Ordering::Relaxed);
     }
 
     /// Looks at everything once more, after the last engine has ended.
@@ -182,14 +183,31 @@ impl Guard {
         self.refuse_after_alarm()
     }
 
-    /// After the alarm: lets `write` fill an empty folder with the new files of this engine.
+    /// After the alarm: whether the keys are written again. The first engine decides for all.
+    /// Whoever stops a node and then deletes its directory wants it gone.
+    pub(crate) fn decide_on_rescue(&self, is_stopping: bool) -> bool {
+        *self.node.rescues.get_or_init(|| {
+            let file = self.node.lock().loss.file().to_owned();
+            if is_stopping {
+                tracing::warn!(file, "a file is gone or replaced during the stop: saves no keys");
+            } else {
+                tracing::error!(
+                    file,
+                    "a file in use is gone or replaced: saves its keys, and stops"
+                );
+            }
+            !is_stopping
+        })
+    }
+
+    /// After that decision: lets `write` fill an empty folder with the new files of this engine.
     pub(crate) fn rescue(&self, write: impl FnOnce(&mut Directory) -> io::Result<()>) {
         assert!(self.is_alarmed(), "intact files are not written again");
         let outcome = self.node.rescue.write(self.engine, write);
         self.node.lock().loss.outcomes.insert(self.engine, outcome);
     }
 
-    /// This engine ends. After the alarm, the last one returns the error that ends the node: an
+    /// This engine ends. After a rescue, the last one returns the error that ends the node: an
     /// earlier one would end the process while others still write.
     pub(crate) fn leave(&self) -> Result<(), NodeError> {
         let is_last = {
@@ -199,7 +217,8 @@ impl Guard {
             state.ended += 1;
             state.ended == state.engines.len()
         };
-        if is_last && self.is_alarmed() { Err(self.node.conclude()) } else { Ok(()) }
+        let has_rescued = self.node.rescues.get() == Some(&true);
+        if is_last && has_rescued { Err(self.node.conclude()) } else { Ok(()) }
     }
 
     fn refuse_after_alarm(&self) -> io::Result<()> {

@@ -24,6 +24,8 @@ use crate::system;
 
 /// The new data directory. Its `node.toml` is written last.
 pub(super) const RESCUED: &str = "rescued";
+/// An empty file that a rescue leaves for the next start.
+const SIGN: &str = "was-rescued";
 
 /// What a node has noticed, and what it still knows of its small files.
 #[derive(Debug, Default)]
@@ -44,6 +46,11 @@ impl Loss {
         if self.worst.as_ref().is_none_or(|(worst, _)| fate > *worst) {
             self.worst = Some((fate, file));
         }
+    }
+
+    /// The file that has caused the alarm.
+    pub(super) fn file(&self) -> &str {
+        &self.worst.as_ref().expect("an alarm has a cause").1
     }
 
     fn is_total(&self) -> bool {
@@ -125,6 +132,7 @@ impl Rescue {
         if loss.is_total() {
             return Ok(());
         }
+        replace(&self.folder(), SIGN, "")?;
         write_texts(&self.folder(), loss)
     }
 
@@ -138,6 +146,7 @@ impl Rescue {
         if loss.is_total() {
             return Ok(());
         }
+        replace(&self.path, SIGN, "")?;
         for intact in (0..self.engines).map(EngineId).filter(|it| !loss.engines.contains(it)) {
             remove_folder(&self.folder().join(engine_folder(intact)))?;
         }
@@ -171,6 +180,17 @@ pub(super) fn refuse_beside_rescue(path: &Path) -> Result<(), NodeError> {
         Err(error) => format!("cannot read {RESCUED}: {}", with_advice(&error)),
     };
     Err(NodeError::Directory { path: path.to_owned(), problem })
+}
+
+/// Says at the first start after a rescue where the keys come from.
+pub(super) fn report_rescue(path: &Path) {
+    if fs::remove_file(path.join(SIGN)).is_ok() {
+        tracing::warn!(
+            path = %path.display(),
+            "starts with keys that it has saved when its files were deleted or replaced: to begin \
+             empty, stop the node before you delete its directory"
+        );
+    }
 }
 
 fn choice(path: &Path) -> String {

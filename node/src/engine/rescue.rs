@@ -7,6 +7,8 @@ use super::Driver;
 use crate::disk::{Guard, with_advice};
 use crate::error::NodeError;
 
+/// Time for the node to take note of a signal that was sent just before the alarm.
+const SIGNAL_ARRIVES_WITHIN: Duration = Duration::from_millis(200);
 /// Time for the command that deletes or copies the files to end.
 const SLIP_ENDS_WITHIN: Duration = Duration::from_secs(1);
 /// Longest wait for writes that are half done, and the pause between two turns meanwhile.
@@ -33,16 +35,24 @@ impl Driver {
         Err(NodeError::Disk { engine: self.id.0, problem })
     }
 
-    /// Ends the engine after a stop or an alarm. If files are lost, it writes new ones first.
+    /// Ends the engine after a stop or an alarm. If files were lost before any stop, it writes new
+    /// ones first.
     pub(super) fn end(mut self) -> Result<(), NodeError> {
         let Some(guard) = self.disk.guard().cloned() else { return Ok(()) };
-        if guard.check().is_err() {
+        if guard.check().is_err() && guard.decide_on_rescue(self.was_told_to_stop()) {
             std::thread::sleep(SLIP_ENDS_WITHIN);
             self.finish_writes();
             let engine = self.engine;
             guard.rescue(|disk| engine.rewrite_files(&mut |batch| disk.perform(batch)));
         }
         guard.leave()
+    }
+
+    fn was_told_to_stop(&self) -> bool {
+        if !self.status.is_stopping() {
+            std::thread::sleep(SIGNAL_ARRIVES_WITHIN);
+        }
+        self.status.is_stopping()
     }
 
     /// Takes turns of which nothing leaves the engine: no reply, no message and no write.

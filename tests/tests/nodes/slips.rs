@@ -9,6 +9,7 @@ use driftless_tests::info::connect;
 use driftless_tests::ring;
 use driftless_tests::slips::{Cell, Column, Outcome, Slip};
 use redis::{Commands as _, Connection, cmd};
+use rustix::process::Signal;
 
 fn check(slip: &str, column: Column, expected: Outcome) {
     let cell = Cell { slip: Slip::named(slip).unwrap(), column };
@@ -108,14 +109,32 @@ fn an_idle_node_notices_that_its_directory_is_gone_and_writes_all_of_it_again() 
         assert_eq!(until("it is served", || after.get::<_, Option<u8>>("visits").ok()), Some(7));
     }
     assert!(!cluster.log(0).contains("damage"), "{}", cluster.log(0));
+    cluster.stop(0);
+    cluster.restart(0);
+    client(&cluster, 0);
+    assert_eq!(cluster.log(0).matches("starts with keys that it has saved").count(), 2);
 }
 
 #[test]
-fn a_stop_right_after_a_deletion_saves_the_keys() {
+fn a_directory_that_is_deleted_during_the_stop_stays_deleted() {
+    let mut cluster = Cluster::start(1, &["--engines=6", "--partitions=6", "--fsync=never"]);
+    client(&cluster, 0).set::<_, _, ()>("old", 1).unwrap();
+    // The node finds the signal and the loss at the same moment.
+    cluster.signal(0, Signal::STOP);
+    cluster.begin_stop(0);
+    delete(&cluster.data_dir(0));
+    cluster.signal(0, Signal::CONT);
+    assert_eq!(cluster.stop(0), Some(0), "{}", cluster.log(0));
+    assert!(!cluster.data_dir(0).exists(), "{}", cluster.log(0));
+}
+
+#[test]
+fn a_rescue_that_has_begun_finishes_after_a_stop() {
     let mut cluster = Cluster::start(1, &["--engines=6", "--partitions=6", "--fsync=never"]);
     let mut before = client(&cluster, 0);
     (0..30).for_each(|key| before.set::<_, _, ()>(key, key).unwrap());
     delete(&cluster.data_dir(0));
+    until("it begins", || cluster.log(0).contains("saves its keys").then_some(()));
     assert_eq!(cluster.stop(0), Some(1), "{}", cluster.log(0));
     cluster.restart(0);
     assert_eq!(cmd("DBSIZE").query(&mut client(&cluster, 0)), Ok(30));
