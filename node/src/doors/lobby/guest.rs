@@ -118,7 +118,13 @@ impl Guest {
             let is_modest = first.len() == all.len();
             let is_harmless = || is_modest && dialect.is_harmless(all);
             if self.has_ended && !is_harmless() {
-                return Outcome::Due;
+                let arrived_at = *arrived_at.get_or_insert_with(Instant::now);
+                let Some(left) = lobby.time_left_after_end(arrived_at) else { return Outcome::Due };
+                if let Some(inside) = lobby.inside().filter(|it| it.has_served()) {
+                    return Outcome::Admitted(inside);
+                }
+                lobby.pause(left).await;
+                continue;
             }
             // An engine that cannot serve yet would hold a write too, and miss its client's end.
             let inside = lobby.inside();

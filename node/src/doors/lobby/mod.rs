@@ -5,7 +5,8 @@
 //! an error.
 //!
 //! **Invariant: no write leaves the lobby once its client has closed the connection.** That client
-//! has given up, and may have sent newer writes to another node.
+//! has given up, and may have sent newer writes to another node. The exception is a lone node that
+//! has little to load: see [`Lobby::time_left_after_end`].
 
 mod guest;
 mod inside;
@@ -179,6 +180,18 @@ impl Lobby {
             }
         };
         Some(left).filter(|left| !left.is_zero())
+    }
+
+    /// The same for a write whose client sends no more, as `echo ... | nc` does. Only a lone node
+    /// lets it wait: for the patience if the node is empty, and else in its first moment.
+    fn time_left_after_end(&self, arrived_at: Instant) -> Option<Duration> {
+        let Cause::Loading(status) = &self.cause else { return None };
+        if self.settings.shared.total_nodes > 1 || self.settings.membership.joined {
+            return None;
+        }
+        let is_empty = status.loading.reading().is_none_or(|it| it.all_bytes == 0);
+        let urgency = if is_empty { Urgency::Patient } else { Urgency::AtOnce };
+        self.time_left(urgency, arrived_at).map(|left| left.min(LOOK_EVERY))
     }
 
     /// Returns after this time, or once a guest may be able to move on.

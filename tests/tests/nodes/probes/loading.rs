@@ -1,8 +1,9 @@
 //! A node that reads its disk.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::iter::repeat_with;
 use std::net::{Shutdown, SocketAddr, TcpStream};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use driftless::proto::SetRequest;
 use driftless::proto::kv_client::KvClient;
@@ -177,6 +178,30 @@ fn a_write_runs_after_the_loading_unless_its_client_has_closed() {
     }
     let mut client = Client::connect(cluster.address(0));
     assert_eq!([client.ask("EXISTS closed"), client.ask("DBSIZE")], ["0", "7"]);
+}
+
+#[test]
+fn an_empty_lone_node_stores_a_line_whose_client_has_closed_its_sending_half() {
+    let mut cluster = Cluster::reserved(1);
+    cluster.set_founders(&["--patience-ms=60s"]);
+    let addresses = [cluster.address(0), cluster.lines_address(0)];
+    std::thread::scope(|scope| {
+        for address in addresses {
+            scope.spawn(move || {
+                // A pause between two tries would miss the moment in which the node loads.
+                let end = Instant::now() + PATIENCE;
+                let tries = repeat_with(|| TcpStream::connect(address));
+                let stream = tries.take_while(|_| Instant::now() < end).find_map(Result::ok);
+                let mut stream = stream.expect("the port opens");
+                stream.write_all(b"SET colour blue\n").unwrap();
+                stream.shutdown(Shutdown::Write).unwrap();
+                let answer = first_line(&stream);
+                assert!(answer.contains("OK"), "{answer}");
+            });
+        }
+        cluster.spawn(0);
+    });
+    assert_eq!(Client::connect(cluster.address(0)).ask("GET colour"), "blue");
 }
 
 #[test]
