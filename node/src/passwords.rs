@@ -3,7 +3,7 @@
 //!
 //! Clients reconnect often, so correct passwords are cached, as a MAC with a random key of this
 //! process. Clients with a cached password never wait. All others wait in a queue that takes the
-//! addresses in turn.
+//! addresses, and their passwords, in turn.
 
 #[cfg(not(madsim))]
 mod queue;
@@ -105,14 +105,14 @@ fn serve(checker: &Checker, requests: &Receiver<(String, Job)>) {
             let Some(job) = checker.answer_if_cached(job) else { continue };
             queue.push(host, checker.identify(&job.work), job).unwrap_or_else(Job::refuse);
         }
-        let Some((job, twins)) = queue.pop() else { continue };
+        let Some(mut place) = queue.pop() else { continue };
+        let job = place.jobs.pop_front().expect("a place has a job");
         checker.check_all(&job.from, &job.work);
         // Only a correct password saves its twins the work. Otherwise, the time of an answer could
         // reveal that two names are both unknown.
-        for (host, twin) in twins {
-            let Some(twin) = checker.answer_if_cached(twin) else { continue };
-            queue.push(host, None, twin).unwrap_or_else(Job::refuse);
-        }
+        let twins = std::mem::take(&mut place.jobs);
+        place.jobs.extend(twins.into_iter().filter_map(|twin| checker.answer_if_cached(twin)));
+        queue.put_back(place).into_iter().for_each(Job::refuse);
     }
 }
 
@@ -155,12 +155,11 @@ impl Checker {
         None
     }
 
-    /// The same bytes for all logins with one password against the same hashes.
+    /// The same bytes for all logins with one password, whichever users they name.
     #[cfg(not(madsim))]
     fn identify(&self, work: &SecretWork) -> Option<Vec<u8>> {
         let [secret @ Secret { make: false, .. }] = &work.secrets[..] else { return None };
-        let text = hash_input(secret) + &secret.against.join(" ");
-        Some(hmac::sign(&self.key, text.as_bytes()).as_ref().to_vec())
+        Some(hmac::sign(&self.key, hash_input(secret).as_bytes()).as_ref().to_vec())
     }
 
     fn check_all(&self, from: &Inbox, work: &SecretWork) {

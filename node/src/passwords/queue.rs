@@ -1,31 +1,38 @@
-//! The checks of passwords that wait. Addresses take turns, so one that guesses passwords delays
-//! another one by a single check. Equal checks share a place, so a pool of any size can log in.
+//! The checks of passwords that wait. Addresses take turns, and so do the passwords of one address.
+//! So one that guesses passwords, or a pool that repeats a wrong one, delays others by a check or
+//! two. Checks of one password share a place, so a pool of any size can log in.
+//!
+//! **Invariant: the order of checks does not depend on the users.** It would tell which exist.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
-/// Waiting checks in all: about half a minute of work.
+/// Places in all: about half a minute of work. As many checks may wait behind failed ones.
 const MOST: usize = 1_024;
-/// Waiting checks of clients at one address.
+/// Places of clients at one address, and checks that may wait behind one that has failed.
 pub(super) const MOST_OF_ONE_HOST: usize = 256;
 
 /// Jobs of hosts.
 pub(super) struct Queue<J> {
     /// The hosts with jobs. The first one has the next turn.
-    hosts: VecDeque<Host<J>>,
-    /// The jobs without a place, each with its host, by the identity of the job that they wait for.
-    twins: HashMap<Vec<u8>, Vec<(String, J)>>,
+    hosts: VecDeque<VecDeque<Place<J>>>,
     places: usize,
+    /// The jobs that were put back.
+    repeats: usize,
 }
 
-struct Host<J> {
-    address: String,
-    /// Each with its identity, if it may have twins.
-    jobs: VecDeque<(J, Option<Vec<u8>>)>,
+/// The jobs of one host with one password.
+pub(super) struct Place<J> {
+    host: String,
+    /// `None` for a job that shares its place with no other.
+    identity: Option<Vec<u8>>,
+    pub(super) jobs: VecDeque<J>,
+    /// How many of them were put back.
+    repeats: usize,
 }
 
 impl<J> Default for Queue<J> {
     fn default() -> Self {
-        Self { hosts: VecDeque::new(), twins: HashMap::new(), places: 0 }
+        Self { hosts: VecDeque::new(), places: 0, repeats: 0 }
     }
 }
 
@@ -34,41 +41,65 @@ impl<J> Queue<J> {
         self.hosts.is_empty()
     }
 
-    /// Adds a job. It becomes the twin of a waiting one with the same identity. Returns the job if
-    /// there is no place for it.
+    /// Adds a job, behind those of its host with the same identity. Returns the job if there is no
+    /// place for it.
     pub(super) fn push(
         &mut self,
         host: String,
         identity: Option<Vec<u8>>,
         job: J,
     ) -> Result<(), J> {
-        if let Some(twins) = identity.as_ref().and_then(|identity| self.twins.get_mut(identity)) {
-            twins.push((host, job));
-            return Ok(());
+        if let Some(places) = self.places_of(&host) {
+            let is_same = |it: &&mut Place<J>| identity.is_some() && it.identity == identity;
+            if let Some(place) = places.iter_mut().find(is_same) {
+                place.jobs.push_back(job);
+                return Ok(());
+            }
+            if places.len() == MOST_OF_ONE_HOST {
+                return Err(job);
+            }
         }
-        let known = self.hosts.iter().position(|known| known.address == host);
-        let of_host = known.map_or(0, |at| self.hosts[at].jobs.len());
-        if self.places == MOST || of_host == MOST_OF_ONE_HOST {
+        if self.places == MOST {
             return Err(job);
         }
-        self.places += 1;
-        self.twins.extend(identity.clone().map(|identity| (identity, Vec::new())));
-        match known {
-            Some(at) => self.hosts[at].jobs.push_back((job, identity)),
-            None => self.hosts.push_back(Host { address: host, jobs: [(job, identity)].into() }),
-        }
+        self.add(Place { host, identity, jobs: [job].into(), repeats: 0 });
         Ok(())
     }
 
-    /// Takes out the next job and its twins.
-    pub(super) fn pop(&mut self) -> Option<(J, Vec<(String, J)>)> {
-        let mut host = self.hosts.pop_front()?;
-        let (job, identity) = host.jobs.pop_front().expect("a host without jobs is removed");
+    /// Takes out the place whose turn it is.
+    pub(super) fn pop(&mut self) -> Option<Place<J>> {
+        let mut places = self.hosts.pop_front()?;
+        let place = places.pop_front().expect("a host without jobs is removed");
         self.places -= 1;
-        if !host.jobs.is_empty() {
-            self.hosts.push_back(host);
+        self.repeats -= place.repeats;
+        if !places.is_empty() {
+            self.hosts.push_back(places);
         }
-        Some((job, identity.and_then(|identity| self.twins.remove(&identity)).unwrap_or_default()))
+        Some(place)
+    }
+
+    /// Lets the rest of the place that was just taken out wait again. Returns the surplus jobs.
+    pub(super) fn put_back(&mut self, mut place: Place<J>) -> VecDeque<J> {
+        place.repeats = place.jobs.len().min(MOST_OF_ONE_HOST).min(MOST - self.repeats);
+        let surplus = place.jobs.split_off(place.repeats);
+        if !place.jobs.is_empty() {
+            self.add(place);
+        }
+        surplus
+    }
+
+    fn add(&mut self, place: Place<J>) {
+        self.places += 1;
+        self.repeats += place.repeats;
+        assert!(self.places <= MOST, "a place is put back before any other is added");
+        match self.places_of(&place.host) {
+            Some(places) => places.push_back(place),
+            None => self.hosts.push_back([place].into()),
+        }
+    }
+
+    fn places_of(&mut self, host: &str) -> Option<&mut VecDeque<Place<J>>> {
+        self.hosts.iter_mut().find(|places| places[0].host == host)
     }
 }
 
@@ -76,14 +107,36 @@ impl<J> Queue<J> {
 mod tests {
     use super::*;
 
+    /// Takes a turn in which the password is wrong. Returns its job.
+    fn fail(queue: &mut Queue<usize>) -> Option<usize> {
+        let mut place = queue.pop()?;
+        let job = place.jobs.pop_front();
+        queue.put_back(place);
+        job
+    }
+
     #[test]
-    fn hosts_take_turns_and_twins_leave_together() {
+    fn hosts_take_turns_and_so_do_their_passwords() {
         let mut queue = Queue::default();
-        for (host, identity, job) in [("a", 1, 1), ("a", 2, 2), ("b", 3, 3), ("c", 1, 4)] {
+        let jobs = [("a", 1), ("a", 1), ("a", 1), ("a", 2), ("b", 1), ("b", 3)];
+        for (job, (host, identity)) in jobs.into_iter().enumerate() {
             assert_eq!(queue.push(host.into(), Some(vec![identity]), job), Ok(()));
         }
-        let order: Vec<_> = std::iter::from_fn(|| queue.pop()).collect();
-        assert_eq!(order, [(1, vec![("c".into(), 4)]), (3, vec![]), (2, vec![])]);
+        let order: Vec<_> = std::iter::from_fn(|| fail(&mut queue)).collect();
+        assert_eq!(order, [0, 4, 3, 5, 1, 2]);
+    }
+
+    #[test]
+    fn a_pool_with_a_wrong_password_neither_delays_nor_crowds_out_another_login() {
+        let mut queue = Queue::default();
+        for job in 0..5_000 {
+            assert_eq!(queue.push("a".into(), Some(vec![1]), job), Ok(()));
+        }
+        assert_eq!(fail(&mut queue), Some(0));
+        assert_eq!(queue.push("a".into(), Some(vec![2]), 9_999), Ok(()));
+        let order: Vec<_> = std::iter::from_fn(|| fail(&mut queue)).collect();
+        assert_eq!(order[..3], [1, 9_999, 2]);
+        assert_eq!(order.len(), MOST_OF_ONE_HOST + 1, "the rest of the pool is refused");
     }
 
     #[test]
