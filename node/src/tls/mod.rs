@@ -159,7 +159,14 @@ impl Tls {
         if port == (Port::Nodes { http: false }) && !self.settings.nodes {
             return Some(Incoming::Node(Stream::Plain(stream)));
         }
-        timeout(HANDSHAKE_TIMEOUT, self.detect(port, serves_tools, stream)).await.ok().flatten()
+        let peer = stream.peer_addr();
+        let detected = timeout(HANDSHAKE_TIMEOUT, self.detect(port, serves_tools, stream)).await;
+        // Nothing but a handshake takes that long.
+        if let (Err(_), Ok(peer)) = (&detected, peer) {
+            let others = tracing::field::Empty;
+            tracing::warn!(%peer, ?port, others, "TLS handshake timed out");
+        }
+        detected.ok().flatten()
     }
 
     async fn detect(

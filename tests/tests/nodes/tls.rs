@@ -225,6 +225,26 @@ fn start(nodes: usize, arguments: &[String], more: &[&str]) -> Cluster {
 }
 
 #[test]
+fn handshakes_that_time_out_are_logged_sparingly() {
+    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let cluster = start(1, &arguments(&place, &authority, &authority.node()), &[]);
+    let stall = |_| {
+        let mut stream = TcpStream::connect(cluster.address(0)).expect("the door is open");
+        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+        stream.write_all(&[0x16, 3, 1, 1]).expect("the system takes a few bytes");
+        stream
+    };
+    let stalled: Vec<_> = (0..50).map(stall).collect();
+    for mut stream in stalled {
+        assert_eq!(stream.read(&mut [0]).expect("the node closes it"), 0);
+    }
+    let lines = until("it is logged", || {
+        Some(cluster.log(0).matches("TLS handshake timed out").count()).filter(|it| *it > 0)
+    });
+    assert!(lines <= 20, "{}", cluster.log(0));
+}
+
+#[test]
 fn every_door_serves_clients_with_a_certificate() {
     let (place, authority) = (Place::new(), Authority::new("ours"));
     let arguments = arguments(&place, &authority, &authority.node());
