@@ -48,6 +48,11 @@ pub trait Target {
         Ok(())
     }
 
+    /// Learns of a key that has no commands. A long name is cut. `kind` is that of [`Skipped`].
+    fn skipped_key(&mut self, _name: &[u8], _kind: &str) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Learns that the next command may take long to arrive.
     fn pause(&mut self) -> io::Result<()> {
         Ok(())
@@ -208,6 +213,9 @@ impl<'t> Reading<'t> {
     }
 
     fn skip(&mut self, place: Place, kind: String, key: Option<&[u8]>) -> io::Result<()> {
+        if let Some(key) = key {
+            self.tell(|target| target.skipped_key(key, &kind))?;
+        }
         let first = || Skipped { count: 0, first: key.map(<[u8]>::to_vec) };
         self.contents.skipped.entry(kind).or_insert_with(first).count += 1;
         self.bound(place)

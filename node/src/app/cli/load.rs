@@ -81,6 +81,10 @@ pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCod
             say!("{holds}");
         }
     }
+    // It comes last, because the summary alone reads like a complete load.
+    if let count @ 1.. = outcome.as_ref().map_or(0, skipped_keys) {
+        eprintln!("Warning: the load is incomplete. Keys that were skipped: {count}");
+    }
     if outcome.is_ok() && failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -254,6 +258,10 @@ fn report(contents: &Contents, summary: &mut serde_json::Value) {
     if !contents.users.is_empty() {
         summary["users"] = contents.users.len().into();
     }
+}
+
+fn skipped_keys(contents: &Contents) -> u64 {
+    contents.skipped.values().filter(|it| it.first.is_some()).map(|it| it.count).sum()
 }
 
 /// What a backup or an RDB file holds, and its age.

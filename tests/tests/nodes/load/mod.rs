@@ -109,7 +109,13 @@ fn the_empty_backup_of_the_first_release_loads_with_a_warning() {
 #[test]
 fn rdb_files_of_redis_and_valkey_load() {
     let node = Node::start();
-    node.load(&file("redis-8.8.rdb"), true, "Skipped keys of the module type vectorset: 1");
+    for said in [
+        "Skipped keys of the module type vectorset: 1",
+        "\": keys of the module type vectorset are not supported",
+        "Warning: the load is incomplete. Keys that were skipped: ",
+    ] {
+        node.load(&file("redis-8.8.rdb"), true, said);
+    }
     for name in ["redis-6.2.rdb", "redis-8.8.rdb", "valkey-9.1.rdb"] {
         node.ask("flushall");
         node.load(&file(name), true, "Keys: 10.");

@@ -22,6 +22,8 @@ use crate::app::secure::Link;
 const WINDOW_BYTES: usize = 64 << 10;
 /// The bytes of a key that an error shows.
 const SHOWN_BYTES: usize = 100;
+/// The skipped keys that are named.
+const MOST_NAMED: u64 = 100;
 
 /// Commands that are sent together.
 #[derive(Debug, Default)]
@@ -71,6 +73,7 @@ pub(super) struct Sender {
     large: LargeKeys,
     /// The eventual keyspaces, once they matter.
     eventual: Option<String>,
+    skipped_keys: u64,
 }
 
 impl Sender {
@@ -94,6 +97,7 @@ impl Sender {
             is_unsure: false,
             is_in_transaction: false,
             eventual: None,
+            skipped_keys: 0,
         }
     }
 
@@ -181,6 +185,17 @@ impl Target for Sender {
         // A pipe was not checked before the load.
         ring::check_writable(&self.cli)?;
         ring::restore(&self.cli, &name, &value, &self.progress);
+        Ok(())
+    }
+
+    fn skipped_key(&mut self, name: &[u8], kind: &str) -> io::Result<()> {
+        self.skipped_keys += 1;
+        if self.skipped_keys <= MOST_NAMED {
+            let name = name.escape_ascii();
+            self.progress.say(&format!("Warning: skips \"{name}\": {kind} are not supported"));
+        } else if self.skipped_keys == MOST_NAMED + 1 {
+            self.progress.say("Warning: further skipped keys are only counted");
+        }
         Ok(())
     }
 
