@@ -214,7 +214,8 @@ impl Guard {
 
     /// A second copy of a datagram, if it is not known which of two secrets its receiver has.
     pub(super) fn sign_second_copy(&self, to: SocketAddr, datagram: &[u8]) -> Option<Vec<u8>> {
-        let second = *self.secrets.as_ref()?.choices().get(1)?;
+        let second =
+            *self.secrets.as_ref()?.choices().iter().find(|it| **it == Choice::Accepted)?;
         let is_unknown = self.demands() && !lock(&self.signers).contains_key(&to);
         is_unknown.then(|| self.sign_with(Some(second), datagram))
     }
@@ -324,6 +325,19 @@ mod tests {
         assert_eq!(handshake(&stranger, &strict, 2), [None, None]);
         assert_eq!(handshake(&strict, &stranger, 2), [None, None]);
         assert_eq!(handshake(&stranger, &lenient, 2), [Some(Trust::Unproven); 2]);
+    }
+
+    #[test]
+    fn a_secret_counts_with_and_without_a_carriage_return() {
+        let plain = guard("secret", None, true);
+        for other in [guard("secret\r", None, true), guard("new", Some("secret\r"), true)] {
+            for (from, to) in [(&plain, &other), (&other, &plain)] {
+                assert_eq!(handshake(from, to, 2), [Some(Trust::Demanding); 2]);
+                let signed = from.sign_datagram(hello().address, b"gossip");
+                assert_eq!(to.check_datagram(AT, &signed), Some(&b"gossip"[..]));
+            }
+        }
+        assert_eq!(handshake(&plain, &guard("secret\n", None, true), 2), [None, None]);
     }
 
     #[tokio::test]
