@@ -6,6 +6,7 @@ mod client_b460a1a0;
 mod client_d6d92da3;
 mod interfaces;
 mod libraries;
+mod scripts;
 
 use driftless_tests::cluster::{Cluster, SEVERAL};
 use driftless_tests::info::leader;
