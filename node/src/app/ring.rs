@@ -141,7 +141,7 @@ fn warn_if_needed(connection: &mut Connection, node: u32, epoch: &Value) {
     }
 }
 
-/// Fails if the ring, which has accepted the request at an epoch, does not make a keyspace eventual.
+/// Fails if the ring has accepted the request at an epoch, but does not make the keyspace eventual.
 fn await_kind(
     connection: &mut Connection,
     keyspace: Keyspace,

@@ -60,7 +60,7 @@ fn application(plan: &Plan, ca_file: &str, trusted: &str) -> String {
     let port = plan.proxy_port();
     let url = format!("rediss://{APPLICATION_USER}:{password}@{host}:{port}");
     let trusted = utf8_percent_encode(trusted, ESCAPED);
-    // Without the first option, Celery checks nothing. Without the second, redis-py 5 checks no name.
+    // Celery demands the first option. Without the second, redis-py 5 checks no name.
     let checked =
         format!("{url}?ssl_cert_reqs=required&ssl_check_hostname=true&ssl_ca_data={trusted}");
     format!(
