@@ -1,6 +1,6 @@
 //! The checks of passwords that wait. Addresses take turns, and so do the passwords of one address.
-//! So one that guesses passwords, or a pool that repeats a wrong one, delays others by a check or
-//! two. Checks of one password share a place, so a pool of any size can log in.
+//! So one that guesses passwords, or a pool that repeats a wrong one, delays others by a single
+//! check. Checks of one password share a place, so a pool of any size can log in.
 //!
 //! **Invariant: the order of checks does not depend on the users.** It would tell which exist.
 
@@ -15,6 +15,8 @@ pub(super) const MOST_OF_ONE_HOST: usize = 256;
 pub(super) struct Queue<J> {
     /// The hosts with jobs. The first one has the next turn.
     hosts: VecDeque<VecDeque<Place<J>>>,
+    /// The place that was put back. It lines up behind the jobs that have come during its check.
+    checked: Option<Place<J>>,
     places: usize,
     /// The jobs that were put back.
     repeats: usize,
@@ -32,13 +34,13 @@ pub(super) struct Place<J> {
 
 impl<J> Default for Queue<J> {
     fn default() -> Self {
-        Self { hosts: VecDeque::new(), places: 0, repeats: 0 }
+        Self { hosts: VecDeque::new(), checked: None, places: 0, repeats: 0 }
     }
 }
 
 impl<J> Queue<J> {
     pub(super) fn is_empty(&self) -> bool {
-        self.hosts.is_empty()
+        self.places == 0
     }
 
     /// Adds a job, behind those of its host with the same identity. Returns the job if there is no
@@ -49,25 +51,29 @@ impl<J> Queue<J> {
         identity: Option<Vec<u8>>,
         job: J,
     ) -> Result<(), J> {
-        if let Some(places) = self.places_of(&host) {
-            let is_same = |it: &&mut Place<J>| identity.is_some() && it.identity == identity;
-            if let Some(place) = places.iter_mut().find(is_same) {
+        let lined_up = self.hosts.iter_mut().find(|places| places[0].host == host);
+        let checked = self.checked.as_mut().filter(|place| place.host == host);
+        let mut of_host = 0;
+        for place in lined_up.into_iter().flatten().chain(checked) {
+            if identity.is_some() && place.identity == identity {
                 place.jobs.push_back(job);
                 return Ok(());
             }
-            if places.len() == MOST_OF_ONE_HOST {
-                return Err(job);
-            }
+            of_host += 1;
         }
-        if self.places == MOST {
+        if self.places == MOST || of_host == MOST_OF_ONE_HOST {
             return Err(job);
         }
-        self.add(Place { host, identity, jobs: [job].into(), repeats: 0 });
+        self.places += 1;
+        self.line_up(Place { host, identity, jobs: [job].into(), repeats: 0 });
         Ok(())
     }
 
     /// Takes out the place whose turn it is.
     pub(super) fn pop(&mut self) -> Option<Place<J>> {
+        if let Some(place) = self.checked.take() {
+            self.line_up(place);
+        }
         let mut places = self.hosts.pop_front()?;
         let place = places.pop_front().expect("a host without jobs is removed");
         self.places -= 1;
@@ -83,23 +89,19 @@ impl<J> Queue<J> {
         place.repeats = place.jobs.len().min(MOST_OF_ONE_HOST).min(MOST - self.repeats);
         let surplus = place.jobs.split_off(place.repeats);
         if !place.jobs.is_empty() {
-            self.add(place);
+            self.places += 1;
+            self.repeats += place.repeats;
+            assert!(self.places <= MOST, "a place is put back before any other is added");
+            self.checked = Some(place);
         }
         surplus
     }
 
-    fn add(&mut self, place: Place<J>) {
-        self.places += 1;
-        self.repeats += place.repeats;
-        assert!(self.places <= MOST, "a place is put back before any other is added");
-        match self.places_of(&place.host) {
+    fn line_up(&mut self, place: Place<J>) {
+        match self.hosts.iter_mut().find(|places| places[0].host == place.host) {
             Some(places) => places.push_back(place),
             None => self.hosts.push_back([place].into()),
         }
-    }
-
-    fn places_of(&mut self, host: &str) -> Option<&mut VecDeque<Place<J>>> {
-        self.hosts.iter_mut().find(|places| places[0].host == host)
     }
 }
 
@@ -135,7 +137,7 @@ mod tests {
         assert_eq!(fail(&mut queue), Some(0));
         assert_eq!(queue.push("a".into(), Some(vec![2]), 9_999), Ok(()));
         let order: Vec<_> = std::iter::from_fn(|| fail(&mut queue)).collect();
-        assert_eq!(order[..3], [1, 9_999, 2]);
+        assert_eq!(order[..3], [9_999, 1, 2]);
         assert_eq!(order.len(), MOST_OF_ONE_HOST + 1, "the rest of the pool is refused");
     }
 
