@@ -1,6 +1,7 @@
 #!/bin/sh
 # Installs and starts the node of this folder, which `driftless init` has written. On a machine that
 # has the node, it installs the newest certificates, keeps the settings, and restarts nothing.
+# `driftless apply` does all this and more; this script is for those who copy folders themselves.
 #
 #   sudo sh install.sh [--nat] [PROGRAM]
 #
@@ -11,15 +12,34 @@ umask 077
 folder=$(dirname -- "$0")
 etc=/etc/driftless
 installed=/usr/local/bin/driftless
+# Under sudo, the path may lack these.
+PATH=$PATH:/usr/sbin:/sbin
 
 fail() {
     printf 'install.sh: %s\n' "$*" >&2
     exit 1
 }
 
-# The value of a variable in the settings of this folder.
+# The value of a variable in the settings of this folder, or in another file.
 setting() {
-    sed -n "s/^$1=//p" "$folder/driftless.env" | tail -n 1
+    sed -n "s/^$1=//p" "${2:-$settings}" | tail -n 1
+}
+
+# The number in the data directory, if this machine has one.
+number_of_data() {
+    own=$([ ! -e "$etc/driftless.env" ] || setting DATA_DIR "$etc/driftless.env")
+    cat "${own:-/var/lib/driftless}/node.toml" /var/lib/private/driftless/node.toml 2>/dev/null |
+        sed -n 's/^node = //p' | head -n 1
+}
+
+# Whether this machine waits, without data, for a founding that the folder now describes otherwise.
+has_other_founding() {
+    [ -z "$(number_of_data)" ] && [ -e "$etc/origin" ] || return 1
+    [ "$(cut -d ' ' -f 3- "$etc/origin")" = "$(cut -d ' ' -f 3- "$folder/origin")" ] || return 1
+    for name in NODE_NUM TOTAL_NODES DRIFTLESS_ZONES; do
+        [ "$(setting $name)" = "$(setting $name "$etc/driftless.env")" ] || return 0
+    done
+    return 1
 }
 
 # The addresses of a host, also in a family that the machine has only on its loopback.
@@ -31,11 +51,14 @@ without_loopback() {
     grep -v -e '^127\.' -e '^::1$' || true
 }
 
-# The path of the newest version of a certificate: NAME.pem, NAME.2.pem, and so on.
+# The path of the newest version of a file: NAME.pem, NAME.2.pem, and so on. A folder that was copied
+# over an older one may still have numbered files, although its plain ones count by now.
 newest() {
-    version=$(find "$folder/" -maxdepth 1 -name "$1.*.pem" |
-        sed -n 's/.*\.\([0-9][0-9]*\)\.pem$/\1/p' | sort -n | tail -n 1)
-    printf '%s\n' "$folder/$1${version:+.$version}.pem"
+    ending=${2:-pem}
+    version=$(find "$folder/" -maxdepth 1 -name "$1.*.$ending" |
+        sed -n "s/.*\.\([0-9][0-9]*\)\.$ending\$/\1/p" | sort -n | tail -n 1)
+    [ ! -e "$folder/plain-names" ] || version=
+    printf '%s\n' "$folder/$1${version:+.$version}.$ending"
 }
 
 # Replaces a file in one step, because a running node may read it at any time.
@@ -76,7 +99,7 @@ install_program() {
 install_service() {
     put 644 "$folder/driftless.service" /etc/systemd/system/driftless.service
     put 644 "$folder/origin" "$etc/origin"
-    put 600 "$folder/driftless.env" "$etc/driftless.env"
+    put 600 "$settings" "$etc/driftless.env"
 }
 
 start() {
@@ -101,21 +124,30 @@ done
 
 [ "$(id -u)" = 0 ] || fail "this needs root: run it with sudo"
 command -v systemctl >/dev/null || fail "this needs systemd"
-for file in "$folder/origin" "$folder/driftless.env" "$folder/driftless.service" \
+settings=$(newest driftless env)
+for file in "$folder/origin" "$settings" "$folder/driftless.service" \
     "$folder/node.key" "$(newest node)" "$(newest ca)" ${program:+"$program"}; do
     [ -s "$file" ] || fail "$file is missing or empty: copy it again"
 done
 [ -n "$program" ] || [ -x "$installed" ] || fail "$installed is missing: name a file to install there"
 
 origin=$(cat "$folder/origin")
+number=$(number_of_data)
 if [ ! -e "$etc/driftless.env" ]; then
     is_new=yes
     check_machine
+    [ "${number:-$(setting NODE_NUM)}" = "$(setting NODE_NUM)" ] ||
+        fail "this folder is for $origin, but this machine has the data of node $number"
+elif has_other_founding; then
+    is_new=yes
+    cp -p "$etc/driftless.env" "$etc/driftless.env.before-founding"
+    echo "replaces the settings, and keeps them as $etc/driftless.env.before-founding"
+    systemctl stop driftless
 elif ! cmp -s "$folder/origin" "$etc/origin"; then
     present=$(cat "$etc/origin" 2>/dev/null || echo "another node")
     fail "this folder is for $origin, but this machine has $present. To give that node up," \
         "stop it, and move $etc and /var/lib/private/driftless away"
-elif ! cmp -s "$folder/driftless.env" "$etc/driftless.env"; then
+elif ! cmp -s "$settings" "$etc/driftless.env"; then
     echo "keeps the settings in $etc/driftless.env"
 fi
 

@@ -20,6 +20,12 @@ use crate::link::{Addresses, Links};
 use crate::net::Datagrams;
 use crate::status::{DoorPorts, NodeStatus, announced_host};
 
+/// The datagram by which `driftless apply` checks a firewall. It needs no secret, and its answer is
+/// no longer than it is.
+#[doc(hidden)]
+pub const PORT_QUESTION: &[u8] = b"driftless: is this port open?";
+#[doc(hidden)]
+pub const PORT_ANSWER: &[u8] = b"driftless: it is";
 const DATAGRAM_BYTES: usize = 65_536;
 /// The most that any release accepts as the words of a node about itself.
 const ABOUT_BYTES: usize = 256;
@@ -104,6 +110,9 @@ impl Gossip {
                 biased;
                 _ = &mut leave => leaving = true,
                 datagram = self.socket.receive(&mut buffer) => match datagram {
+                    Ok((length, from)) if buffer[..length] == *PORT_QUESTION => {
+                        self.socket.send(from, PORT_ANSWER).await;
+                    }
                     Ok(datagram) => received = Some(datagram),
                     // The system reports here that nothing received an earlier datagram. Probes
                     // notice that anyway.

@@ -237,6 +237,9 @@ impl Node {
         links.traffic.allow_compression(extras.compress_links);
         let runtime_settings = Arc::new(RuntimeSettings::new(&settings));
         runtime_settings.memory.limit_clients(extras.maxmemory_clients.0);
+        if let Some(token) = &extras.accepted_metrics_token {
+            runtime_settings.accepted_metrics_token.get_or_init(|| token.clone());
+        }
         Self { settings, extras, inboxes, links, tls, status, runtime_settings, fatal }
     }
 

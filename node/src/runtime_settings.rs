@@ -37,6 +37,7 @@ pub struct RuntimeSettings {
     pub(crate) messages: Messages,
     /// Set once the data directory is claimed.
     pub(crate) retention: OnceLock<Arc<Retention>>,
+    pub(crate) accepted_metrics_token: OnceLock<String>,
     engines: usize,
     bounds: Bounds,
     most_clients: AtomicUsize,
@@ -66,6 +67,7 @@ impl RuntimeSettings {
             memory: Memory::new(capacities.budget(), engines, bounds.request),
             messages: Messages::default(),
             retention: OnceLock::new(),
+            accepted_metrics_token: OnceLock::new(),
             capacities,
             engines,
             bounds,

@@ -139,6 +139,9 @@ pub(crate) struct Cli {
     /// With --load: leave the users and settings as they are
     #[arg(long, conflicts_with_all = ["servers", "command", "save"])]
     keys_only: bool,
+    /// With --load: leave the passwords of these users as they are
+    #[arg(long, value_name = "USER,..", value_delimiter = ',', requires = "load")]
+    keep_passwords: Vec<String>,
     /// Show each change of the keys that match a pattern
     #[arg(long, value_name = "PATTERN", num_args = 0..=1, default_missing_value = "*",
         conflicts_with_all = ["servers", "command", "load"])]

@@ -1,15 +1,18 @@
-//! `driftless init`: writes all that a secure cluster needs into one folder, and later adds to it.
+//! `driftless init`: writes all that a secure cluster needs into one folder.
 //!
-//! It copies nothing to any machine. Only `--found` uses the network.
+//! It copies nothing to any machine: `apply` does that. Its later steps are for operators who install
+//! the folders themselves.
 
-mod advice;
-mod authority;
-mod clients;
-mod folder;
-mod founding;
-mod host;
-mod machine;
-mod plan;
+pub(super) mod advice;
+pub(super) mod authority;
+pub(super) mod choices;
+pub(super) mod clients;
+pub(super) mod folder;
+pub(super) mod founding;
+pub(super) mod host;
+pub(super) mod machine;
+pub(super) mod plan;
+pub(super) mod secrets;
 
 use std::path::{Path, PathBuf};
 
@@ -19,11 +22,11 @@ use driftless_core::placement::SLOTS;
 use self::authority::Authority;
 use self::folder::Folder;
 use self::host::Host;
-use self::plan::Plan;
+use self::plan::{Beginning, Plan};
 use super::Failure;
 
 /// The default of `--dir`.
-const USUAL_FOLDER: &str = "cluster";
+pub(super) const USUAL_FOLDER: &str = "cluster";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Init {
@@ -54,7 +57,7 @@ pub(crate) struct Init {
     #[arg(conflicts_with_all = ["found", "add", "new_authority"])]
     proxy: Vec<String>,
     /// Days for which the certificates of nodes are valid
-    #[arg(long, default_value_t = 730, conflicts_with_all = ["found", "new_authority"])]
+    #[arg(long, default_value_t = plan::USUAL_DAYS, conflicts_with_all = ["found", "new_authority"])]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(authority::DAYS)))]
     days: u32,
     #[command(flatten)]
@@ -63,7 +66,7 @@ pub(crate) struct Init {
 
 // The steps that work on an existing folder.
 #[derive(Debug, clap::Args)]
-#[command(next_help_heading = "Later steps")]
+#[command(next_help_heading = "Later steps without `apply`")]
 struct Later {
     /// Begin the cluster once its nodes run, and create the user for applications
     #[arg(long, conflicts_with_all = ["hosts", "add", "renew", "new_authority"])]
@@ -96,17 +99,24 @@ pub(super) fn run(wanted: &Init) -> Result<(), Failure> {
 }
 
 fn create(wanted: &Init) -> Result<(), Failure> {
-    let mut plan = Plan::new(wanted.cluster.clone(), wanted.partitions, wanted.first_port)?;
+    let id = random_hex(4)?;
+    let mut plan = Plan::new(&Beginning {
+        cluster: wanted.cluster.clone().unwrap_or_else(|| format!("driftless-{id}")),
+        id,
+        partitions: wanted.partitions,
+        first_port: wanted.first_port,
+        founders: wanted.hosts.len(),
+        is_for_balancer: true,
+    })?;
+    plan.set_certificate_days(wanted.days)?;
     plan.add(&wanted.hosts, &wanted.zones)?;
-    plan.add_proxies(&wanted.proxy);
+    plan.add_proxies(&wanted.proxy)?;
     let mut folder = Folder::create(&wanted.dir)?;
     let authority = Authority::create(&mut folder)?;
     for node in plan.nodes() {
-        machine::write(&mut folder, &plan, node)?;
         authority.certify(&mut folder, &plan, node, wanted.days)?;
     }
-    clients::write(&mut folder, &plan)?;
-    plan.write(&mut folder)?;
+    write_all(&mut folder, &plan)?;
     folder.commit()?;
     advice::after_creation(&wanted.dir, &plan);
     Ok(())
@@ -121,11 +131,9 @@ fn add(wanted: &Init) -> Result<(), Failure> {
     let added = &plan.nodes()[known..];
     for node in added {
         folder.refuse_existing(&node.host.folder())?;
-        machine::write(&mut folder, &plan, node)?;
         authority.certify(&mut folder, &plan, node, wanted.days)?;
     }
-    clients::write(&mut folder, &plan)?;
-    plan.write(&mut folder)?;
+    write_all(&mut folder, &plan)?;
     let written = folder.commit()?;
     advice::after_addition(&wanted.dir, &plan, added, &written);
     Ok(())
@@ -134,9 +142,9 @@ fn add(wanted: &Init) -> Result<(), Failure> {
 fn remove(wanted: &Init) -> Result<(), Failure> {
     let mut folder = Folder::open(&wanted.dir)?;
     let mut plan = Plan::read(&folder)?;
-    let removed = plan.remove(&wanted.hosts)?.to_vec();
-    clients::write(&mut folder, &plan)?;
-    plan.write(&mut folder)?;
+    let removed = wanted.hosts.iter().map(|host| plan.remove(host.name()));
+    let removed = removed.collect::<Result<Vec<_>, _>>()?;
+    write_all(&mut folder, &plan)?;
     let written = folder.commit()?;
     advice::after_removal(&wanted.dir, &removed, &written);
     Ok(())
@@ -145,18 +153,23 @@ fn remove(wanted: &Init) -> Result<(), Failure> {
 fn renew(wanted: &Init) -> Result<(), Failure> {
     let mut folder = Folder::open(&wanted.dir)?;
     let mut plan = Plan::read(&folder)?;
-    plan.add_proxies(&wanted.proxy);
+    plan.add_proxies(&wanted.proxy)?;
+    // The operator has deleted the mark to begin anew, and no node contradicts that.
+    let begins_anew = !folder.has(founding::DONE)? && !plan.has_all_founders();
+    let renumbers = begins_anew && !founding::is_running(&folder, &plan)?;
+    if renumbers {
+        plan.renumber()?;
+    }
     let authority = Authority::read(&folder)?;
     for node in plan.nodes() {
-        machine::write(&mut folder, &plan, node)?;
         authority.certify(&mut folder, &plan, node, wanted.days)?;
     }
-    if !wanted.proxy.is_empty() {
-        clients::write(&mut folder, &plan)?;
-        plan.write(&mut folder)?;
-    }
+    write_all(&mut folder, &plan)?;
     let written = folder.commit()?;
     advice::after_renewal(&wanted.dir, &plan, wanted.days, &written);
+    if renumbers {
+        advice::after_renumbering(&wanted.dir);
+    }
     Ok(())
 }
 
@@ -164,14 +177,23 @@ fn renew(wanted: &Init) -> Result<(), Failure> {
 fn replace_authority(root: &Path) -> Result<(), Failure> {
     let mut folder = Folder::open(root)?;
     let plan = Plan::read(&folder)?;
-    let authority = Authority::create(&mut folder)?;
+    Authority::create(&mut folder)?;
     for node in plan.nodes() {
-        authority.introduce(&mut folder, node)?;
+        authority::introduce(&mut folder, node)?;
     }
     clients::write(&mut folder, &plan)?;
     let written = folder.commit()?;
     advice::after_new_authority(root, &plan, &written);
     Ok(())
+}
+
+/// Writes all files that follow from the plan, apart from certificates.
+pub(super) fn write_all(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
+    for node in plan.nodes() {
+        machine::write(folder, plan, node)?;
+    }
+    clients::write(folder, plan)?;
+    plan.write(folder)
 }
 
 /// This many random bytes, in hexadecimal digits.
@@ -181,6 +203,6 @@ fn random_hex(bytes: usize) -> Result<String, Failure> {
     Ok(hex(&random))
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
 }

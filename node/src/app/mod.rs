@@ -10,6 +10,7 @@ macro_rules! say {
 }
 
 mod allocator;
+mod apply;
 mod arguments;
 mod candidates;
 mod cli;
@@ -103,6 +104,11 @@ enum Command {
     },
     /// Write the settings, secrets and certificates for a cluster on several machines
     Init(Box<init::Init>),
+    /// Make the machines match the init.toml of `driftless init`, over ssh
+    Apply(apply::Apply),
+    /// Check ports on behalf of `apply`
+    #[command(hide = true)]
+    CheckPorts(apply::CheckPorts),
     /// Begin a cluster whose founders wait with --founding explicit; takes the settings of `serve`
     Found(found::Found),
     /// Show and check settings without a node
@@ -223,6 +229,8 @@ pub(crate) fn main() -> ExitCode {
         }
         Command::Config { command: ConfigCommand::Translate { file } } => config::translate(&file),
         Command::Init(init) => init::run(&init),
+        Command::Apply(apply) => apply::run(&apply),
+        Command::CheckPorts(check) => check.run(),
         Command::Found(found) => found::run(found),
         Command::Follow(follow) => migrate::follow::run(&follow),
         Command::Compare(compare) => migrate::compare::run(&compare),

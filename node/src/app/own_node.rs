@@ -183,7 +183,7 @@ pub(super) fn is_refused(usual: &Server, own: Option<&Server>) -> bool {
 }
 
 /// Reads an `EnvironmentFile` of systemd.
-fn parse_variables(text: &str) -> BTreeMap<String, String> {
+pub(super) fn parse_variables(text: &str) -> BTreeMap<String, String> {
     let mut variables = BTreeMap::new();
     let mut rest = text;
     while !rest.trim_start().is_empty() {

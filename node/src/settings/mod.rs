@@ -294,6 +294,9 @@ impl Extras {
     pub fn check(flags: &ExtraFlags) -> Result<Self, NodeError> {
         flags.advertise_name.as_deref().map_or(Ok(()), host::check)?;
         check_zones("machine-zone", flags.machine_zone.as_deref().unwrap_or_default())?;
+        if flags.accepted_metrics_token.as_ref().is_some_and(String::is_empty) {
+            return Err(NodeError::setting("accepted-metrics-token", "it is empty"));
+        }
         flags.resolve().map(|(extras,)| extras)
     }
 

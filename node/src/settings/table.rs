@@ -437,6 +437,10 @@ Extras {
     /// Server for s3:// addresses; without it, that in `AWS_ENDPOINT_URL`, or else Amazon S3
     s3_endpoint: String,
         env "DRIFTLESS_S3_ENDPOINT", value "URL";
+    [SECURITY]
+    /// Another token that lets a program read GET /metrics, while metrics-token is changed
+    accepted_metrics_token: String,
+        env "DRIFTLESS_ACCEPTED_METRICS_TOKEN", value "TOKEN", secret true;
     [NETWORK]
     /// Port for Redis clients; all other ports move along with it, and data-dir is ./data/portPORT
     first_port: u16,

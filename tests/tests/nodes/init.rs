@@ -1,6 +1,7 @@
 //! `driftless init`: its files, its refusals, and the cluster that they make. `tests/guide.sh` adds
 //! the parts that need other tools.
 
+mod rendering;
 // Each node has a loopback address of its own, and macOS has only one.
 #[cfg(target_os = "linux")]
 mod running;
@@ -70,8 +71,18 @@ impl Operator {
         files
     }
 
+    #[track_caller]
+    fn edit(&self, name: &str, from: &str, to: &str) {
+        let text = self.read(name);
+        assert_has(&text, from);
+        fs::write(self.path(name), text.replacen(from, to, 1)).unwrap();
+    }
+
+    /// The newest settings in the folder of a machine.
     fn variables(&self, host: &str) -> Pairs {
-        pairs(&self.read(&format!("{host}/driftless.env")), "=")
+        let mut numbered = (2..10).rev().map(|version| format!("{host}/driftless.{version}.env"));
+        let newest = numbered.find(|name| self.path(name).exists());
+        pairs(&self.read(&newest.unwrap_or_else(|| format!("{host}/driftless.env"))), "=")
     }
 
     /// A node that is not installed, with these versions of its certificate and its authorities.
@@ -146,7 +157,7 @@ fn all_nodes_get_equal_ports_and_safe_settings() {
             &settings,
             "bind=0.0.0.0 port=6379 http-port=8001 gossip-port=16379 cluster-port=7379 \
              lines-port=7001 grpc-port=50051 tls-doors=true tls-nodes=true founding=explicit \
-             cluster-pubsub=own backup-dir=/var/lib/driftless-backups zones=a,b,c",
+             cluster-wide-clients=true withhold-moving=true cluster-pubsub=own backup-dir=/var/lib/driftless-backups zones=a,b,c",
         );
         let unit = fs::read_to_string(root().join("node/packaging/driftless.service")).unwrap();
         assert_eq!(operator.read(&format!("{host}/driftless.service")), unit);
@@ -179,6 +190,8 @@ fn replicas_follow_the_number_of_hosts() {
 fn ipv6_addresses_get_brackets_and_folders_without_colons() {
     let operator = Operator::new("ipv6");
     let said = operator.run("init [2001:db8::1] 2001:DB8:0::2 db3 --proxy 2001:db8::9");
+    assert_has(&said, "\n  driftless apply\n");
+    let said = operator.run("init --renew");
     assert_has(&said, "scp -r cluster/2001_db8__2 ");
     assert_has(&said, " '[2001:db8::2]:'\n");
     let peers = "peers=[2001:db8::2]:16379,db3:16379";

@@ -177,6 +177,7 @@ fn load(
         users::restore(
             &mut connect(cli)?,
             cli.nodes.current.login.user.as_deref(),
+            &cli.keep_passwords,
             &contents,
             tally,
         )?;

@@ -22,12 +22,10 @@ pub(super) fn after_creation(root: &Path, plan: &Plan) {
     note_weaknesses(plan);
     say!("\nOpen port {} (TCP and UDP) between the machines.", ports.gossip);
     say!("Open ports {} and {} (TCP) to them, to clients and to you.", ports.redis, ports.http);
-    say!("\nInstall each node:");
-    print_installation(root, plan.nodes(), Some(&program()));
-    say!("\nThen begin the cluster:\n  {}", later_step("--found", root));
+    say!("\nThen install the nodes, and begin the cluster:\n  {}", command("apply", root));
 }
 
-pub(super) fn after_founding(connection: &Path) {
+pub(crate) fn after_founding(connection: &Path) {
     say!("\nTry it:\n  export DRIFTLESS_URL={}", shell_word(connection));
     say!("  driftless cli set greeting hello\n  driftless status");
 }
@@ -36,6 +34,11 @@ pub(super) fn about_second_founding(mark: &Path) {
     say!("This cluster is founded already, so nothing was done.");
     say!("If its nodes wait for a founding, their data is missing: mount their volumes.");
     say!("To begin anew without any key, delete {} and repeat this command.", mark.display());
+}
+
+pub(super) fn after_renumbering(root: &Path) {
+    say!("\nPresent nodes have taken the numbers of removed founders. Once all are installed:");
+    say!("  {}", command("init --found", root));
 }
 
 pub(super) fn after_removal(root: &Path, removed: &[Node], written: &[PathBuf]) {
@@ -84,7 +87,7 @@ pub(super) fn after_new_authority(root: &Path, plan: &Plan, written: &[PathBuf])
     say!("All nodes and clients must trust the new authority first. The nodes keep running:");
     print_installation(root, plan.nodes(), None);
     list_shared(root, written);
-    say!("\nOnly when all of them have the new files:\n  {}", later_step("--renew", root));
+    say!("\nOnly when all of them have the new files:\n  {}", command("init --renew", root));
 }
 
 /// Replaces the advice of `driftless found` on its flags, which `init` sets itself.
@@ -145,11 +148,12 @@ fn program() -> PathBuf {
     std::env::current_exe().unwrap_or_else(|_| "driftless".into())
 }
 
-fn later_step(flag: &str, root: &Path) -> String {
+/// A command on the folder, as the operator types it.
+pub(crate) fn command(words: &str, root: &Path) -> String {
     if root == Path::new(USUAL_FOLDER) {
-        return format!("driftless init {flag}");
+        return format!("driftless {words}");
     }
-    format!("driftless init {flag} --dir {}", shell_word(root))
+    format!("driftless {words} --dir {}", shell_word(root))
 }
 
 fn counted(count: usize, noun: &str) -> String {
@@ -163,8 +167,10 @@ fn shell_word(path: &Path) -> String {
     quoted(&format!("{}{text}", if misleads { "./" } else { "" }))
 }
 
-fn quoted(text: &str) -> String {
-    if text.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-/:".contains(&it)) {
+pub(crate) fn quoted(text: &str) -> String {
+    if !text.is_empty()
+        && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-/:".contains(&it))
+    {
         return text.to_owned();
     }
     format!("'{}'", text.replace('\'', r"'\''"))

@@ -1,5 +1,6 @@
 //! The certificate authority of a cluster, and the certificates of its nodes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use driftless::clock;
@@ -8,34 +9,39 @@ use rcgen::{
     KeyUsagePurpose,
 };
 use ring::digest::{SHA256, digest};
-use rustls::pki_types::CertificateDer;
+use rustls::RootCertStore;
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::folder::{Access, Folder};
 use super::hex;
+use super::machine::file_of;
 use super::plan::{Node, Plan};
 use crate::app::Failure;
 
 /// The certificates of all authorities that the cluster has had, the newest first.
-pub(super) const TRUSTED: &str = "ca.pem";
+pub(crate) const TRUSTED: &str = "ca.pem";
 const KEY: &str = "ca.key";
-pub(super) const NODE_CERTIFICATE: &str = "node.pem";
-pub(super) const NODE_KEY: &str = "node.key";
+pub(crate) const NODE_CERTIFICATE: &str = "node.pem";
+pub(crate) const NODE_KEY: &str = "node.key";
 /// The lifetime of an authority.
-pub(super) const DAYS: u32 = 3_650;
+pub(crate) const DAYS: u32 = 3_650;
 const DAY: Duration = Duration::from_hours(24);
+/// `apply` renews a certificate that ends this soon, or within a third of its lifetime.
+const RENEW_WITHIN: Duration = Duration::from_hours(30 * 24);
 /// Names of a node for its own machine, and for a load balancer on the machine of a client.
 const LOCAL_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
-const REMEDY: &str = "restore it, or run `driftless init --new-authority`";
+const REMEDY: &str = "restore it, or run `driftless apply --new-authority`";
 
-pub(super) struct Authority {
+pub(crate) struct Authority {
     issuer: Issuer<'static, KeyPair>,
-    trusted: String,
 }
 
 impl Authority {
     /// A new authority. Earlier ones stay trusted, because nodes still show their certificates.
-    pub(super) fn create(folder: &mut Folder) -> Result<Self, Failure> {
+    pub(crate) fn create(folder: &mut Folder) -> Result<Self, Failure> {
         let earlier = folder.read(TRUSTED)?;
         if earlier.is_none() && folder.has(super::plan::FILE)? {
             return Err(missing_certificate(folder));
@@ -43,37 +49,29 @@ impl Authority {
         let key = KeyPair::generate()?;
         let params = own_params(&key)?;
         let trusted = params.self_signed(&key)?.pem() + &earlier.unwrap_or_default();
+        folder.put(TRUSTED, trusted, Access::Anybody)?;
         folder.put(KEY, key.serialize_pem(), Access::Owner)?;
-        folder.put(TRUSTED, trusted.clone(), Access::Anybody)?;
-        Ok(Self { issuer: Issuer::new(params, key), trusted })
+        Ok(Self { issuer: Issuer::new(params, key) })
     }
 
-    pub(super) fn read(folder: &Folder) -> Result<Self, Failure> {
-        let trusted = folder.read(TRUSTED)?.ok_or_else(|| missing_certificate(folder))?;
+    pub(crate) fn read(folder: &Folder) -> Result<Self, Failure> {
+        let trusted = trusted(folder)?;
         let path = folder.path(KEY)?;
         let wrong = |problem: &str| format!("{} {problem}: {REMEDY}", path.display());
         let key = folder.read(KEY)?.ok_or_else(|| wrong("is missing"))?;
         let key = KeyPair::from_pem(&key).map_err(|_| wrong("is damaged"))?;
-        let public = key.public_key_raw();
-        let has_key = |it: CertificateDer<'_>| it.windows(public.len()).any(|part| part == public);
-        if !CertificateDer::pem_slice_iter(trusted.as_bytes()).flatten().any(has_key) {
+        if !certificates(&trusted).any(|it| has_key(&it, &key)) {
             let problem = format!("is not the key of {}", folder.path(TRUSTED)?.display());
             return Err(wrong(&problem).into());
         }
-        Ok(Self { issuer: Issuer::new(own_params(&key)?, key), trusted })
-    }
-
-    /// Lets a node trust this authority.
-    pub(super) fn introduce(&self, folder: &mut Folder, node: &Node) -> Result<(), Failure> {
-        let name = format!("{}/{TRUSTED}", node.host.folder());
-        folder.put(&name, self.trusted.clone(), Access::Anybody)
+        Ok(Self { issuer: Issuer::new(own_params(&key)?, key) })
     }
 
     /// Signs a new certificate for a node.
     ///
     /// The node keeps its key. Systemd hands that over only at a start, whereas the node reloads
     /// its certificate while it runs.
-    pub(super) fn certify(
+    pub(crate) fn certify(
         &self,
         folder: &mut Folder,
         plan: &Plan,
@@ -95,15 +93,58 @@ impl Authority {
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let certificate = params.signed_by(&key, &self.issuer)?.pem();
-        self.introduce(folder, node)?;
-        let name = format!("{}/{NODE_CERTIFICATE}", node.host.folder());
-        folder.put(&name, certificate, Access::Anybody)
+        introduce(folder, node)?;
+        folder.put(&file_of(node, NODE_CERTIFICATE), certificate, Access::Anybody)
     }
+}
+
+/// The certificates of the authorities.
+pub(crate) fn trusted(folder: &Folder) -> Result<String, Failure> {
+    folder.read(TRUSTED)?.ok_or_else(|| missing_certificate(folder))
+}
+
+/// Lets a node trust the authorities.
+pub(crate) fn introduce(folder: &mut Folder, node: &Node) -> Result<(), Failure> {
+    folder.put(&file_of(node, TRUSTED), trusted(folder)?, Access::Anybody)
+}
+
+/// Whether a node has a trusted certificate for its key and its names, which does not end soon.
+pub(crate) fn is_certified(folder: &Folder, plan: &Plan, node: &Node) -> Result<bool, Failure> {
+    let text = folder.read(&file_of(node, NODE_CERTIFICATE))?.unwrap_or_default();
+    let key = folder.read(&file_of(node, NODE_KEY))?.and_then(|it| KeyPair::from_pem(&it).ok());
+    let chain: Vec<_> = certificates(&text).collect();
+    let (Some(key), Some((own, others))) = (key, chain.split_first()) else { return Ok(false) };
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates(&trusted(folder)?));
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
+    let verifier = verifier.map_err(|_| format!("{TRUSTED} is damaged: copy it from any node"))?;
+    let margin = RENEW_WITHIN.min(DAY * plan.certificate_days() / 3);
+    let then = UnixTime::since_unix_epoch(Duration::from_millis(clock::wall().0) + margin);
+    let fits = |name: &String| {
+        let name = ServerName::try_from(name.as_str());
+        name.is_ok_and(|it| verifier.verify_server_cert(own, others, &it, &[], then).is_ok())
+    };
+    Ok(has_key(own, &key) && node.host.names().iter().chain(plan.proxies()).all(fits))
+}
+
+/// Whether two files of authorities have one in common.
+pub(crate) fn overlap(one: &str, other: &str) -> bool {
+    certificates(one).any(|it| certificates(other).any(|theirs| theirs == it))
+}
+
+fn certificates(text: &str) -> impl Iterator<Item = CertificateDer<'static>> {
+    CertificateDer::pem_slice_iter(text.as_bytes()).flatten()
+}
+
+fn has_key(certificate: &CertificateDer<'_>, key: &KeyPair) -> bool {
+    let public = key.public_key_raw();
+    certificate.windows(public.len()).any(|part| part == public)
 }
 
 /// The key in the folder of a node, or else a new one.
 fn key_of(folder: &mut Folder, node: &Node) -> Result<KeyPair, Failure> {
-    let name = format!("{}/{NODE_KEY}", node.host.folder());
+    let name = file_of(node, NODE_KEY);
     if let Some(text) = folder.read(&name)? {
         let path = folder.path(&name)?;
         let problem = format!("{} is damaged: delete it to get a new key", path.display());

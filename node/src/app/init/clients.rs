@@ -13,7 +13,7 @@ use super::host::bracketed;
 use super::plan::{Node, Plan};
 use crate::app::Failure;
 
-pub(super) const CONNECTION: &str = "connection.toml";
+pub(crate) const CONNECTION: &str = "connection.toml";
 const ALERTS: &str = include_str!("../../../packaging/alerts.yaml");
 
 /// Where Node.js finds the authorities. A file of variables cannot name its own folder, and a
@@ -23,7 +23,7 @@ const INSTALLED_AUTHORITIES: &str = "/etc/driftless/ca.pem";
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-');
 
 /// Writes the files that have changed.
-pub(super) fn write(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
+pub(crate) fn write(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
     let trusted = folder.read(TRUSTED)?.ok_or_else(|| format!("the folder lacks {TRUSTED}"))?;
     let path = folder.path(TRUSTED)?;
     let ca_file = path.file_name().unwrap_or_default().to_string_lossy();
@@ -31,7 +31,7 @@ pub(super) fn write(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
     folder.put("application.env", application(plan, &ca_file, &trusted), Access::Owner)?;
     folder.put("haproxy.cfg", haproxy(plan, &ca_file), Access::Anybody)?;
     folder.put("prometheus.yaml", prometheus(plan, &ca_file), Access::Owner)?;
-    if !folder.has("alerts.yaml")? {
+    if folder.has_plain_names() || !folder.has("alerts.yaml")? {
         folder.put("alerts.yaml", ALERTS.to_owned(), Access::Anybody)?;
     }
     Ok(())

@@ -9,48 +9,102 @@ use driftless::settings::{ExtraFlags, Extras, Flags};
 use driftless::tls::Pem;
 
 use super::authority::{NODE_CERTIFICATE, NODE_KEY, TRUSTED};
+use super::choices::setting_in;
 use super::folder::{Access, Folder};
+use super::machine::file_of;
 use super::plan::{Node, Plan};
+use super::secrets::Kind;
 use super::{advice, clients};
 use crate::app::Failure;
 use crate::app::resp::{Answer, Connection};
 use crate::app::secure::Secure;
 
-pub(super) const APPLICATION_USER: &str = "app";
+pub(crate) const APPLICATION_USER: &str = "app";
 /// `-@dangerous` would also take `INFO` and `KEYS`, which job queues need. They find their workers
 /// by `CLIENT LIST`, and clients of Sentinel and Redis Cluster ask for roles and replicas.
 const APPLICATION_RULES: &str = "on ~* &* +@all -@admin -flushall -flushdb -swapdb -script|flush \
     -function|flush -function|restore +client|list +role +cluster|replicas +cluster|slaves";
 /// Shows that the cluster exists. A second founding would hide missing volumes behind an empty one.
-const DONE: &str = "founded";
+pub(crate) const DONE: &str = "founded";
 /// Time limit for one answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Time limit for the first election.
 const SERVES_WITHIN: Duration = Duration::from_secs(30);
+/// Time limit for a node that is probably gone.
+const LOOK: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 
-pub(super) fn run(root: &Path) -> Result<(), Failure> {
+pub(crate) fn run(root: &Path) -> Result<(), Failure> {
     let mut folder = Folder::open(root)?;
     let plan = Plan::read(&folder)?;
     if folder.has(DONE)? {
         advice::about_second_founding(&folder.path(DONE)?);
         return Ok(());
     }
-    say!("{}", order(&folder, &plan)?);
+    if !plan.has_all_founders() && !is_running(&folder, &plan)? {
+        let advice = "run `driftless init --renew`, install each folder again, and repeat this";
+        return Err(
+            format!("a founder has been removed, so other nodes must take over: {advice}").into()
+        );
+    }
+    if plan.has_all_founders() {
+        say!("{}", order(&folder, &plan)?);
+    }
     set_up_patiently(&folder, &plan).map_err(|error| {
         format!("cannot create the user for applications: {error}; repeat this command")
     })?;
     say!("the user `{APPLICATION_USER}` exists for applications");
     let connection = folder.path(clients::CONNECTION)?;
-    let text = "`driftless init --found` has set this cluster up.\n";
-    folder.put(DONE, text.to_owned(), Access::Anybody)?;
+    mark(&mut folder)?;
     folder.commit()?;
     advice::after_founding(&connection);
     Ok(())
 }
 
+pub(crate) fn mark(folder: &mut Folder) -> Result<(), Failure> {
+    if folder.has(DONE)? {
+        return Ok(());
+    }
+    folder.put(DONE, "This folder has founded its cluster.\n".to_owned(), Access::Anybody)
+}
+
+/// Whether any node answers as a member of a founded cluster, or has a password of its own.
+pub(super) fn is_running(folder: &Folder, plan: &Plan) -> Result<bool, Failure> {
+    let secure = secure(folder, plan)?;
+    let ask = |node: &Node| {
+        let port = plan.ports().redis;
+        let mut connection = Connection::open_secure(&secure, node.host.name(), port, LOOK)?;
+        connection.ask(&["AUTH", plan.secrets.password.as_str()])?;
+        connection.ask(&["RING", "NODES"])
+    };
+    let is_member = |node: &Node| match ask(node) {
+        Ok(_) => true,
+        Err(error) => error.to_string().starts_with("WRONGPASS"),
+    };
+    Ok(plan.nodes().iter().any(is_member))
+}
+
+/// How the operator connects. The certificate of a node serves if clients must show one.
+pub(crate) fn secure(folder: &Folder, plan: &Plan) -> Result<Secure, Failure> {
+    let pem = |name: &str| -> Result<Option<Pem>, Failure> {
+        let path = folder.path(name)?;
+        Ok(folder.read(name)?.map(|text| Pem::within(&path, text)))
+    };
+    let mut secure = Secure { tls: true, cacert: pem(TRUSTED)?, ..Secure::default() };
+    if let Some(node) = node_that_demands_certificates(plan) {
+        secure.cert = pem(&file_of(node, NODE_CERTIFICATE))?;
+        secure.key = pem(&file_of(node, NODE_KEY))?;
+    }
+    Ok(secure)
+}
+
+/// A node with `tls-clients = "require"`.
+pub(crate) fn node_that_demands_certificates(plan: &Plan) -> Option<&Node> {
+    plan.nodes().iter().find(|it| setting_in(&plan.chosen(it), "tls-clients") == Some("require"))
+}
+
 /// Does what `driftless found` does, with the certificate of a node.
-fn order(folder: &Folder, plan: &Plan) -> Result<String, Failure> {
+pub(crate) fn order(folder: &Folder, plan: &Plan) -> Result<String, Failure> {
     let first = plan.nodes()[0].host.folder();
     let flags = Flags {
         cluster: Some(plan.cluster.clone()),
@@ -74,15 +128,16 @@ fn order(folder: &Folder, plan: &Plan) -> Result<String, Failure> {
 }
 
 fn set_up_patiently(folder: &Folder, plan: &Plan) -> Result<(), Failure> {
-    let cacert = Some(Pem::file(&folder.path(TRUSTED)?));
-    let secure = Secure { tls: true, cacert, ..Secure::default() };
+    let secure = secure(folder, plan)?;
     let deadline = Instant::now() + SERVES_WITHIN;
     let mut nodes = plan.nodes().iter().cycle();
     loop {
         let host = &nodes.next().expect("a cluster has a node").host;
         let port = plan.ports().redis;
         let connection = Connection::open_secure(&secure, host.name(), port, PATIENCE);
-        let Err(error) = connection.and_then(|mut it| set_up(&mut it, plan)) else { return Ok(()) };
+        let Err(error) = connection.and_then(|mut it| set_up_once(&mut it, plan)) else {
+            return Ok(());
+        };
         if Instant::now() >= deadline || error.to_string().starts_with("WRONGPASS") {
             return Err(format!("{}: {error}", host.for_clients(port)).into());
         }
@@ -90,17 +145,28 @@ fn set_up_patiently(folder: &Folder, plan: &Plan) -> Result<(), Failure> {
     }
 }
 
-/// The user comes last, so a cluster that has it needs nothing more.
-fn set_up(connection: &mut Connection, plan: &Plan) -> io::Result<()> {
+fn set_up_once(connection: &mut Connection, plan: &Plan) -> io::Result<()> {
     connection.ask(&["AUTH", plan.secrets.password.as_str()])?;
-    if connection.ask(&["ACL", "GETUSER", APPLICATION_USER])? != Answer::Null {
-        return Ok(());
-    }
-    if plan.is_sharded() {
+    if has_application_user(connection)? { Ok(()) } else { set_up(connection, plan) }
+}
+
+/// The user comes last, so a cluster that has it needs nothing more. A user from a backup keeps its
+/// rights, and gets only its passwords.
+pub(crate) fn set_up(connection: &mut Connection, plan: &Plan) -> io::Result<()> {
+    let is_new = !has_application_user(connection)?;
+    if plan.is_sharded() && is_new {
         connection.ask(&["RING", "SET", "atomic-multi-key", "yes"])?;
     }
-    let password = format!(">{}", plan.secrets.application_password);
-    let mut command = vec!["ACL", "SETUSER", APPLICATION_USER, &password];
-    command.extend(APPLICATION_RULES.split(' '));
+    let passwords = plan.secrets.valid(Kind::ApplicationPassword).map(|it| format!(">{it}"));
+    let passwords: Vec<_> = passwords.collect();
+    let mut command = vec!["ACL", "SETUSER", APPLICATION_USER];
+    command.extend(passwords.iter().map(String::as_str));
+    if is_new {
+        command.extend(APPLICATION_RULES.split(' '));
+    }
     connection.ask(&command).map(drop)
+}
+
+fn has_application_user(connection: &mut Connection) -> io::Result<bool> {
+    Ok(connection.ask(&["ACL", "GETUSER", APPLICATION_USER])? != Answer::Null)
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(super) struct Host {
+pub(crate) struct Host {
     /// The name or IP address that clients use.
     name: String,
     /// The address that other nodes use. Without one, they look the name up.
@@ -18,7 +18,7 @@ pub(super) struct Host {
 
 impl Host {
     /// Reads `HOST` or `HOST=ADDRESS`.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if let Some((outer, inner)) = text.split_once('=') {
             let address = address(inner)?.ok_or("an IP address must follow the =")?;
             return Ok(Self { name: name(outer)?, address: Some(address) });
@@ -28,42 +28,42 @@ impl Host {
         Ok(Self { address: name.parse().ok().or(local), name })
     }
 
-    pub(super) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    pub(super) fn address(&self) -> Option<IpAddr> {
+    pub(crate) fn address(&self) -> Option<IpAddr> {
         self.address
     }
 
     /// Its name, and its address if that is another text.
-    pub(super) fn names(&self) -> Vec<String> {
+    pub(crate) fn names(&self) -> Vec<String> {
         let other = self.address.map(|it| it.to_string()).filter(|it| *it != self.name);
         [self.name.clone()].into_iter().chain(other).collect()
     }
 
     /// The name of its folder. `scp` would take a path with a colon for a remote one.
-    pub(super) fn folder(&self) -> String {
+    pub(crate) fn folder(&self) -> String {
         self.name.replace(':', "_")
     }
 
     /// Where clients reach one of its ports.
-    pub(super) fn for_clients(&self, port: u16) -> String {
+    pub(crate) fn for_clients(&self, port: u16) -> String {
         format!("{}:{port}", bracketed(&self.name))
     }
 
     /// Where other nodes reach one of its ports.
-    pub(super) fn for_nodes(&self, port: u16) -> String {
+    pub(crate) fn for_nodes(&self, port: u16) -> String {
         let host = self.address.map_or_else(|| self.name.clone(), |it| it.to_string());
         format!("{}:{port}", bracketed(&host))
     }
 
-    pub(super) fn is_loopback(&self) -> bool {
+    pub(crate) fn is_loopback(&self) -> bool {
         self.address.is_some_and(|it| it.is_loopback())
     }
 
     /// Why two hosts cannot be in one cluster, if they cannot.
-    pub(super) fn conflict(&self, other: &Self) -> Option<String> {
+    pub(crate) fn conflict(&self, other: &Self) -> Option<String> {
         let both = format!("{} and {}", other.name, self.name);
         if let Some(name) = self.names().into_iter().find(|it| other.names().contains(it)) {
             return Some(format!("the cluster has {name} already: each node needs its own host"));
@@ -91,7 +91,7 @@ impl From<Host> for String {
 }
 
 /// The one spelling of a host name or an IP address.
-pub(super) fn name(text: &str) -> Result<String, String> {
+pub(crate) fn name(text: &str) -> Result<String, String> {
     if let Some(address) = address(text)? {
         return Ok(address.to_string());
     }
@@ -106,7 +106,7 @@ pub(super) fn name(text: &str) -> Result<String, String> {
 }
 
 /// A host as it stands before a port.
-pub(super) fn bracketed(host: &str) -> String {
+pub(crate) fn bracketed(host: &str) -> String {
     if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
 }
 

@@ -5,36 +5,94 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use driftless::settings::find;
 
 use super::authority::{NODE_CERTIFICATE, NODE_KEY, TRUSTED};
+use super::choices::{Variables, is_derived, row_of_variable};
 use super::folder::{Access, Folder};
+use super::host::Host;
 use super::plan::{Node, Plan};
+use super::secrets::Kind;
 use crate::app::Failure;
+use crate::app::own_node::parse_variables;
 
-const UNIT: &str = include_str!("../../../packaging/driftless.service");
+pub(crate) const SETTINGS: &str = "driftless.env";
+pub(crate) const UNIT: &str = "driftless.service";
+pub(crate) const ORIGIN: &str = "origin";
+const UNIT_TEXT: &str = include_str!("../../../packaging/driftless.service");
 const INSTALLER: &str = include_str!("../../../packaging/install.sh");
-/// Each backup has the keys of the whole cluster, so further nodes write none.
-const NODES_WITH_BACKUPS: usize = 3;
+/// Each backup has the keys of the whole cluster, so further nodes write none by default.
+pub(crate) const NODES_WITH_BACKUPS: usize = 3;
 
-/// Writes the files that are missing. The operator may have edited the others.
-pub(super) fn write(folder: &mut Folder, plan: &Plan, node: &Node) -> Result<(), Failure> {
-    let Plan { cluster, id, .. } = plan;
-    let origin = format!("node {} of {cluster} ({id}) on {}\n", node.number, node.host.name());
-    for (name, text, access) in [
-        ("driftless.env", settings(plan, node), Access::Owner),
-        ("driftless.service", UNIT.to_owned(), Access::Anybody),
-        ("install.sh", INSTALLER.to_owned(), Access::Anybody),
-        ("origin", origin, Access::Anybody),
-    ] {
-        let name = format!("{}/{name}", node.host.folder());
-        if !folder.has(&name)? {
-            folder.put(&name, text, access)?;
-        }
-    }
-    Ok(())
+/// The node that a folder or a machine is for.
+#[derive(Clone, Debug)]
+pub(crate) struct Origin {
+    pub(crate) number: usize,
+    pub(crate) cluster: String,
+    pub(crate) id: String,
+    pub(crate) host: Host,
 }
 
-fn settings(plan: &Plan, node: &Node) -> String {
-    let mut file = Variables::default();
-    file.explain("Settings for driftless.service. `driftless config list` prints all names.");
+impl Origin {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let words: Vec<_> = text.split_whitespace().collect();
+        let ["node", number, "of", cluster, id, "on", host] = words[..] else { return None };
+        Some(Self {
+            number: number.parse().ok()?,
+            cluster: cluster.to_owned(),
+            id: id.trim_matches(['(', ')']).to_owned(),
+            host: Host::parse(host).ok()?,
+        })
+    }
+
+    pub(crate) fn text(plan: &Plan, node: &Node) -> String {
+        let Plan { cluster, id, .. } = plan;
+        format!("node {} of {cluster} ({id}) on {}\n", node.number, node.host.name())
+    }
+}
+
+/// The name of a file of a node, in the folder of the cluster.
+pub(crate) fn file_of(node: &Node, name: &str) -> String {
+    format!("{}/{name}", node.host.folder())
+}
+
+/// Brings the files up to date. Until `apply` has run, the operator's edits of them stay.
+pub(crate) fn write(folder: &mut Folder, plan: &Plan, node: &Node) -> Result<(), Failure> {
+    let name = file_of(node, SETTINGS);
+    let keeps_edits = !folder.has_plain_names();
+    let earlier = folder.read(&name)?.filter(|_| keeps_edits).map(|it| parse_variables(&it));
+    let text = match &earlier {
+        Some(earlier) => settings_with_edits(plan, node, earlier),
+        None => settings(plan, node),
+    };
+    if earlier != Some(parse_variables(&text)) {
+        folder.put(&name, text, Access::Owner)?;
+    }
+    if !keeps_edits || !folder.has(&file_of(node, UNIT))? {
+        folder.put(&file_of(node, UNIT), UNIT_TEXT.to_owned(), Access::Anybody)?;
+    }
+    if !keeps_edits {
+        let text = "install.sh ignores numbered files here.\n".to_owned();
+        folder.replace(&file_of(node, "plain-names"), text)?;
+    }
+    folder.replace(&file_of(node, "install.sh"), INSTALLER.to_owned())?;
+    folder.replace(&file_of(node, ORIGIN), Origin::text(plan, node))
+}
+
+/// The text of `driftless.env`.
+pub(crate) fn settings(plan: &Plan, node: &Node) -> String {
+    render(plan, node, plan.chosen(node))
+}
+
+fn settings_with_edits(plan: &Plan, node: &Node, earlier: &Variables) -> String {
+    let usual = parse_variables(&settings(plan, node));
+    let mut chosen = earlier.clone();
+    chosen.retain(|name, _| !row_of_variable(name).is_some_and(is_derived));
+    chosen.retain(|name, value| usual.get(name) != Some(value));
+    chosen.extend(plan.chosen(node));
+    render(plan, node, chosen)
+}
+
+fn render(plan: &Plan, node: &Node, chosen: Variables) -> String {
+    let mut file = File { lines: Vec::new(), chosen };
+    file.explain("Settings for driftless.service. `driftless apply` writes them from init.toml.");
     file.set("node-num", &node.number);
     file.set("cluster", &plan.cluster);
     file.set("total-nodes", &plan.founders().len());
@@ -55,19 +113,27 @@ fn settings(plan: &Plan, node: &Node) -> String {
     file.set("founding", &"explicit");
     network(&mut file, plan, node);
     security(&mut file, plan);
-    if node.number <= NODES_WITH_BACKUPS {
-        file.explain("Hourly backups. Better than this disk: s3://BUCKET/FOLDER, with the usual");
-        file.continue_with("AWS_ variables, or a volume at /var/lib/private/driftless-backups.");
-        file.set("backup-dir", &"/var/lib/driftless-backups");
-        file.set("backup-keep-daily", &7);
-    }
+    backups(&mut file, plan, node);
     file.explain("On the cluster port, keyspace notifications work as in Redis Cluster.");
     file.set("cluster-pubsub", &"own");
     file.set("log", &"json");
-    file.lines.join("\n") + "\n"
+    file.finish()
 }
 
-fn network(file: &mut Variables, plan: &Plan, node: &Node) {
+fn backups(file: &mut File, plan: &Plan, node: &Node) {
+    let rank = plan.nodes().iter().filter(|it| it.number < node.number).count();
+    let has_backups = match file.chosen.get(find("backup-dir").variable) {
+        Some(place) => !place.is_empty(),
+        None => rank < NODES_WITH_BACKUPS,
+    };
+    if has_backups {
+        file.explain("Hourly backups.");
+        file.set("backup-dir", &"/var/lib/driftless-backups");
+        file.set("backup-keep-daily", &7);
+    }
+}
+
+fn network(file: &mut File, plan: &Plan, node: &Node) {
     let host = &node.host;
     let ports = plan.ports();
     file.explain("All nodes have the same ports.");
@@ -99,11 +165,16 @@ fn bind(plan: &Plan, node: &Node) -> IpAddr {
     }
 }
 
-fn security(file: &mut Variables, plan: &Plan) {
+fn security(file: &mut File, plan: &Plan) {
     file.explain("Only root may read this file.");
-    file.set("password", &plan.secrets.password);
-    file.set("cluster-secret", &plan.secrets.cluster_secret);
-    file.set("metrics-token", &plan.secrets.metrics_token);
+    for kind in Kind::ALL {
+        if let Some(setting) = kind.setting() {
+            file.set(setting, &plan.secrets.current(kind));
+        }
+        if let Some(setting) = kind.previous_setting() {
+            file.set(setting, &plan.secrets.previous(kind).unwrap_or_default());
+        }
+    }
     file.explain("The unit gives the node a copy of /etc/driftless/node.key.");
     file.set("tls-key", &format!("/run/credentials/driftless.service/{NODE_KEY}"));
     file.set("tls-cert", &format!("/etc/driftless/{NODE_CERTIFICATE}"));
@@ -113,28 +184,40 @@ fn security(file: &mut Variables, plan: &Plan) {
 }
 
 /// A file of variables, which systemd and a shell read alike.
-#[derive(Default)]
-struct Variables {
+struct File {
     lines: Vec<String>,
+    /// The operator's choices that have no line yet.
+    chosen: Variables,
 }
 
-impl Variables {
+impl File {
     /// Begins a paragraph with a comment.
     fn explain(&mut self, comment: &str) {
         if !self.lines.is_empty() {
             self.lines.push(String::new());
         }
-        self.continue_with(comment);
-    }
-
-    fn continue_with(&mut self, comment: &str) {
         self.lines.push(format!("# {comment}"));
     }
 
-    /// An empty value leaves the setting out.
-    fn set(&mut self, setting: &str, value: &impl ToString) {
+    /// The operator's choice wins over `usual`.
+    fn set(&mut self, setting: &str, usual: &impl ToString) {
         let variable = find(setting).variable;
-        let mut value = value.to_string();
+        let value = self.chosen.remove(variable).unwrap_or_else(|| usual.to_string());
+        self.assign(variable, value);
+    }
+
+    fn finish(mut self) -> String {
+        if self.chosen.values().any(|value| !value.is_empty()) {
+            self.explain("Further choices.");
+        }
+        for (variable, value) in std::mem::take(&mut self.chosen) {
+            self.assign(&variable, value);
+        }
+        self.lines.join("\n") + "\n"
+    }
+
+    /// An empty value leaves the variable out.
+    fn assign(&mut self, variable: &str, mut value: String) {
         if !value.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-,:/[]".contains(&it)) {
             for special in ['\\', '"', '$', '`'] {
                 value = value.replace(special, &format!("\\{special}"));

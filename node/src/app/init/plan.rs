@@ -1,178 +1,189 @@
-//! The choices and secrets of a cluster. All other files follow from them.
+//! `init.toml`: the choices and secrets of a cluster. All other files follow from it.
+
+mod edit;
 
 use driftless::settings::PortLayout;
+use driftless_core::placement::SLOTS;
 use driftless_core::ring::ZONE_BYTES;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
+use super::authority;
+use super::choices::{Choices, Variables};
 use super::folder::{Access, Folder};
 use super::host::{self, Host};
-use super::random_hex;
+use super::secrets::Secrets;
 use crate::app::Failure;
 
-/// It is written last, so a folder without it is incomplete.
-pub(super) const FILE: &str = "init.toml";
-const HEAD: &str = "# Later steps of `driftless init` read this file. If you change a secret in the \
-                    cluster,\n# change it here too.\n";
-/// Random bytes of a secret.
-const SECRET_BYTES: usize = 24;
+pub(crate) use edit::{Beginning, Place};
 
-#[derive(Debug, Serialize, Deserialize)]
+/// It is written last, so a folder without it is incomplete.
+pub(crate) const FILE: &str = "init.toml";
+/// The lifetime of the certificates of nodes, unless the file names another.
+pub(super) const USUAL_DAYS: u32 = 730;
+/// The number of a node that the operator has just added to the file.
+pub(crate) const NO_NUMBER: usize = 0;
+
+#[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub(super) struct Plan {
-    pub(super) cluster: String,
+pub(crate) struct Plan {
+    /// The file itself. Changes edit it and read it again, so the operator's comments stay.
+    #[serde(skip)]
+    text: String,
+    pub(crate) cluster: String,
     /// Tells this folder from another one with the same name of the cluster.
-    pub(super) id: String,
-    pub(super) partitions: u32,
+    pub(crate) id: String,
+    /// Rises with each `apply` that changes anything, so an older copy of the file shows.
+    #[serde(default)]
+    pub(crate) revision: u64,
+    pub(crate) partitions: u32,
     first_port: u16,
     /// The number of nodes that begin the cluster.
     founders: usize,
     proxies: Vec<String>,
-    pub(super) secrets: Secrets,
+    certificate_days: Option<u32>,
+    pub(crate) secrets: Secrets,
+    #[serde(default)]
+    settings: Choices,
+    #[serde(default)]
+    variables: Choices,
+    #[serde(default)]
+    pub(crate) ring: Choices,
+    #[serde(default)]
     nodes: Vec<Node>,
     /// Their numbers are never used again.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default)]
     removed: Vec<Node>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub(super) struct Secrets {
-    pub(super) password: String,
-    pub(super) application_password: String,
-    pub(super) cluster_secret: String,
-    pub(super) metrics_token: String,
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Node {
+    #[serde(default)]
+    pub(crate) number: usize,
+    pub(crate) host: Host,
+    pub(crate) zone: Option<String>,
+    #[serde(default)]
+    settings: Choices,
+    #[serde(default)]
+    variables: Choices,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Node {
-    pub(super) number: usize,
-    pub(super) host: Host,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) zone: Option<String>,
+impl Node {
+    pub(crate) fn new(number: usize, host: Host, zone: Option<String>) -> Self {
+        Self { number, host, zone, settings: Choices::default(), variables: Choices::default() }
+    }
 }
 
 impl Plan {
-    /// A cluster with new secrets, and without nodes.
-    pub(super) fn new(
-        cluster: Option<String>,
-        partitions: u32,
-        first_port: u16,
-    ) -> Result<Self, Failure> {
-        let id = random_hex(4)?;
-        Ok(Self {
-            cluster: cluster.unwrap_or_else(|| format!("driftless-{id}")),
-            id,
-            partitions,
-            first_port,
-            founders: 0,
-            proxies: Vec::new(),
-            secrets: Secrets {
-                password: random_hex(SECRET_BYTES)?,
-                application_password: random_hex(SECRET_BYTES)?,
-                cluster_secret: random_hex(SECRET_BYTES)?,
-                metrics_token: random_hex(SECRET_BYTES)?,
-            },
-            nodes: Vec::new(),
-            removed: Vec::new(),
-        })
-    }
-
+    /// Reads a file in which each node has its number.
     pub(super) fn read(folder: &Folder) -> Result<Self, Failure> {
-        let path = folder.path(FILE)?;
-        let wrong = |problem: &str| format!("{} is damaged: {problem}", path.display());
-        let text = folder.read(FILE)?.unwrap_or_default();
-        // The whole error would quote a line, which may have a secret.
-        let plan: Self = toml::from_str(&text).map_err(|error| wrong(error.message()))?;
-        plan.check().map_err(|problem| wrong(&problem))?;
+        let plan = Self::read_edited(folder)?;
+        plan.check_numbers().map_err(|problem| wrong(folder, &problem))?;
         Ok(plan)
     }
 
-    pub(super) fn write(&self, folder: &mut Folder) -> Result<(), Failure> {
-        folder.put(FILE, format!("{HEAD}{}", toml::to_string(self)?), Access::Owner)
+    /// Reads a file to which the operator may have added nodes, or from which some were deleted.
+    pub(crate) fn read_edited(folder: &Folder) -> Result<Self, Failure> {
+        let text = folder.read(FILE)?.unwrap_or_default();
+        let plan = Self::parse(&text).map_err(|problem| wrong(folder, &problem))?;
+        if plan.nodes.is_empty() {
+            return Err(wrong(folder, "it has no [[nodes]]"));
+        }
+        Ok(plan)
     }
 
-    /// Gives each host the next number. The first hosts of a cluster are its founders.
-    pub(super) fn add(&mut self, hosts: &[Host], zones: &[String]) -> Result<(), String> {
-        let has_zones = self.nodes.first().map_or(!zones.is_empty(), |it| it.zone.is_some());
-        if !has_zones && !zones.is_empty() {
-            return Err("the other nodes have no zones: leave --zones out".to_owned());
-        }
-        if has_zones && zones.len() != hosts.len() {
-            let hosts = hosts.len();
-            let zones = zones.len();
-            return Err(format!("--zones needs one zone for each host: {hosts}, not {zones}"));
-        }
-        for (at, host) in hosts.iter().enumerate() {
-            if let Some(problem) = self.nodes.iter().find_map(|it| host.conflict(&it.host)) {
-                return Err(problem);
-            }
-            let number = self.all().map(|node| node.number + 1).max().unwrap_or(1);
-            self.nodes.push(Node { number, host: host.clone(), zone: zones.get(at).cloned() });
-        }
-        if self.founders == 0 {
-            self.founders = self.nodes.len();
-        }
-        Ok(())
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        // The whole error would quote a line, which may have a secret.
+        let plan: Self = toml::from_str(text).map_err(|error| {
+            let at = error.span().map_or(0, |span| span.start);
+            let line = 1 + text.bytes().take(at).filter(|it| *it == b'\n').count();
+            let problem = match error.message() {
+                it if it.ends_with("expected a string") => "put the value in double quotes",
+                it => it,
+            };
+            format!("line {line}: {problem}")
+        })?;
+        plan.check()?;
+        Ok(Self { text: text.to_owned(), ..plan })
     }
 
-    /// Takes hosts out of all files that are written from now on. Returns their nodes.
-    pub(super) fn remove(&mut self, hosts: &[Host]) -> Result<&[Node], String> {
-        let before = self.removed.len();
-        for name in hosts.iter().map(Host::name) {
-            let at = self.nodes.iter().position(|node| node.host.name() == name);
-            let at = at.ok_or_else(|| format!("the cluster has no host {name}"))?;
-            self.removed.push(self.nodes.remove(at));
-        }
-        if self.nodes.is_empty() {
-            return Err("the cluster would have no host left".to_owned());
-        }
-        Ok(&self.removed[before..])
+    pub(crate) fn text(&self) -> &str {
+        &self.text
     }
 
-    pub(super) fn add_proxies(&mut self, names: &[String]) {
-        for name in names {
-            if !self.proxies.contains(name) {
-                self.proxies.push(name.clone());
-            }
-        }
+    pub(crate) fn write(&self, folder: &mut Folder) -> Result<(), Failure> {
+        folder.put(FILE, self.text.clone(), Access::Owner)
     }
 
-    pub(super) fn nodes(&self) -> &[Node] {
+    pub(crate) fn nodes(&self) -> &[Node] {
         &self.nodes
     }
 
+    pub(crate) fn removed(&self) -> &[Node] {
+        &self.removed
+    }
+
     /// In order, also those that have been removed.
-    pub(super) fn founders(&self) -> Vec<&Node> {
-        let mut founders: Vec<_> = self.all().filter(|it| it.number <= self.founders).collect();
+    pub(crate) fn founders(&self) -> Vec<&Node> {
+        let is_founder = |node: &&Node| (1..=self.founders).contains(&node.number);
+        let mut founders: Vec<_> = self.all().filter(is_founder).collect();
         founders.sort_by_key(|node| node.number);
         founders
     }
 
-    fn all(&self) -> impl Iterator<Item = &Node> {
+    /// Whether the present nodes could begin the cluster with the numbers that they have.
+    pub(crate) fn has_all_founders(&self) -> bool {
+        (1..=self.founders).all(|number| self.nodes.iter().any(|it| it.number == number))
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter().chain(&self.removed)
     }
 
-    pub(super) fn proxies(&self) -> &[String] {
+    /// The variables that the file chooses for a node. An empty value takes a default back.
+    pub(crate) fn chosen(&self, node: &Node) -> Variables {
+        let mut chosen = self.variables.0.clone();
+        chosen.extend(node.variables.0.clone());
+        chosen.extend(self.settings.as_variables());
+        chosen.extend(node.settings.as_variables());
+        chosen
+    }
+
+    pub(crate) fn certificate_days(&self) -> u32 {
+        self.certificate_days.unwrap_or(USUAL_DAYS)
+    }
+
+    pub(crate) fn proxies(&self) -> &[String] {
         &self.proxies
     }
 
-    pub(super) fn ports(&self) -> PortLayout {
+    pub(crate) fn ports(&self) -> PortLayout {
         PortLayout::starting_at(self.first_port)
     }
 
     /// The port of the load balancer. It differs from that of the nodes, so both fit on a machine.
-    pub(super) fn proxy_port(&self) -> u16 {
+    pub(crate) fn proxy_port(&self) -> u16 {
         self.first_port + 1
     }
 
-    pub(super) fn is_sharded(&self) -> bool {
+    pub(crate) fn is_sharded(&self) -> bool {
         self.partitions > 1
     }
 
     /// The replicas of each key among this many nodes. Four would survive no more than three do.
-    pub(super) fn replicas(&self, nodes: usize) -> usize {
+    pub(crate) fn replicas(&self, nodes: usize) -> usize {
         if nodes >= 5 && !self.is_sharded() { 5 } else { nodes.min(3) }
+    }
+
+    /// Checks that the files of each node can be written.
+    pub(crate) fn check_numbers(&self) -> Result<(), String> {
+        if let Some(node) = self.nodes.iter().find(|it| it.number == NO_NUMBER) {
+            return Err(format!("{} has no number: run `driftless apply`", node.host.name()));
+        }
+        if self.founders == 0 || self.founders().len() != self.founders {
+            return Err("it does not list all founders".to_owned());
+        }
+        Ok(())
     }
 
     /// Checks a file that an operator may have edited.
@@ -184,18 +195,47 @@ impl Plan {
         for name in &self.proxies {
             host::name(name)?;
         }
-        if self.nodes.is_empty() || self.founders == 0 || self.founders().len() != self.founders {
-            return Err("it does not list all founders".to_owned());
-        }
         if self.first_port > PortLayout::HIGHEST_FIRST {
             return Err("first-port is too high".to_owned());
         }
-        Ok(())
+        if !(1..=u32::from(SLOTS)).contains(&self.partitions) {
+            return Err(format!("partitions must be 1 to {SLOTS}"));
+        }
+        if !(1..=authority::DAYS).contains(&self.certificate_days()) {
+            return Err(format!("certificate-days must be 1 to {}", authority::DAYS));
+        }
+        self.secrets.check()?;
+        self.settings.check_settings()?;
+        self.variables.check_variables()?;
+        self.ring.check_ring()?;
+        self.nodes.iter().enumerate().try_for_each(|(at, node)| self.check_node(at, node))
+    }
+
+    fn check_node(&self, at: usize, node: &Node) -> Result<(), String> {
+        if let Some(problem) = self.nodes[..at].iter().find_map(|it| node.host.conflict(&it.host)) {
+            return Err(problem);
+        }
+        let number = node.number;
+        if number != NO_NUMBER && self.all().filter(|it| it.number == number).count() > 1 {
+            return Err(format!("two entries have the number {number}: a new node needs none"));
+        }
+        if node.zone.is_some() != self.nodes[0].zone.is_some() {
+            return Err("either all nodes have a zone, or none".to_owned());
+        }
+        node.settings.check_settings()?;
+        node.variables.check_variables()
+    }
+}
+
+fn wrong(folder: &Folder, problem: &str) -> Failure {
+    match folder.stored_path(FILE) {
+        Ok(path) => format!("{} is damaged: {problem}", path.display()).into(),
+        Err(error) => error,
     }
 }
 
 /// Checks the name of a cluster or a zone.
-pub(super) fn label(text: &str) -> Result<String, String> {
+pub(crate) fn label(text: &str) -> Result<String, String> {
     let is_plain = text.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it));
     if is_plain && (1..=ZONE_BYTES).contains(&text.len()) {
         return Ok(text.to_owned());

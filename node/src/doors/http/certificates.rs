@@ -39,7 +39,7 @@ pub(super) fn expiries(stats: &BTreeMap<NodeId, Option<Value>>, now: WallTime) -
             all.push(Expiry {
                 text: format!(
                     "a certificate in {setting} of node {node} {verb} at {}: replace the file, \
-                     as by `driftless init --renew`, which needs no restart",
+                     as by `driftless apply --renew`, which needs no restart",
                     show(at)
                 ),
                 is_problem: left == 0 && setting == "tls-cert",

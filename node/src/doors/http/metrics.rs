@@ -165,15 +165,11 @@ impl FromRequestParts<Arc<Context>> for MetricsAccess {
         let shown = parts.headers.get(header::AUTHORIZATION).and_then(|shown| {
             shown.as_bytes().strip_prefix(b"Bearer ").map(|token| digest(&SHA256, token))
         });
-        let token = context
-            .settings
-            .own
-            .metrics_token
-            .as_ref()
-            .map(|token| digest(&SHA256, token.as_bytes()));
+        let own = context.settings.own.metrics_token.iter();
+        let mut tokens = own.chain(context.runtime_settings.accepted_metrics_token.get());
         // Comparing digests instead of tokens reveals nothing through its duration.
-        if let (Some(shown), Some(token)) = (shown, token)
-            && shown.as_ref() == token.as_ref()
+        if let Some(shown) = shown
+            && tokens.any(|token| shown.as_ref() == digest(&SHA256, token.as_bytes()).as_ref())
         {
             return Ok(Self);
         }

@@ -1,7 +1,9 @@
 //! Nodes with the settings and certificates of their folders.
 
 use std::fs::{self, File};
-use std::process::{Child, Command};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
+use std::process::{Child, Command, Stdio};
 
 use driftless_tests::cluster::until;
 use driftless_tests::launched::ports_in_a_row;
@@ -140,4 +142,64 @@ fn a_cluster_grows_and_outlives_the_key_of_its_authority() {
         members.lines().find(|line| line.contains(" d ")).map(drop)
     });
     assert_has(&operator.ask_as_application("set greeting again"), "NOPERM");
+}
+
+#[test]
+fn present_machines_found_again_but_no_running_node_is_renumbered() {
+    let (operator, mut nodes) = found("again", "");
+    operator.run(&format!("init --add {}", HOSTS[3]));
+    operator.run(&format!("init --remove {}", HOSTS[0]));
+    fs::remove_file(operator.path("founded")).unwrap();
+    operator.run("init --renew");
+    assert_eq!(operator.variables(HOSTS[3])["NODE_NUM"], "4");
+
+    nodes.clear();
+    fs::remove_dir_all(operator.0.join("data")).unwrap();
+    operator.refuses("init --found", "run `driftless init --renew`");
+    operator.run("init --renew");
+    assert_eq!(operator.variables(HOSTS[3])["NODE_NUM"], "1");
+    nodes.extend(HOSTS[1..].iter().map(|host| operator.start(host, "node.pem", "ca.pem")));
+    assert_has(&operator.run("init --found"), "founded a cluster of 3 nodes");
+    assert_has(&operator.ask_as_application("set greeting hello"), "OK");
+}
+
+#[test]
+fn a_node_takes_the_previous_token_and_answers_a_check_of_its_port() {
+    let operator = Operator::new("previous");
+    let port = ports_in_a_row(1);
+    operator.run(&format!("init {} --first-port {port}", HOSTS[0]));
+    operator.edit("init.toml", "[secrets]\n", "[secrets]\nprevious-metrics-token = \"old\"\n");
+    operator.run("apply --render");
+    let variables = operator.variables(HOSTS[0]);
+    let gossip = format!("{}:{}", HOSTS[0], variables["GOSSIP_PORT"]);
+    let mut serve = operator.serve(HOSTS[0], "node.pem", "ca.pem");
+    serve.env("DRIFTLESS_TLS_DOORS", "false").env("DRIFTLESS_FOUNDING", "auto");
+    let _node = Node(serve.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let status_for = |token: &str| {
+        let port = variables["DRIFTLESS_HTTP_PORT"].parse().unwrap();
+        let mut stream = TcpStream::connect((HOSTS[0], port)).ok()?;
+        write!(stream, "GET /metrics HTTP/1.0\r\nauthorization: Bearer {token}\r\n\r\n").ok()?;
+        let mut line = String::new();
+        BufReader::new(stream).read_line(&mut line).ok()?;
+        line.split(' ').nth(1).map(str::to_owned)
+    };
+    for (token, status) in
+        [("old", "200"), (&variables["DRIFTLESS_METRICS_TOKEN"], "200"), ("x", "401")]
+    {
+        until("the node judges the token", || status_for(token).filter(|it| it == status));
+    }
+    let check = format!("check-ports tcp/{gossip} udp/{gossip}");
+    until("its port answers", || operator.run(&check).is_empty().then_some(()));
+}
+
+#[test]
+fn a_load_can_keep_a_revoked_password_revoked() {
+    let (operator, _nodes) = found("keeping", "");
+    assert_has(&operator.ask("acl setuser app -get"), "OK");
+    operator.run("cli --url cluster/connection.toml --save backup");
+    assert_has(&operator.ask("acl setuser app resetpass >new +get"), "OK");
+    operator.run("cli --url cluster/connection.toml --load backup --keep-passwords default,app");
+    assert_has(&operator.ask_as_application("ping"), "WRONGPASS");
+    assert_has(&operator.ask("--user app --password new set a 1"), "OK");
+    assert_has(&operator.ask("--user app --password new get a"), "NOPERM");
 }

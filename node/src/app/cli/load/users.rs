@@ -18,6 +18,8 @@ use crate::app::resp::{Answer, Connection, unexpected};
 const DEFAULT: &[u8] = b"default";
 /// Rules that let a user in without a password of its own.
 const WITHOUT_PASSWORD: [&[u8]; 2] = [b"nopass", b"settingspass"];
+/// Rules that take all passwords from a user.
+const RESETS: [&[u8]; 2] = [b"reset", b"resetpass"];
 /// What `reset` does to the rights of a user.
 const RESET_RIGHTS: [&[u8]; 4] = [b"resetkeys", b"resetchannels", b"clearselectors", b"-@all"];
 /// The rules of a `default` that nobody has changed, without its password.
@@ -25,10 +27,11 @@ const UNCHANGED: [&[u8]; 4] = [b"on", b"~*", b"&*", b"+@all"];
 /// Rules of Redis and Valkey that say what is so anyway.
 const WITHOUT_EFFECT: [&[u8]; 2] = [b"sanitize-payload", b"alldbs"];
 
-/// `own`: the user that has logged in.
+/// `own`: the user that has logged in. `keeping`: the users whose passwords stay.
 pub(super) fn restore(
     connection: &mut Connection,
     own: Option<&str>,
+    keeping: &[String],
     contents: &Contents,
     tally: &mut Tally,
 ) -> io::Result<()> {
@@ -45,7 +48,9 @@ pub(super) fn restore(
     users.sort_by_key(|user| (user.name == own, user.name == DEFAULT, exists(&user.name)));
     let mut changed = Vec::new();
     for user in users {
-        let Some(command) = command(user) else { continue };
+        let keeps_passwords = keeping.iter().any(|name| name.as_bytes() == user.name);
+        let command = if keeps_passwords { Some(rights_of(user)) } else { command(user) };
+        let Some(command) = command else { continue };
         let answer = connection.call(&command)?;
         let is_done = !matches!(answer, Answer::Error(_));
         if is_done || matches!(&answer, Answer::Error(why) if why.starts_with("UNKNOWN")) {
@@ -127,6 +132,20 @@ pub(super) fn command(user: &User) -> Option<Vec<&[u8]>> {
     }
     command.extend(rules);
     Some(command)
+}
+
+/// The command that restores all of a user but its passwords.
+fn rights_of(user: &User) -> Vec<&[u8]> {
+    let is_right = |rule: &&[u8]| {
+        let is_password = matches!(rule.first(), Some(b'>' | b'<' | b'#' | b'!'));
+        let is_other =
+            [&WITHOUT_PASSWORD, &WITHOUT_EFFECT, &RESETS].iter().any(|it| is_among(*it, rule));
+        !is_password && !is_other
+    };
+    let mut command = vec![b"ACL".as_slice(), b"SETUSER", &user.name];
+    command.extend(RESET_RIGHTS);
+    command.extend(user.rules.iter().map(Vec::as_slice).filter(is_right));
+    command
 }
 
 fn is_among(known: &[&[u8]], rule: &[u8]) -> bool {

@@ -1,0 +1,202 @@
+//! Changes of secrets, by the file and by hand.
+
+use super::{FILE, World, check};
+use crate::app::apply::facts::Revoked;
+
+const HOSTS: [&str; 3] = ["db1", "db2", "db3"];
+
+/// A finished run has changed this line, and both values work.
+fn rotate(world: &mut World, key: &str, old: &str, new: &str) {
+    let line = format!("{new}\"\nprevious-{key} = \"{old}");
+    *world = World::after(&FILE.replace(old, &line));
+    if key == "password" {
+        world.cluster().stored_passwords = Some(2);
+        world.processes().for_each(|it| _ = it.passwords.insert(old.into()));
+    } else if key == "application-password" {
+        world.cluster().application_passwords = Some(2);
+        world.processes().for_each(|it| _ = it.application_passwords.insert(old.into()));
+    }
+}
+
+/// Changes the password on machines, as the manual did before `apply`.
+fn change_by_hand(world: &mut World, hosts: &[&str]) {
+    for host in hosts {
+        world.edit_on(host, "admin-1", "by-hand");
+        world.process(host).passwords = ["by-hand".to_owned()].into();
+    }
+}
+
+#[test]
+fn the_old_value_works_until_its_line_is_deleted() {
+    check(&[
+        ("applications", |it| it.edit("app-1", "app-2"), "grant app-2, folder, record"),
+        (
+            "operators",
+            |it| it.edit("admin-1", "admin-2"),
+            "store admin-2+admin-1, folder, record, each(install, restart)",
+        ),
+        ("nodes", |it| it.edit("link-1", "link-2"), "folder, record, each(install, restart)"),
+        ("metrics", |it| it.edit("token-1", "token-2"), "folder, record, each(install, restart)"),
+        ("meanwhile", |it| rotate(it, "password", "admin-1", "admin-2"), ""),
+        (
+            "the end for applications",
+            |it| {
+                rotate(it, "application-password", "app-1", "app-2");
+                it.edit("previous-", "# ");
+            },
+            "folder, record, revoke app-1, record",
+        ),
+        (
+            "the end for operators",
+            |it| {
+                rotate(it, "password", "admin-1", "admin-2");
+                it.edit("previous-", "# ");
+            },
+            "folder, record, revoke admin-1, follow, record",
+        ),
+        (
+            "the end for nodes",
+            |it| {
+                rotate(it, "cluster-secret", "link-1", "link-2");
+                it.edit("previous-", "# ");
+            },
+            "folder, record, each(install, restart), record",
+        ),
+        (
+            "a third value",
+            |it| {
+                rotate(it, "application-password", "app-1", "app-2");
+                it.edit("app-2", "app-3");
+            },
+            "!delete the line previous-application-password",
+        ),
+    ]);
+    for (key, old) in [
+        ("password", "admin-1"),
+        ("application-password", "app-1"),
+        ("cluster-secret", "link-1"),
+        ("metrics-token", "token-1"),
+    ] {
+        let mut world = World::healthy();
+        world.edit(old, "new");
+        assert!(world.amended_file().contains(&format!("\nprevious-{key} = \"{old}\"\n")), "{key}");
+    }
+}
+
+#[test]
+fn an_interrupted_change_locks_nobody_out() {
+    check(&[
+        (
+            "granted, but no file says so",
+            |it| {
+                it.edit("app-1", "app-2");
+                it.cluster().application_passwords = Some(2);
+                it.processes().for_each(|it| _ = it.application_passwords.insert("app-2".into()));
+            },
+            "folder, record",
+        ),
+        (
+            "revoked, but connections are open",
+            |it| {
+                let old = Revoked { key: "application-password".into(), value: "app-0".into() };
+                it.records().for_each(|record| record.revoking.push(old.clone()));
+            },
+            "folder, record, revoke app-0, record",
+        ),
+    ]);
+    let mut world = World::after(&FILE.replace("link-1", "link-2"));
+    world.process("db3").variables.insert("DRIFTLESS_CLUSTER_SECRET".into(), "link-1".into());
+    assert!(world.amended_file().contains("previous-cluster-secret = \"link-1\""));
+}
+
+#[test]
+fn a_password_that_was_changed_by_hand_is_never_changed_back() {
+    check(&[
+        ("on a machine", |it| change_by_hand(it, &["db2"]), "!db2 has a password that init.toml"),
+        (
+            "by ACL SETUSER",
+            |it| it.processes().for_each(|it| it.application_passwords.clear()),
+            "!the user app does not log in",
+        ),
+        (
+            "by CONFIG SET",
+            |it| {
+                it.processes().for_each(|it| it.passwords.clear());
+                it.facts.cluster = Err("db1: WRONGPASS".into());
+            },
+            "!the user default does not log in",
+        ),
+        (
+            "and then in the file",
+            |it| {
+                it.edit("admin-1", "by-hand");
+                it.cluster().stored_passwords = Some(1);
+                it.processes().for_each(|it| it.passwords = ["by-hand".to_owned()].into());
+            },
+            "folder, record, revoke admin-1, each(install, restart), follow, record",
+        ),
+        (
+            "the previous one was revoked",
+            |it| {
+                rotate(it, "application-password", "app-1", "app-2");
+                it.cluster().application_passwords = Some(1);
+                it.processes().for_each(|it| _ = it.application_passwords.remove("app-1"));
+            },
+            "",
+        ),
+        ("a further one stays", |it| it.cluster().stored_passwords = Some(2), ""),
+        (
+            "the user was deleted",
+            |it| {
+                it.cluster().application_passwords = None;
+                it.processes().for_each(|it| it.application_passwords.clear());
+            },
+            "",
+        ),
+    ]);
+}
+
+#[test]
+fn the_first_run_keeps_the_newest_password() {
+    for hosts in [&HOSTS[..], &HOSTS[..2]] {
+        for file in ["admin-1", "by-hand"] {
+            let mut world = World::healthy();
+            world.forget_apply();
+            change_by_hand(&mut world, hosts);
+            world.edit("admin-1", file);
+            let file = world.amended_file();
+            assert!(
+                file.contains("\npassword = \"by-hand\"") && !file.contains("admin-1"),
+                "{file}"
+            );
+        }
+    }
+    check(&[
+        (
+            "a reinstalled machine has the revoked one",
+            |it| {
+                it.forget_apply();
+                change_by_hand(it, &HOSTS[..2]);
+            },
+            "folder, record, install db3, restart db3, record",
+        ),
+        (
+            "that of applications, in a folder without its mark",
+            |it| {
+                it.forget_apply();
+                it.facts.is_marked = false;
+                it.processes().for_each(|it| it.application_passwords.clear());
+            },
+            "!the user app does not log in",
+        ),
+        (
+            "the file has a third one",
+            |it| {
+                it.forget_apply();
+                change_by_hand(it, &HOSTS);
+                it.edit("admin-1", "third");
+            },
+            "!or as previous-password to change it",
+        ),
+    ]);
+}

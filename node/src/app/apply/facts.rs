@@ -1,0 +1,248 @@
+//! What the folder, the machines and the cluster report. This is plain data.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::app::Failure;
+use crate::app::init::authority::{self, NODE_CERTIFICATE, NODE_KEY, TRUSTED};
+use crate::app::init::choices::{Variables, setting_in};
+use crate::app::init::folder::Folder;
+use crate::app::init::founding;
+use crate::app::init::machine::{ORIGIN, Origin, SETTINGS, UNIT};
+use crate::app::init::plan::{Node, Plan};
+use crate::app::init::secrets::{Kind, Secrets};
+use crate::app::own_node::parse_variables;
+
+/// The files of a machine, in the order of their installation.
+pub(super) const INSTALLED: [&str; 6] =
+    [ORIGIN, TRUSTED, NODE_KEY, NODE_CERTIFICATE, UNIT, SETTINGS];
+/// The data directory that the unit gives to a node.
+pub(super) const USUAL_DATA: &str = "/var/lib/driftless";
+
+/// The texts of files, by their names in [`INSTALLED`].
+pub(super) type Files = BTreeMap<&'static str, String>;
+
+#[derive(Clone, Debug)]
+pub(super) struct Facts {
+    /// Whether the folder has founded its cluster.
+    pub(super) is_marked: bool,
+    /// The nodes that have a folder, also those whose entries the operator has deleted.
+    pub(super) folders: Vec<Node>,
+    /// The secrets that the folders of the nodes had first.
+    pub(super) first_secrets: BTreeSet<String>,
+    /// The authorities of the folder.
+    pub(super) trusted: String,
+    /// One for each node of the plan, in the same order.
+    pub(super) machines: Vec<Machine>,
+    /// The machines of `--remove` that do not answer.
+    pub(super) silent: Vec<String>,
+    /// Or why no node has told.
+    pub(super) cluster: Result<Cluster, String>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Machine {
+    /// Those that exist.
+    pub(super) files: Files,
+    pub(super) program: Option<Build>,
+    pub(super) record: Option<Record>,
+    pub(super) data: Option<Data>,
+    /// What is wrong with the volume of the data directory.
+    pub(super) volume_problem: Option<String>,
+    pub(super) process: Option<Process>,
+}
+
+/// One build of the program.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Build {
+    pub(super) digest: String,
+    pub(super) version: String,
+}
+
+/// A data directory that is not empty. It may have lost the file with the first two facts.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(super) struct Data {
+    pub(super) node: Option<usize>,
+    pub(super) cluster: Option<String>,
+    /// Whether it has belonged to a founded cluster.
+    #[serde(skip)]
+    pub(super) has_past: bool,
+}
+
+/// The running node of a machine.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Process {
+    pub(super) variables: Variables,
+    /// The digest of the program that it runs.
+    pub(super) program: String,
+    /// Whether an interrupted `apply` owes it a restart.
+    pub(super) is_outdated: bool,
+    pub(super) health: Health,
+    /// The known passwords with which `default` logs in here.
+    pub(super) passwords: BTreeSet<String>,
+    /// The same for the user of applications.
+    pub(super) application_passwords: BTreeSet<String>,
+    /// The values of the settings that `CONFIG SET` can change.
+    pub(super) live: BTreeMap<&'static str, String>,
+    /// Whether it has no backup yet, or its last one has failed.
+    pub(super) lacks_backup: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Health {
+    #[default]
+    NotReady,
+    Ready,
+    CaughtUp,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Cluster {
+    pub(super) members: Vec<Member>,
+    pub(super) factor: usize,
+    pub(super) partitions: u32,
+    pub(super) level: u64,
+    /// The settings of the ring whose values are numbers.
+    pub(super) numbers: BTreeMap<String, u64>,
+    /// How many passwords of `default` it stores. `None`: each node uses its setting.
+    pub(super) stored_passwords: Option<usize>,
+    /// How many the user of applications has. `None`: that user is missing or off.
+    pub(super) application_passwords: Option<usize>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Member {
+    pub(super) number: usize,
+    pub(super) is_removed: bool,
+    pub(super) is_heard: bool,
+}
+
+/// What `apply` leaves on each machine: the facts that nothing else there shows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct Record {
+    pub(super) revision: u64,
+    pub(super) stage: Stage,
+    /// The backup from which the cluster was begun.
+    pub(super) restored: Option<String>,
+    /// Secrets that the file no longer has, and that may still work or have connections.
+    pub(super) revoking: Vec<Revoked>,
+    /// The settings of the ring that `apply` has set.
+    pub(super) ring: BTreeMap<String, String>,
+    /// The text of `init.toml`. Its secrets work.
+    pub(super) file: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Revoked {
+    /// See [`Kind::key`].
+    pub(super) key: String,
+    pub(super) value: String,
+}
+
+/// How far the beginning of a cluster has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Stage {
+    /// Keys of a backup are still missing.
+    Restoring,
+    /// Applications may not have their user yet.
+    Founding,
+    #[default]
+    Serving,
+}
+
+impl Facts {
+    /// The facts that need no machine.
+    pub(super) fn of_folder(folder: &Folder) -> Result<Self, Failure> {
+        let mut folders = Vec::new();
+        let mut first_secrets = BTreeSet::new();
+        for name in folder.folders()? {
+            let origin = folder.read(&format!("{name}/{ORIGIN}"))?;
+            let origin = origin.as_deref().and_then(Origin::parse);
+            let Some(origin) = origin.filter(|it| it.host.folder() == name) else { continue };
+            let settings = format!("{name}/{SETTINGS}");
+            let present = parse_variables(&folder.read(&settings)?.unwrap_or_default());
+            let zone = setting_in(&present, "zone").map(str::to_owned);
+            folders.push(Node::new(origin.number, origin.host, zone));
+            let first = parse_variables(&folder.read_first(&settings).unwrap_or_default());
+            let secrets = Kind::ALL.iter().filter_map(|it| setting_in(&first, it.setting()?));
+            first_secrets.extend(secrets.map(str::to_owned));
+        }
+        Ok(Self {
+            is_marked: folder.has(founding::DONE)?,
+            folders,
+            first_secrets,
+            trusted: authority::trusted(folder)?,
+            machines: Vec::new(),
+            silent: Vec::new(),
+            cluster: Err("no node is ready".to_owned()),
+        })
+    }
+
+    /// The record of the last run. An interrupted one may have reached only some machines.
+    pub(super) fn record(&self) -> Option<&Record> {
+        let records = self.machines.iter().filter_map(|it| it.record.as_ref());
+        records.max_by_key(|record| (record.revision, record.stage))
+    }
+
+    pub(super) fn ready(&self) -> impl Iterator<Item = &Process> {
+        self.machines.iter().filter_map(Machine::ready)
+    }
+
+    /// Whether any node has the data of a founded cluster.
+    pub(super) fn has_past(&self) -> bool {
+        self.machines.iter().any(|it| it.data.as_ref().is_some_and(|data| data.has_past))
+    }
+
+    /// The member with this number, unless the ring has removed it.
+    pub(super) fn member(&self, number: usize) -> Option<&Member> {
+        let members = &self.cluster.as_ref().ok()?.members;
+        members.iter().find(|it| it.number == number && !it.is_removed)
+    }
+}
+
+impl Machine {
+    /// The variables in its file of settings.
+    pub(super) fn variables(&self) -> Variables {
+        parse_variables(self.files.get(SETTINGS).map_or("", String::as_str))
+    }
+
+    pub(super) fn origin(&self) -> Option<Origin> {
+        Origin::parse(self.files.get(ORIGIN)?)
+    }
+
+    /// Its node, if that serves.
+    pub(super) fn ready(&self) -> Option<&Process> {
+        self.process.as_ref().filter(|it| it.health >= Health::Ready)
+    }
+}
+
+impl Process {
+    /// Whether it takes this value of a secret.
+    pub(super) fn accepts(&self, kind: Kind, value: &str) -> bool {
+        match kind {
+            Kind::Password => self.passwords.contains(value),
+            Kind::ApplicationPassword => self.application_passwords.contains(value),
+            Kind::ClusterSecret | Kind::MetricsToken => {
+                let mut settings = kind.setting().into_iter().chain(kind.previous_setting());
+                settings.any(|it| setting_in(&self.variables, it) == Some(value))
+            }
+        }
+    }
+}
+
+impl Record {
+    pub(super) fn secrets(&self) -> Option<Secrets> {
+        Plan::parse(&self.file).ok().map(|plan| plan.secrets)
+    }
+
+    /// The values of a secret that worked in that run, or before it.
+    pub(super) fn values_of(&self, kind: Kind) -> Vec<String> {
+        let revoked = self.revoking.iter().filter(|it| it.key == kind.key());
+        let mut values: Vec<_> = revoked.map(|it| it.value.clone()).collect();
+        values.extend(self.secrets().iter().flat_map(|it| it.valid(kind)).map(str::to_owned));
+        values
+    }
+}

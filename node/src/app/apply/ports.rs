@@ -1,0 +1,185 @@
+//! Checks the ports between the machines, and from the operator to each of them.
+//!
+//! The hidden command `check-ports` runs on the machines. Where no node runs, it listens in its place.
+
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _, UdpSocket};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use driftless::gossip::{PORT_ANSWER, PORT_QUESTION};
+
+use super::decide::Wanted;
+use super::facts::Facts;
+use super::shell::Shell;
+use crate::app::Failure;
+use crate::app::init::choices::setting_in;
+use crate::app::init::machine::SETTINGS;
+use crate::app::init::plan::Plan;
+use crate::app::own_node::parse_variables;
+
+/// Time limit for one port. A node that has just started may not have opened it yet.
+const PATIENCE: Duration = Duration::from_secs(5);
+const ATTEMPT: Duration = Duration::from_secs(1);
+const PAUSE: Duration = Duration::from_millis(100);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct CheckPorts {
+    /// Listen at this address, on the given ports
+    #[arg(long, value_name = "IP")]
+    listen: Option<IpAddr>,
+    /// Each as `tcp/HOST:PORT` or `udp/HOST:PORT`; with --listen, without the host
+    ports: Vec<String>,
+}
+
+impl CheckPorts {
+    /// Prints a line for each port that is closed.
+    pub(crate) fn run(&self) -> Result<(), Failure> {
+        if let Some(address) = self.listen {
+            return listen(address, &self.ports);
+        }
+        for line in closed(&self.ports) {
+            say!("{line}");
+        }
+        Ok(())
+    }
+}
+
+/// Fails with the first machine that cannot reach another one.
+pub(super) fn check(
+    plan: &Plan,
+    facts: &Facts,
+    wanted: &Wanted,
+    shells: &mut [Shell],
+) -> Result<(), String> {
+    let outcome = check_while_listening(plan, facts, wanted, shells);
+    shells.iter_mut().try_for_each(|it| it.call(&["stop_listening"]).map(drop))?;
+    outcome
+}
+
+fn check_while_listening(
+    plan: &Plan,
+    facts: &Facts,
+    wanted: &Wanted,
+    shells: &mut [Shell],
+) -> Result<(), String> {
+    let ports = plan.ports();
+    let mut for_operator = Vec::new();
+    let mut for_nodes = vec![Vec::new(); shells.len()];
+    for (at, node) in plan.nodes().iter().enumerate() {
+        let machine = &facts.machines[at];
+        let stands_in = machine.process.is_none() && wanted.machines[at].program.checks_ports();
+        if stands_in {
+            let variables = parse_variables(&wanted.machines[at].files[SETTINGS]);
+            let own = [ports.redis, ports.http, ports.gossip].map(|port| format!("tcp/{port}"));
+            let datagrams = format!("udp/{}", ports.gossip);
+            let bind = setting_in(&variables, "bind").unwrap_or("127.0.0.1");
+            shells[at].call(&["listen", bind, &own[0], &own[1], &own[2], &datagrams])?;
+        } else if machine.process.is_none() {
+            continue;
+        }
+        let host = &node.host;
+        for_operator
+            .extend([ports.redis, ports.http].map(|it| format!("tcp/{}", host.for_clients(it))));
+        for_nodes[at]
+            .extend([ports.gossip, ports.http].map(|it| format!("tcp/{}", host.for_nodes(it))));
+        let running = machine
+            .ready()
+            .and_then(|process| machine.program.as_ref().filter(|it| it.digest == process.program));
+        if stands_in || running.is_some_and(super::facts::Build::checks_ports) {
+            for_nodes[at].push(format!("udp/{}", host.for_nodes(ports.gossip)));
+        }
+    }
+    if let Some(problem) = closed(&for_operator).first() {
+        return Err(format!("you cannot reach {problem}: open that port to your own machine"));
+    }
+    for (at, shell) in shells.iter_mut().enumerate() {
+        if !wanted.machines[at].program.checks_ports() {
+            continue;
+        }
+        let others = for_nodes.iter().enumerate().filter(|(other, _)| *other != at);
+        let targets = others.flat_map(|(_, ports)| ports).map(String::as_str);
+        let said = shell.call(&["reach"].into_iter().chain(targets).collect::<Vec<_>>())?;
+        if let Some(problem) = said.lines().next() {
+            let host = shell.host();
+            return Err(format!("{host} cannot reach {problem}: open that port between the nodes"));
+        }
+    }
+    Ok(())
+}
+
+/// Describes each port that does not answer.
+fn closed(ports: &[String]) -> Vec<String> {
+    let check = |port: &str| {
+        let (protocol, address) = port.split_once('/').unwrap_or(("tcp", port));
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let error = reach(protocol, address).err()?;
+            if Instant::now() >= deadline {
+                return Some(format!("{address} by {} ({error})", protocol.to_uppercase()));
+            }
+            thread::sleep(PAUSE);
+        }
+    };
+    thread::scope(|scope| {
+        let checks: Vec<_> = ports.iter().map(|port| scope.spawn(|| check(port))).collect();
+        checks.into_iter().filter_map(|it| it.join().expect("a check does not panic")).collect()
+    })
+}
+
+/// One address of a name is enough.
+fn reach(protocol: &str, name: &str) -> io::Result<()> {
+    let mut outcome = Err(io::Error::other("the name has no address"));
+    for address in name.to_socket_addrs()? {
+        outcome = match protocol {
+            "udp" => exchange_datagram(address),
+            _ => TcpStream::connect_timeout(&address, ATTEMPT).map(drop),
+        };
+        if outcome.is_ok() {
+            break;
+        }
+    }
+    outcome
+}
+
+fn exchange_datagram(address: SocketAddr) -> io::Result<()> {
+    let socket = UdpSocket::bind(if address.is_ipv6() { "[::]:0" } else { "0.0.0.0:0" })?;
+    socket.set_read_timeout(Some(ATTEMPT))?;
+    socket.send_to(PORT_QUESTION, address)?;
+    // A machine with several addresses may answer from another one, so the socket takes any.
+    match socket.recv_from(&mut [0; PORT_ANSWER.len()]) {
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Err(io::Error::other("no answer")),
+        received => received.map(drop),
+    }
+}
+
+/// Stands in for a node, until the process is ended.
+fn listen(address: IpAddr, ports: &[String]) -> Result<(), Failure> {
+    for port in ports {
+        let (protocol, number) = port.split_once('/').ok_or("a port needs its protocol")?;
+        let at = SocketAddr::new(address, number.parse()?);
+        let taken = |error| format!("a node cannot listen at {at} ({protocol}): {error}");
+        if protocol == "udp" {
+            let socket = UdpSocket::bind(at).map_err(taken)?;
+            thread::spawn(move || answer_datagrams(&socket));
+        } else {
+            let listener = TcpListener::bind(at).map_err(taken)?;
+            thread::spawn(move || listener.incoming().for_each(drop));
+        }
+    }
+    say!("listening");
+    loop {
+        thread::park();
+    }
+}
+
+fn answer_datagrams(socket: &UdpSocket) {
+    let mut buffer = [0; PORT_QUESTION.len() + 1];
+    loop {
+        if let Ok((length, from)) = socket.recv_from(&mut buffer)
+            && buffer[..length] == *PORT_QUESTION
+        {
+            let _ = socket.send_to(PORT_ANSWER, from);
+        }
+    }
+}

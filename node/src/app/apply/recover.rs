@@ -1,0 +1,119 @@
+//! `apply --recover`: writes a lost folder again, from the machines. It changes none of them.
+
+use std::path::Path;
+
+use super::facts::Machine;
+use super::shell::{Closed, Shell, SudoPassword};
+use super::site;
+use crate::app::Failure;
+use crate::app::init::authority::{NODE_CERTIFICATE, NODE_KEY, TRUSTED};
+use crate::app::init::choices::{Variables, setting_in};
+use crate::app::init::folder::{Access, Folder};
+use crate::app::init::host::Host;
+use crate::app::init::machine::{ORIGIN, Origin, file_of};
+use crate::app::init::plan::{Beginning, Node, Plan};
+use crate::app::init::secrets::Kind;
+use crate::app::init::{advice, clients, founding};
+
+pub(super) fn run(root: &Path, hosts: &[String]) -> Result<(), Failure> {
+    let password = &mut SudoPassword::default();
+    let mut machines = Vec::new();
+    for host in hosts {
+        machines.push(survey(host, password)?);
+    }
+    let recorded = newest_file(&machines).map(Plan::parse).transpose()?;
+    for node in recorded.iter().flat_map(Plan::nodes) {
+        let host = node.host.name();
+        // A machine that is missing here gets a new key and certificate later.
+        if !hosts.iter().any(|it| it == host) {
+            machines.extend(survey(host, password).inspect_err(|problem| say!("Note: {problem}.")));
+        }
+    }
+    // A machine that was down in the last runs has an older file.
+    let plan =
+        newest_file(&machines).map_or_else(|| reconstruct(&machines), |it| Ok(Plan::parse(it)?))?;
+    let mut folder = Folder::create(root)?.with_plain_names();
+    let trusted = machines.iter().find_map(|it| it.files.get(TRUSTED));
+    folder.put(TRUSTED, trusted.ok_or("no machine has ca.pem")?.clone(), Access::Anybody)?;
+    for node in plan.nodes() {
+        folder.replace(&file_of(node, ORIGIN), Origin::text(&plan, node))?;
+        let is_own = |it: Origin| it.id == plan.id && it.number == node.number;
+        let Some(machine) = machines.iter().find(|it| it.origin().is_some_and(is_own)) else {
+            continue;
+        };
+        for (name, access) in [(NODE_KEY, Access::Owner), (NODE_CERTIFICATE, Access::Anybody)] {
+            if let Some(text) = machine.files.get(name) {
+                folder.put(&file_of(node, name), text.clone(), access)?;
+            }
+        }
+    }
+    founding::mark(&mut folder)?;
+    clients::write(&mut folder, &plan)?;
+    plan.write(&mut folder)?;
+    folder.commit()?;
+    say!("Wrote the folder {} for {}.", root.display(), plan.cluster);
+    if recorded.is_none() {
+        say!(
+            "These machines know neither application-password nor proxies: put them into init.toml."
+        );
+    }
+    say!("No machine has ca.key. Before you renew certificates or add a machine, run:");
+    say!("  {}", advice::command("apply --new-authority", root));
+    Ok(())
+}
+
+fn survey(host: &str, password: &mut SudoPassword) -> Result<Machine, String> {
+    let shell = Shell::open(host, password);
+    let mut shell =
+        shell.map_err(|(Closed::Silent(problem) | Closed::Refused(problem))| problem)?;
+    let machine = site::survey(&mut shell, &Variables::new())?;
+    if machine.origin().is_none() {
+        return Err(format!("{host} has no node from `driftless init`"));
+    }
+    Ok(machine)
+}
+
+fn newest_file(machines: &[Machine]) -> Option<&str> {
+    let records = machines.iter().filter_map(|it| it.record.as_ref());
+    records.max_by_key(|it| it.revision).map(|it| it.file.as_str())
+}
+
+/// The file of machines that `install.sh` has set up. The first `apply` takes over their other
+/// settings, and refuses secrets in which they differ.
+fn reconstruct(machines: &[Machine]) -> Result<Plan, Failure> {
+    let all: Vec<_> = machines.iter().map(Machine::variables).collect();
+    let setting = |name: &str| all.iter().find_map(|it| setting_in(it, name));
+    let Origin { id, cluster, .. } = machines[0].origin().expect("the survey has checked it");
+    let founders = setting("total-nodes").unwrap_or("1").parse()?;
+    let mut plan = Plan::new(&Beginning {
+        id,
+        cluster,
+        partitions: setting("partitions").unwrap_or("1").parse()?,
+        first_port: setting("port").unwrap_or("6379").parse()?,
+        founders,
+        is_for_balancer: false,
+    })?;
+    for kind in Kind::ALL {
+        if let Some(value) = kind.setting().and_then(setting) {
+            plan.set_secret(kind.key(), value)?;
+        }
+    }
+    for (machine, variables) in machines.iter().zip(&all) {
+        let Origin { number, host, .. } = machine.origin().expect("the survey has checked it");
+        let address = setting_in(variables, "advertise").map(|it| format!("={it}"));
+        let host = Host::parse(&format!("{}{}", host.name(), address.unwrap_or_default()))?;
+        plan.add_node(&Node::new(number, host, setting_in(variables, "zone").map(str::to_owned)))?;
+    }
+    let zones: Vec<_> = setting("zones").into_iter().flat_map(|it| it.split(',')).collect();
+    for number in 1..=founders {
+        if plan.nodes().iter().all(|it| it.number != number) {
+            let zone = zones.get(number - 1).map(|it| (*it).to_owned());
+            plan.add_removed(&Node::new(
+                number,
+                Host::parse(&format!("node{number}.invalid"))?,
+                zone,
+            ))?;
+        }
+    }
+    Ok(plan)
+}

@@ -1,0 +1,118 @@
+//! The files that follow from an edited `init.toml`. `apply --render` needs no machine.
+
+use std::fs;
+
+use driftless_tests::cargo::root;
+
+use super::{Operator, assert_has, assert_settings, mode, pairs};
+
+#[test]
+fn all_files_follow_from_one() {
+    let operator = Operator::new("render");
+    operator.run("init 192.0.2.1 192.0.2.2 192.0.2.3");
+    let own = "[nodes.settings] # the large one\nmaxmemory = \"2gb\"\nbackup-dir = \"\"";
+    operator.edit(
+        "init.toml",
+        "\"192.0.2.3\"",
+        &format!("\"192.0.2.3\"\n{own}\n[[nodes]]\nhost = \"192.0.2.4\""),
+    );
+    operator.edit(
+        "init.toml",
+        "[settings]\n",
+        "[variables]\nA = \"$b 'c'\"\n[settings]\nmaxmemory = \"1gb\"\n",
+    );
+    let before = operator.files();
+    assert_has(&operator.run("apply --render --dry-run"), "192.0.2.4/node.pem");
+    assert_eq!(operator.files(), before);
+    operator.run("apply --render");
+    assert_settings(&operator.settings("192.0.2.3"), "maxmemory=2147483648 backup-dir=(none)");
+    assert_settings(&operator.settings("192.0.2.4"), "maxmemory=1073741824 node-num=4");
+    assert_has(&operator.read("192.0.2.1/driftless.env"), "\nA=\"\\$b 'c'\"\n");
+    assert_has(&operator.read("init.toml"), own);
+    assert_has(&operator.read("haproxy.cfg"), "192.0.2.4:6379");
+    assert_eq!(operator.read("192.0.2.1/node.pem"), before["192.0.2.1/node.pem"]);
+    assert_has(&operator.run("apply --render"), "Nothing to do");
+}
+
+#[test]
+fn a_certificate_is_renewed_only_for_a_reason() {
+    let operator = Operator::new("reasons");
+    operator.run("init db1 --days 20");
+    let is_renewed = |line: &str| {
+        let before = operator.read("db1/node.pem");
+        operator.run(line);
+        operator.read("db1/node.pem") != before
+    };
+    assert!(!is_renewed("apply --render"));
+    // By the new lifetime, 20 days are the end.
+    operator.edit("init.toml", "certificate-days = 20", "");
+    assert!(is_renewed("apply --render"));
+    operator.edit("init.toml", "proxies = []", "proxies = [\"lb\"]");
+    assert!(is_renewed("apply --render"));
+    assert!(!is_renewed("apply --render --new-authority"));
+    assert!(is_renewed("apply --render --renew"));
+    fs::remove_file(operator.path("db1/node.key")).unwrap();
+    assert!(is_renewed("apply --render"));
+    fs::remove_file(operator.path("ca.key")).unwrap();
+    assert!(!is_renewed("apply --render"));
+    operator.refuses("apply --render --renew", "--new-authority");
+}
+
+#[test]
+fn the_newest_versions_get_the_plain_names_and_no_edit_is_lost() {
+    let operator = Operator::new("plain");
+    operator.run("init db1 db2 db3");
+    operator.run("init --add db4");
+    operator.run("init --new-authority");
+    operator.run("init --remove db1");
+    operator.edit("haproxy.4.cfg", "retries 3", "retries 7");
+    operator.edit("connection.4.toml", "password = \"", "password = \"by-hand");
+    let before = operator.files();
+    let said = operator.run("apply --render");
+    assert_has(&said, "haproxy.cfg loses: retries 7");
+    assert!(
+        said.contains("connection.toml loses: password =") && !said.contains("by-hand"),
+        "{said}"
+    );
+    let after = operator.files();
+    assert_eq!(after["init.toml"], before["init.3.toml"]);
+    assert_eq!(after["ca.key"], before["ca.2.key"]);
+    assert_has(&after["haproxy.cfg"], "ca-file ca.pem");
+    for (name, text) in &before {
+        assert!(after.values().any(|it| it == text), "{name} is lost");
+    }
+    let is_left = |name: &&String| name.contains(".2.") || name.starts_with("db1");
+    assert!(after.keys().filter(is_left).all(|name| name.starts_with("archive/")), "{after:?}");
+    assert_eq!(mode(&operator.path("archive")), 0o700);
+
+    operator.run("init --add db5");
+    assert_has(&operator.read("haproxy.cfg"), "db5");
+    assert!(!operator.path("haproxy.2.cfg").exists());
+}
+
+#[test]
+fn a_folder_of_0_6_gets_no_new_choice() {
+    let operator = Operator::new("released");
+    operator.run("init 127.0.0.1 127.0.0.2 127.0.0.3");
+    let sample = root().join("tests/releases/0.6.0/init");
+    fs::copy(sample.join("init.toml"), operator.path("init.toml")).unwrap();
+    operator.run("apply --render");
+    let released = fs::read_to_string(sample.join("127.0.0.1/driftless.env")).unwrap();
+    assert_eq!(operator.variables("127.0.0.1"), pairs(&released, "="));
+}
+
+#[test]
+fn without_apply_an_empty_machine_gets_the_present_secrets_and_the_backups() {
+    let operator = Operator::new("present");
+    operator.run("init db1 db2 db3");
+    operator.edit("db2/driftless.env", "\n", "\nDRIFTLESS_MAXMEMORY=1gb\n");
+    operator.run("init --add db4");
+    assert!(!operator.variables("db4").contains_key("DRIFTLESS_BACKUP_DIR"));
+    operator.run("init --remove db1");
+    assert!(operator.variables("db4").contains_key("DRIFTLESS_BACKUP_DIR"));
+    operator.edit("init.3.toml", "\npassword = \"", "\npassword = \"new-");
+    operator.run("init --renew");
+    let variables = operator.variables("db2");
+    assert!(variables["DRIFTLESS_PASSWORD"].starts_with("new-"));
+    assert_eq!(variables["DRIFTLESS_MAXMEMORY"], "1gb");
+}
