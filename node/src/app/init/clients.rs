@@ -97,9 +97,11 @@ fn haproxy(plan: &Plan, ca_file: &str) -> String {
     let http = ports.http;
     format!(
         "# For HAProxy 2.4 or newer, with {ca_file} beside this file. TLS passes through to the nodes,
-# so clients must dial localhost, or a name that `driftless init --proxy` has put in the certificates.
+# so clients must dial localhost, or a name from the list `proxies` of init.toml.
 global
     default-path config
+    # After a reload, the old process checks no node, so its clients must move to the new one.
+    hard-stop-after 10s
 
 listen driftless
     mode tcp
