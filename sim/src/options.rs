@@ -200,7 +200,7 @@ pub struct Workload {
     /// Commands in 100 that are WAIT or WAITAOF.
     pub waits: u64,
     /// Commands in 100 that are transactions. The digits above the last three hold the settings
-    /// `crossing`, `atomic_multi_key` and `timers`.
+    /// `crossing`, `atomic_multi_key`, `timers` and `cluster_wide`.
     pub transactions: u64,
     /// Commands in 100 on a few collections, which no model follows.
     pub collections: u64,
@@ -259,6 +259,9 @@ pub(crate) struct TransactionMix {
     pub(crate) atomic_multi_key: bool,
     /// Whether a further client sets TTLs and reads them, in transactions and scripts too.
     pub(crate) timers: bool,
+    /// Whether all nodes have `cluster-wide-clients`. Beside any usual clients, further ones then
+    /// list, kill and unblock each other, and redirect their invalidations.
+    pub(crate) cluster_wide: bool,
 }
 
 /// The workload in eventual keyspaces.
@@ -459,7 +462,8 @@ impl Workload {
             share: self.transactions % 1_000,
             crossing: self.transactions / 1_000 % 1_000,
             atomic_multi_key: self.transactions / 1_000_000 % 10 == 1,
-            timers: self.transactions >= 10_000_000,
+            timers: self.transactions / 10_000_000 % 10 == 1,
+            cluster_wide: self.transactions >= 100_000_000,
         }
     }
 
@@ -469,7 +473,8 @@ impl Workload {
         self.transactions = mix.share.min(100)
             + mix.crossing.min(999) * 1_000
             + u64::from(mix.atomic_multi_key) * 1_000_000
-            + u64::from(mix.timers) * 10_000_000;
+            + u64::from(mix.timers) * 10_000_000
+            + u64::from(mix.cluster_wide) * 100_000_000;
     }
 }
 

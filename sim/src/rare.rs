@@ -135,6 +135,16 @@ crate::tally::counted! {
         FullDiskNeeded,
         /// Then deletes give it room.
         DeletesFreedFullDisk,
+        /// An invalidation reaches a connection at another node.
+        RedirectedAcrossNodes,
+        /// Such a connection is closed while it is owed an invalidation.
+        RedirectTargetClosed,
+        /// CLIENT KILL closes a connection at another node.
+        KilledAcrossNodes,
+        /// CLIENT UNBLOCK ends a wait at another node.
+        UnblockedAcrossNodes,
+        /// One of these two commands misses a node.
+        KillMissedNode,
     }
 }
 

@@ -119,7 +119,11 @@ impl Clients<'_> {
         let is_of_library = error.starts_with(b"-PARTIAL")
             && String::from_utf8_lossy(error).contains(": ERR Library ");
         let is_unserved = NOT_SERVED.iter().any(|start| error.starts_with(start));
-        if calm && !named && is_unserved && !is_of_library && !guarded::is_refusal(error) {
+        // The connections of a node do not move. `ErrorFits` demands a cause for missing them.
+        let is_of_node = error.starts_with(b"-PARTIAL Reached")
+            || error.starts_with(b"-TRYAGAIN The node of the client");
+        let is_excepted = is_of_library || is_of_node || guarded::is_refusal(error);
+        if calm && !named && is_unserved && !is_excepted {
             let what = format!("client {client}: {}", String::from_utf8_lossy(error).trim_end());
             self.report_violation(rings::UNNOTICED, what);
         }

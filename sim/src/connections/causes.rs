@@ -129,6 +129,7 @@ impl Clients<'_> {
             Seen::TrackingGap => {
                 self.connections.harm.closes.may_miss_changes(machines.now, client)
             }
+            Seen::NodeMissed => self.has_missed_node(node, sent.0),
             Seen::QueueError => {
                 state.transaction.clean_since.is_none_or(|at| switched >= Moment(at))
             }

@@ -149,6 +149,20 @@ impl Clients<'_> {
         })
     }
 
+    /// Another client kills the connection of this one.
+    pub(crate) fn expect_kill(&mut self, client: usize) {
+        self.connections.harm.closes.expect_kill(client);
+    }
+
+    pub(crate) fn may_be_killed(&self, client: usize) -> bool {
+        self.connections.harm.closes.is_ending(client)
+    }
+
+    /// Another client redirects its invalidations to this one.
+    pub(crate) fn expect_redirect(&mut self, client: usize) {
+        self.connections.harm.closes.expect_redirect(client);
+    }
+
     /// A node closes a connection. A dialog states by itself when that must happen.
     pub(crate) fn check_close(&mut self, (node, client): (usize, usize)) {
         let (state, machines) = (&self.connections[client], &*self.machines);
@@ -175,6 +189,7 @@ impl Clients<'_> {
             is_killing: pending.any(|spec| spec.name == "client|kill"),
             idle: self.longest_since(state.answered_at),
             is_disturbed,
+            has_missed_node: self.has_missed_node(node, since),
             lacks_majority: machines.partitions().any(|id| lacks_majority(id, machines)),
             has_stranded_events: machines.partitions().any(|id| strands_events(id, machines)),
             is_crowded: crowds.has_had(Crowd::ClosesOwn, node, since),

@@ -49,6 +49,26 @@ impl Clients<'_> {
         self.connections.readiness.of(place, self.machines).is_some_and(|it| it.born >= since)
     }
 
+    /// Whether a node has been unable to exchange messages about clients with some other node since
+    /// then: by a fault, a start, a stop or the feature level.
+    pub(crate) fn has_missed_node(&self, node: usize, since: Time) -> bool {
+        let (machines, since) = (&*self.machines, since.saturating_sub(self.time_to_notice()));
+        let is_steady = |other: usize| {
+            let times = |thread| self.connections.readiness.of((other, thread), machines);
+            let machine = &machines.nodes[other];
+            let mut threads = (0..machine.threads.len()).map(times);
+            !machine.retiring
+                && machine.threads.iter().all(|it| it.worker.slow_until <= since)
+                && threads.all(|it| it.is_some_and(|it| it.born.max(it.outdated) < since))
+                && self.are_near(other, node, since)
+        };
+        let mut members = machines.rings.all().flat_map(|ring| ring.nodes());
+        let upgraded = self.connections.readiness.upgraded(node, machines);
+        upgraded.is_none_or(|at| at >= since)
+            || !is_steady(node)
+            || !members.all(|it| is_steady(it.0 as usize - 1))
+    }
+
     /// How long a node may take to notice that a fault has begun or ended.
     pub(super) fn time_to_notice(&self) -> Time {
         2 * self.options.timing.election_timeout.0

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use driftless_core::ids::Life;
+use driftless_core::ring::Level;
 use driftless_core::{Engine, PartitionId};
 
 use crate::machines::Machines;
@@ -24,6 +25,8 @@ pub(super) struct EngineTimes {
     pub(super) started: Time,
     /// When it first had a founded ring, and users that a leader had confirmed.
     pub(super) loaded: Option<Time>,
+    /// When its ring first had the level of release 0.7.
+    upgraded: Option<Time>,
     /// When it last began a life.
     pub(super) born: Time,
     /// When it last began a life or had its clock set. Either voids commands on their way.
@@ -54,6 +57,9 @@ impl Readiness {
         if own.loaded.is_none() && engine.users_known().is_some() && engine.serves_eventual() {
             own.loaded = Some(now);
         }
+        if engine.ring().level() >= Level::RELEASE_0_7 {
+            own.upgraded.get_or_insert(now);
+        }
         let (life, stepped_ms) = (Some(engine.life()), machine.clock.stepped_ms());
         if own.life != life {
             own.born = now;
@@ -79,6 +85,13 @@ impl Readiness {
                 own.steady.remove(&id);
             }
         }
+    }
+
+    /// Since when all engines of a node have the level of release 0.7.
+    pub(super) fn upgraded(&self, node: usize, machines: &Machines) -> Option<Time> {
+        (0..machines.nodes[node].threads.len()).try_fold(0, |last, thread| {
+            Some(self.of((node, thread), machines)?.upgraded?.max(last))
+        })
     }
 
     /// An engine, if it has taken a turn since its process started.

@@ -26,5 +26,6 @@ pub(crate) fn draw(chance: &mut Chance, options: &Options) -> ClientSettings {
     settings.cluster_pubsub = pick(chance, &[PubSubScope::All, PubSubScope::Own]);
     settings.cluster_stale_reads = chance.chance(1, 2);
     settings.force_maint_notifications = chance.chance(1, 2);
+    settings.withhold_moving = chance.chance(1, 2);
     settings
 }

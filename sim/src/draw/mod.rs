@@ -3,6 +3,7 @@
 //! others.
 
 mod backups;
+mod balanced;
 mod caches;
 pub(crate) mod clients;
 mod crossing;
@@ -128,6 +129,7 @@ fn draw_features(root: Seed, options: &mut Options) {
     greedy::draw(&mut Chance::new(root, stream::GREEDY), options);
     crossing::draw(&mut Chance::new(root, stream::CROSSING), options);
     timers::draw(&mut Chance::new(root, stream::TIMERS), options);
+    balanced::draw(&mut Chance::new(root, stream::BALANCED), options);
     small::draw(&mut Chance::new(root, stream::SMALL), options);
     let overlap = &mut Chance::new(root, stream::OVERLAP);
     options.disk.set_snapshot_sync(pick(overlap, &[0, MS / 20, MS, 8 * MS]));

@@ -116,6 +116,8 @@ pub(crate) const MIGRATIONS: u64 = 173;
 pub(crate) const VIRTUAL_NODES: u64 = 197;
 /// Whether a client sets timers.
 pub(crate) const TIMERS: u64 = 187;
+/// Whether clients use the connections of other nodes.
+pub(crate) const BALANCED: u64 = 1_048;
 /// Which commands wait inside the transactions of modelled clients.
 pub(crate) const PARKING: u64 = 164;
 /// Whether a disk fills at the end, and how it gets room again.

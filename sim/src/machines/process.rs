@@ -82,7 +82,7 @@ impl Machines {
             timing: options.timing.clone(),
             reads: options.reads,
             fsync: options.fsync,
-            server: Server::default(),
+            server: Server { run_id: self.run_id(node), ..Server::default() },
             accept_loss: self.nodes[node].accepts_loss || options.phases.accepts_loss,
             bug: options.bug,
         };
@@ -103,7 +103,16 @@ impl Machines {
     /// The settings of a node's present run for its clients, unless they are the defaults.
     pub(crate) fn client_settings(&self, node: usize, options: &Options) -> Option<ClientSettings> {
         let chance = &mut self.chance_of_run(node, stream::CLIENT_SETTINGS, options);
-        options.settings_differ.then(|| clients::draw(chance, options))
+        let mut settings = options.settings_differ.then(|| clients::draw(chance, options));
+        if options.workload.transaction_mix().cluster_wide {
+            settings.get_or_insert_default().cluster_wide_clients = true;
+        }
+        settings
+    }
+
+    /// Differs for each run of each node.
+    fn run_id(&self, node: usize) -> String {
+        format!("{:020x}{:020x}", node + 1, self.nodes[node].boot)
     }
 
     fn chance_of_run(&self, node: usize, stream: u64, options: &Options) -> Chance {

@@ -220,6 +220,9 @@ const WITNESSES: &[Witness] = &[
         "AsDocumented",
         "a_new_leader_that_steps_down_owes_its_events"
     ),
+    witness!(MissedNodeUnreported, "OneServer", "balanced_clients_meet_a_split"),
+    witness!(LateRedirectTrusted, "OneServer", "balanced_clients_meet_a_split"),
+    witness!(RedirectGapIgnored, "OneServer", "balanced_clients_lose_messages"),
 ];
 
 thread_local! {

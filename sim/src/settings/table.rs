@@ -282,6 +282,7 @@ const WORKLOAD: &[Row] = &[
     mix_row!("crossing", crossing),
     mix_row!("atomic_multi_key", atomic_multi_key),
     mix_row!("timers", timers),
+    mix_row!("cluster_wide", cluster_wide),
     row!("collections", workload.collections),
     row!("watchers", workload.watchers),
     row!("subscribers", workload.subscribers),

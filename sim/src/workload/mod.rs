@@ -2,6 +2,7 @@
 
 mod answers;
 mod backups;
+mod balanced;
 pub(crate) mod crossing;
 pub(crate) mod eventual;
 mod greedy;
@@ -127,6 +128,7 @@ workloads! {
     greedy: Greedy = greedy::Greedy::new,
     crossing: Crossing = empty,
     timers: Timers = empty,
+    balanced: Balanced = empty,
 }
 
 impl Workloads {

@@ -94,16 +94,18 @@ pub(crate) enum Seen {
     QueueError,
     /// Its client is closed for changes that it may miss, so its open writes get no reply.
     TrackingGap,
+    /// Its node could not exchange messages about clients with some other node.
+    NodeMissed,
 }
 
 /// The errors that say nothing about the command itself: a part of the text, and the sets of causes
 /// of which one must be complete. The first row that matches counts.
-const TRANSIENT: [(&str, &[&[Seen]]); 21] = {
+const TRANSIENT: [(&str, &[&[Seen]]); 23] = {
     use Seen::{
         AnyOutage, ClientsCrowded, EarlierOutage, ForwardLost, FullQueue, Idle, KindChange,
-        LaterCommandLost, LaterWrite, LongWait, NewLife, NoReplica, NodeFull, Outage, QueueError,
-        RecordLost, ReplicaBehind, ReplicaLost, RingOutage, RingUnsaved, Seal, StuckCutover,
-        StuckLocks, Switch, TrackingGap, Unrepeatable, UsersOutOfReach, Write,
+        LaterCommandLost, LaterWrite, LongWait, NewLife, NoReplica, NodeFull, NodeMissed, Outage,
+        QueueError, RecordLost, ReplicaBehind, ReplicaLost, RingOutage, RingUnsaved, Seal,
+        StuckCutover, StuckLocks, Switch, TrackingGap, Unrepeatable, UsersOutOfReach, Write,
     };
     [
         ("has not asked for the next page", &[&[Idle]]),
@@ -112,6 +114,8 @@ const TRANSIENT: [(&str, &[&[Seen]]); 21] = {
         ("the key was written since", &[&[Outage, LaterWrite], &[LaterCommandLost]]),
         ("a later read went ahead", &[&[LaterCommandLost]]),
         ("TRYAGAIN The keys move", &[&[Switch], &[Seal, LongWait], &[Seal, StuckCutover]]),
+        ("TRYAGAIN The node of the client", &[&[NodeMissed]]),
+        ("PARTIAL Reached", &[&[NodeMissed]]),
         ("has locked the key", &[&[StuckLocks]]),
         ("TRYAGAIN The keyspace changes", &[&[KindChange]]),
         ("no memory for the reply", &[&[ClientsCrowded]]),
@@ -199,6 +203,8 @@ pub fn judge(error: &[u8], causes: Causes) -> Option<String> {
         "OOM" => (causes.may_be_full, "no node has a limit"),
         "MOVED" => (causes.in_cluster_mode, "its client is not in cluster mode"),
         "UNKNOWN" => (causes.publishes, "it is no PUBLISH"),
+        // It concerns no partition.
+        "PARTIAL" if error.starts_with("PARTIAL Reached") => return None,
         "PARTIAL" if error.contains("on a majority") => {
             (causes.wants_all, "its level is not `all`")
         }

@@ -18,6 +18,7 @@ pub mod linearizable;
 pub(crate) mod log_pace;
 pub mod one_holder;
 pub mod one_moment;
+pub(crate) mod one_server;
 pub mod popped;
 pub(crate) mod read_after_wait;
 pub mod reply_matches_commit;

@@ -39,7 +39,7 @@ pub(crate) struct StaysConnected {
 /// What one connection has asked for.
 #[derive(Clone, Debug, Default)]
 struct Asked {
-    /// QUIT, or a subscription that has failed in some partition.
+    /// QUIT, a subscription that has failed in some partition, or another client's kill of it.
     end: bool,
     /// The users that it may be logged in as. Only logins in a transaction leave a doubt.
     users: Vec<String>,
@@ -49,6 +49,8 @@ struct Asked {
     is_revoked: bool,
     messages: bool,
     broadcast: bool,
+    /// Another connection redirects its invalidations to this one.
+    is_target: bool,
 }
 
 #[derive(Debug)]
@@ -72,6 +74,8 @@ pub(crate) struct Surroundings {
     pub(crate) idle: Time,
     /// Messages of the client's node were lost, late or out of order.
     pub(crate) is_disturbed: bool,
+    /// It has lately been unable to exchange messages about clients with some node.
+    pub(crate) has_missed_node: bool,
     /// Some partition has no running majority, so nobody can show that its keys are unchanged.
     pub(crate) lacks_majority: bool,
     /// Crashes have deposed a leader while a long write held up the events of later entries.
@@ -137,6 +141,21 @@ impl StaysConnected {
         let Some(asked) = self.clients.get_mut(&client) else { return };
         let mut users = asked.users.iter().chain(asked.logins.iter().flatten());
         asked.is_revoked |= users.any(|user| asked.messages || !stays(user));
+    }
+
+    /// Another client names a connection in `CLIENT KILL`.
+    pub(crate) fn expect_kill(&mut self, client: usize) {
+        self.clients.entry(client).or_default().end = true;
+    }
+
+    /// Another client names a connection in `REDIRECT`.
+    pub(crate) fn expect_redirect(&mut self, client: usize) {
+        self.clients.entry(client).or_default().is_target = true;
+    }
+
+    /// Whether the end of a connection was asked for.
+    pub(crate) fn is_ending(&self, client: usize) -> bool {
+        self.clients.get(&client).is_some_and(|asked| asked.end)
     }
 
     /// A connection has ended.
@@ -212,6 +231,7 @@ impl StaysConnected {
             || asked.messages && (around.is_disturbed || around.has_stranded_events)
             || asked.broadcast && (around.is_disturbed || around.lacks_majority)
             || asked.broadcast && self.has_flushed && !around.announces_flushes
+            || asked.is_target && around.has_missed_node
             || self.may_miss_changes(now, client)
             || Excuse::LoginMayBeRevoked.count_if(asked.is_revoked)
             || Excuse::MemoryLimited.count_if(around.is_crowded || burdens_leader);

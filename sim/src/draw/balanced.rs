@@ -1,0 +1,12 @@
+//! Draws whether a seed has `cluster-wide-clients`, and clients that use it.
+
+use driftless_core::rng::Chance;
+
+use crate::options::Options;
+
+/// A third of the seeds without modelled clients has them. The model knows only one node's replies.
+pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
+    let workload = &mut options.workload;
+    let is_wanted = chance.chance(1, 3) && workload.modelled == 0 && !super::clears_all(workload);
+    workload.change_transaction_mix(|mix| mix.cluster_wide = is_wanted);
+}
