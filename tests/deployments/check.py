@@ -150,7 +150,8 @@ def the_default_values_start_a_cluster(program: Path, store: Path) -> None:
 
 def one_founder_starts_three_pods(program: Path, store: Path) -> None:
     write_secret(store / "driftless", SECRETS)
-    release = Release("driftless", store, "--set=founders=1")
+    recommended = f"--values={PACKAGING / 'helm/recommended.yaml'}"
+    release = Release("driftless", store, "--set=founders=1", recommended)
     cluster = Cluster(program, release.pods())
     settings = cluster.execute(cluster.containers[0], "serve", "--check").splitlines()
     expect("founding = unanimous" in settings, "a wiped first pod would found by itself")

@@ -2,6 +2,7 @@
 
 mod buffers;
 pub(crate) mod client;
+mod cluster_wide;
 mod hang_ups;
 pub(crate) mod limit;
 mod observers;

@@ -383,6 +383,21 @@ fn all_files_name_the_same_image() {
 }
 
 #[test]
+fn a_pod_takes_the_recommended_values_of_the_chart() {
+    let values = YamlOwned::load_from_str(&file("helm/recommended.yaml")).expect("it is YAML");
+    let mut variables = pod_variables(&stateful_set(), 1);
+    let defaults = settings(&variables);
+    for (name, value) in json(&values[0])["settings"].as_object().expect("it has settings") {
+        let variable = format!("DRIFTLESS_{}", name.to_uppercase().replace('-', "_"));
+        variables.insert(variable, value.to_string());
+    }
+    let recommended = settings(&variables);
+    for name in ["cluster-wide-clients", "withhold-moving"] {
+        assert_eq!([&defaults[name], &recommended[name]], ["false", "true"], "{name}");
+    }
+}
+
+#[test]
 fn the_image_is_built_from_all_that_a_checkout_uses() {
     let ignored = file("Dockerfile.dockerignore");
     let kept: BTreeSet<_> = ignored.lines().filter_map(|line| line.strip_prefix('!')).collect();
