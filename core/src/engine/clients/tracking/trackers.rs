@@ -305,8 +305,8 @@ impl Trackers {
         Some(self.find_target(id, context).is_some())
     }
 
-    /// Sends an invalidation to a connection of this node. Returns `false` if that is closed, unless
-    /// another engine will tell.
+    /// Sends an invalidation to a connection of this node. Returns `false` if that is closed,
+    /// unless another engine will tell.
     pub(super) fn pass_on(&mut self, id: u64, keys: &[u8], context: &mut Context<'_>) -> bool {
         if let Place::Engine(engine) = Place::of(id, context) {
             context.send_memo(engine, Memo::Invalidation { id, keys });
