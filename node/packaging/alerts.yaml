@@ -65,6 +65,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write backups"
           description: "Older backups stay. `driftless status` names the cause."
+      - alert: DriftlessBackupsEnded
+        expr: max(driftless_backups_ended) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "no node writes scheduled backups any more"
+          description: "Give a node backup-dir. If the cluster needs no backups, give one allow-no-backups."
+      # A rollout changes settings node by node. Limits of memory may differ with the machines.
+      - alert: DriftlessSettingsDiffer
+        expr: >-
+          max by (setting) (driftless_settings_differ{setting!~"maxmemory|maxmemory-clients|max-result-bytes"}) > 0
+          unless on () driftless:rollout
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "nodes differ in {{ $labels.setting }}"
+          description: "`driftless status` names the nodes. Give them all the same value."
       # The replicas of a node with a new disk count as damaged until they are filled.
       - alert: DriftlessDamaged
         expr: driftless_partitions_damaged > 0 unless on (instance) max_over_time(driftless:started[6m])

@@ -217,7 +217,7 @@ pub(crate) fn with_machine_zone(about: Vec<u8>, zone: Option<&str>) -> Vec<u8> {
 }
 
 /// Adds a word, unless the longest names have left no room for it.
-fn with_word(mut about: Vec<u8>, word: &str) -> Vec<u8> {
+pub(crate) fn with_word(mut about: Vec<u8>, word: &str) -> Vec<u8> {
     if about.len() + word.len() <= ABOUT_BYTES {
         about.extend(word.bytes());
     }

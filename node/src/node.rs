@@ -278,11 +278,33 @@ impl Node {
         self.runtime_settings.retention.set(retention).expect("no engine or door has started");
     }
 
-    /// Stores the settings that a later start may leave out.
+    /// Stores the settings that a later start may leave out, and recalls earlier backups.
     fn remember(&self, disks: &mut impl Disks) {
+        if disks.had_backups() {
+            self.status.drift.note_backups();
+        }
         if let Err(error) = disks.remember(Keeping::of(&self.settings, &self.extras)) {
             tracing::warn!(%error, "cannot store retention-s and backup-keep for the next start");
         }
+    }
+
+    /// Stores what the node learns of its cluster: the addresses, and that it has backups.
+    async fn keep_news(
+        &self,
+        disks: &mut impl Disks,
+        addresses: watch::Receiver<Addresses>,
+    ) -> Infallible {
+        if !disks.had_backups() {
+            tokio::select! {
+                biased;
+                () = self.status.drift.await_backups() => (),
+                never = self.keep_addresses(disks, addresses.clone()) => match never {},
+            }
+            if let Err(error) = disks.note_backups() {
+                tracing::warn!(%error, "cannot store that the cluster has scheduled backups");
+            }
+        }
+        self.keep_addresses(disks, addresses).await
     }
 
     /// Stores the addresses of the other nodes once the cluster has grown. The settings may name

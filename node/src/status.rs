@@ -1,11 +1,13 @@
 //! The status of this node and of the cluster, as its doors report it. The owners of the facts copy
 //! them here from time to time, so a reader never delays an engine.
 
+mod announced;
 mod apart;
 mod backups;
 mod catch_up;
 mod crossings;
 mod door_ports;
+mod drift;
 mod eventual;
 mod feeds;
 mod footprints;
@@ -37,6 +39,7 @@ use driftless_core::{
 };
 use tokio::sync::watch;
 
+pub(crate) use announced::{Announced, Schedule, TlsUse};
 pub use backups::{BackupFile, Backups};
 pub use door_ports::DoorPorts;
 pub use driftless_core::engine::{Health, Obstacle};
@@ -70,6 +73,7 @@ pub struct NodeStatus {
     pub(crate) apart: apart::FoundedApart,
     pub(crate) catch_up: catch_up::CatchUp,
     pub(crate) crossings: crossings::Crossings,
+    pub(crate) drift: drift::Drift,
     pub(crate) footprints: footprints::Footprints,
     pub(crate) loading: Loading,
     pub(crate) recent_errors: recent_errors::RecentErrors,
@@ -220,6 +224,7 @@ impl NodeStatus {
             apart: apart::FoundedApart::default(),
             catch_up: catch_up::CatchUp::new(engines),
             crossings: crossings::Crossings::default(),
+            drift: drift::Drift::default(),
             footprints: footprints::Footprints::default(),
             loading: Loading::new(engines),
             recent_errors: recent_errors::RecentErrors::default(),
@@ -373,6 +378,7 @@ impl NodeStatus {
             let (address, liveness) = (member.address, member.liveness);
             let name = names::announced(&member.about);
             lock(&self.hosts).insert(member.node, names::Host::of(&member.about, address));
+            self.drift.hear(member.node, &member.about);
             members.insert(member.node, MemberFacts { address, liveness, ports, name, seen });
         }
     }

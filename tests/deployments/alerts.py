@@ -35,6 +35,11 @@ class Phase:
     scrape: Scrape
     minutes: float
 
+    def having(self, samples: Samples) -> "Phase":
+        """The same phase, in which each target that answers has these samples too."""
+        scrape = {name: own and own | samples for name, own in self.scrape.items()}
+        return Phase(scrape, self.minutes)
+
 
 def expect_alerts(story: str, phases: Sequence[Phase], alerts: set[str], folder: Path) -> None:
     """Fails unless exactly these alerts fire at some time in the phases."""

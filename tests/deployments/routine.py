@@ -30,6 +30,8 @@ REFILLING: Samples = {
     'driftless_replicas_behind{state="refilling"}': 1,
     "driftless_partitions_damaged": 1,
 }
+# The samples of a node whose password is not that of the others.
+DRIFT: Samples = {'driftless_settings_differ{setting="password"}': 1}
 
 
 class Pods:
@@ -198,5 +200,9 @@ def play(program: Path, store: Path) -> None:
     alerted("stays-away", [before, *stays_away], {"NodeDown", "UnderReplicated", "FollowerBehind"})
     stays_behind = starts[0].phases(1, 30)
     alerted("stays-behind", [before, *stays_behind], {"NotCaughtUp", "Damaged", "FollowerBehind"})
+    drifting = [phase.having(DRIFT) for start in starts for phase in start.phases(8, 15)]
+    alerted("rollout-of-a-password", [before, *drifting, after], set())
+    alerted("drift", [whole, whole.having(DRIFT)], {"SettingsDiffer"})
+    alerted("no-backups", [whole, whole.having({"driftless_backups_ended": 1})], {"BackupsEnded"})
     alerted("crash", [whole, Phase(without_zone, 2)], {"NodeDown"})
     alerted("no-majority", [whole, Phase(without_majority, 2)], {"NodeDown", "NoLeader"})

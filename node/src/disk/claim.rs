@@ -39,6 +39,8 @@ pub(super) const LOCK: &str = "lock";
 pub(crate) const IDENTITY: &str = "node.toml";
 /// The number and address of other nodes, one a line.
 pub(super) const ADDRESSES: &str = "addresses";
+/// An empty file that a node creates once it knows of scheduled backups in its cluster.
+pub(super) const HAD_BACKUPS: &str = "had-backups";
 
 /// The part of an [`Identity`] that all versions have.
 #[derive(Deserialize)]
@@ -381,6 +383,14 @@ impl Disks for Claim {
 
     fn remember(&mut self, keeping: Keeping) -> io::Result<()> {
         keeping.write(&self.path)
+    }
+
+    fn had_backups(&self) -> bool {
+        self.path.join(HAD_BACKUPS).exists()
+    }
+
+    fn note_backups(&mut self) -> io::Result<()> {
+        replace(&self.path, HAD_BACKUPS, "")
     }
 
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError> {

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use driftless_core::{EngineId, FileId};
 
-use super::claim::{ADDRESSES, IDENTITY, instance_in};
+use super::claim::{ADDRESSES, HAD_BACKUPS, IDENTITY, instance_in};
 use super::errors::with_advice;
 use super::inventory::{Fate, Inventory, is_gone};
 use super::keeping::KEEPING;
@@ -83,7 +83,8 @@ impl Watched {
         match is_unchanged.then_some(self.instance).or_else(|| instance_in(&text)) {
             Some(instance) if instance == self.instance => {
                 let read = |name| Some((name, fs::read_to_string(self.path.join(name)).ok()?));
-                let others: Vec<_> = [ADDRESSES, KEEPING].into_iter().filter_map(read).collect();
+                let others: Vec<_> =
+                    [ADDRESSES, KEEPING, HAD_BACKUPS].into_iter().filter_map(read).collect();
                 let texts = &mut self.lock().loss.texts;
                 texts.insert(IDENTITY, text);
                 texts.extend(others);

@@ -186,6 +186,14 @@ pub trait Disks: Send {
     fn remember(&mut self, _keeping: Keeping) -> io::Result<()> {
         Ok(())
     }
+    /// Whether [`Disks::note_backups`] was called, also in an earlier run.
+    fn had_backups(&self) -> bool {
+        false
+    }
+    /// Stores that the cluster has had scheduled backups. A simulated disk need not.
+    fn note_backups(&mut self) -> io::Result<()> {
+        Ok(())
+    }
     /// Opens the disk of one engine.
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError>;
     /// The addresses of the last call of [`Disks::keep_addresses`], also from an earlier run.

@@ -8,7 +8,9 @@ mod clients;
 mod cluster;
 mod command;
 mod command_stats;
+mod cut_off;
 mod data;
+mod drift;
 mod errors;
 mod eventual;
 mod excerpt;
@@ -60,6 +62,7 @@ use super::hang_up::Draining;
 use super::session::Sessions;
 use crate::memory::Metered;
 use crate::net;
+pub(super) use drift::watch as watch_drift;
 pub(super) use lobby::serve_guest;
 use problem::Problem;
 

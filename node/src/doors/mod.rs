@@ -60,6 +60,7 @@ pub struct Doors {
 /// Opens the doors. Their tasks run on the calling thread.
 pub fn open(context: &Arc<Context>, doors: Doors, engines: &[Arc<Inbox>]) -> io::Result<()> {
     net::spawn(record_history(context.clone()));
+    net::spawn(http::watch_drift(context.clone()));
     let settings = context.runtime_settings.clone();
     net::spawn(async move { settings.memory.close_stalled().await });
     for (port, in_cluster_mode) in [(doors.redis, false), (doors.cluster, true)] {

@@ -75,7 +75,11 @@ impl Guard {
         self.secrets.is_some()
     }
 
-    pub(super) fn demands(&self) -> bool {
+    pub(super) fn own_key(&self) -> Option<&Key> {
+        Some(self.secrets.as_ref()?.key(Choice::Own))
+    }
+
+    pub(crate) fn demands(&self) -> bool {
         self.demands.load(Ordering::Acquire)
     }
 

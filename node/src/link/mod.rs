@@ -6,6 +6,7 @@
 mod admit;
 mod dial;
 mod discovery;
+mod fingerprints;
 mod former;
 mod greeting;
 mod guard;
@@ -41,6 +42,7 @@ use tokio::time::{sleep, timeout};
 use discovery::lock;
 use guard::{Greeting, Trust};
 
+pub(crate) use fingerprints::Fingerprints;
 pub use guard::Guard;
 pub use hello::{Admission, Hello, HelloError, VERSION};
 pub use join::Newcomer;
@@ -104,6 +106,7 @@ pub struct Links {
     tls: Arc<Tls>,
     wanted: dial::Wanted,
     pub(crate) traffic: traffic::Traffic,
+    pub(crate) fingerprints: Fingerprints,
 }
 
 impl Links {
@@ -117,6 +120,7 @@ impl Links {
         tls: Arc<Tls>,
         status: Arc<NodeStatus>,
     ) -> Arc<Self> {
+        let guard = Guard::new(settings, settings.membership.demands_proofs);
         Arc::new(Self {
             node: settings.node,
             instance: found.instance,
@@ -126,7 +130,8 @@ impl Links {
             shared: settings.shared.clone(),
             origin: settings.membership.origin,
             hash_secret: settings.membership.hash_secret,
-            guard: Guard::new(settings, settings.membership.demands_proofs),
+            fingerprints: fingerprints::of(settings, &guard),
+            guard,
             switch: switch::Switch::default(),
             labels: label::Labels::new(settings),
             proof: admit::proof(settings),

@@ -33,6 +33,8 @@ pub(super) enum Purpose {
     Report = 4,
     /// The label of a cluster on its gossip.
     Label = 5,
+    /// The fingerprint of a secret setting.
+    Fingerprint = 6,
 }
 
 /// One of the [`Secrets`].
@@ -119,7 +121,7 @@ impl fmt::Debug for Secret {
 pub(super) struct Key(hmac::Key);
 
 impl Key {
-    fn of(secret: &str) -> Self {
+    pub(super) fn of(secret: &str) -> Self {
         let mut bytes = [0; 32];
         let hashed = Argon2::default().hash_password_into(secret.as_bytes(), SALT, &mut bytes);
         hashed.expect("all lengths are within the limits of Argon2");

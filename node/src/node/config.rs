@@ -16,7 +16,7 @@ use crate::bounds::Bounds;
 use crate::error::NodeError;
 use crate::link::resolve_once;
 use crate::settings::{Extras, Settings, Shared};
-use crate::status::DoorPorts;
+use crate::status::{Announced, DoorPorts, Schedule, TlsUse};
 use crate::{clock, disk, gossip, net};
 
 /// Each subscriber gets a copy of a smaller message: that costs little more than a reference.
@@ -124,7 +124,21 @@ fn about(settings: &Settings, extras: &Extras) -> Vec<u8> {
     let (name, host) = (settings.own.node_id.as_deref(), extras.advertise_name.as_deref());
     let about = gossip::about(DoorPorts { clients, cluster, lines, http, grpc }, name, host);
     let about = gossip::with_sentinel_port(about, sentinel);
-    gossip::with_machine_zone(about, settings.machine_zone(extras))
+    let about = gossip::with_machine_zone(about, settings.machine_zone(extras));
+    let tls = &settings.tls;
+    let tls = TlsUse { doors: tls.doors, clients: tls.clients, nodes: tls.nodes };
+    let words = Announced::words(tls, schedule(settings, extras));
+    words.iter().fold(about, |all, word| gossip::with_word(all, word))
+}
+
+fn schedule(settings: &Settings, extras: &Extras) -> Schedule {
+    if settings.own.backup_dir.is_some() && settings.own.backup_every_s > 0 {
+        Schedule::On
+    } else if extras.allow_no_backups {
+        Schedule::Waived
+    } else {
+        Schedule::Off
+    }
 }
 
 /// The ports at which this node listens.

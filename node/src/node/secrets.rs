@@ -79,13 +79,13 @@ impl Node {
         tokio::select! {
             biased;
             () = self.links.await_switch() => (),
-            never = self.keep_addresses(disks, addresses.clone()) => match never {},
+            never = self.keep_news(disks, addresses.clone()) => match never {},
         }
         let switch = |membership: &mut Membership| membership.demands_proofs = true;
         if let Err(error) = disks.change_membership(&switch) {
             tracing::warn!(%error, "cannot store the switch to proofs: the next start repeats it");
         }
         self.links.demand_proofs();
-        self.keep_addresses(disks, addresses).await
+        self.keep_news(disks, addresses).await
     }
 }

@@ -386,6 +386,9 @@ Extras {
     /// Number of days whose first backup stays in backup-dir, in addition to backup-keep
     backup_keep_daily: u32 = 0,
         env "DRIFTLESS_BACKUP_KEEP_DAILY", value "COUNT", in 0..=MOST_NUMBER;
+    /// Give no note or alert on a cluster whose scheduled backups have ended; one node is enough
+    allow_no_backups: bool = false,
+        env "DRIFTLESS_ALLOW_NO_BACKUPS", value "BOOL";
     [CLUSTER]
     /// When founders with empty data directories begin a cluster: auto; unanimous, once all peers
     /// answer; or explicit, after `driftless found`

@@ -63,7 +63,7 @@ pub(super) fn announces_zone(about: &[u8]) -> bool {
     word(about, "zoned=").is_some()
 }
 
-fn word(about: &[u8], prefix: &str) -> Option<String> {
+pub(super) fn word(about: &[u8], prefix: &str) -> Option<String> {
     let mut words = str::from_utf8(about).ok()?.split_whitespace();
     words.find_map(|word| word.strip_prefix(prefix)).map(str::to_owned)
 }

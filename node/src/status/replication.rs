@@ -37,6 +37,11 @@ impl NodeStatus {
 impl Replication {
     /// The problem, with the remedy that loses nothing.
     pub(crate) fn problem(&self) -> Option<String> {
+        self.problem_if(|_| false)
+    }
+
+    /// The same, if some of the missing nodes are known to run.
+    pub(crate) fn problem_if(&self, runs: impl Fn(NodeId) -> bool) -> Option<String> {
         let subject = match (self.under_replicated.len() - self.eventual, self.eventual) {
             (0, 0) => return None,
             (1, 0) => "1 partition is".to_owned(),
@@ -47,9 +52,11 @@ impl Replication {
                 format!("{consensus} consensus and {eventual} eventual partitions are")
             }
         };
-        let remedy = match self.down.as_slice() {
-            [] => "`driftless ring status` shows the moves that add replicas".to_owned(),
-            down => format!("start {} again, which loses nothing", named(down)),
+        let stopped: Vec<_> = self.down.iter().copied().filter(|node| !runs(*node)).collect();
+        let remedy = match (stopped.as_slice(), self.down.as_slice()) {
+            ([], []) => "`driftless ring status` shows the moves that add replicas".to_owned(),
+            ([], cut_off) => format!("restore the connection to {}", named(cut_off)),
+            (stopped, _) => format!("start {} again, which loses nothing", named(stopped)),
         };
         Some(format!("{subject} under-replicated: {remedy}"))
     }

@@ -1,6 +1,7 @@
 //! The TLS files of a node, and the configurations made of them. Errors name the setting and the
 //! file.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +40,8 @@ pub(super) struct Configs {
     pub(super) to_http: Option<Arc<ClientConfig>>,
     /// See [`super::Tls::expiries`].
     pub(super) expiries: Vec<(&'static str, u64)>,
+    /// See [`summary`].
+    pub(super) authorities: Option<String>,
     /// Why nodes that ask for a client certificate refuse this one.
     pub(super) unfit_as_client: Option<String>,
 }
@@ -70,6 +73,7 @@ pub(super) fn load(
     let node = roots.clone().map(|roots| NodeVerifier::new(roots).named(node_names));
     check_own(files, &own, node.as_ref().filter(|_| settings.nodes))?;
     let signers = ca.as_ref().map(|ca| certificates("tls-ca", ca)).transpose()?;
+    let authorities = signers.as_deref().map(summary);
     let expiries = [("tls-cert", &own.cert), ("tls-ca", &signers.unwrap_or_default())]
         .into_iter()
         .filter_map(|(name, all)| Some((name, all.iter().filter_map(expiry).min()?)))
@@ -77,7 +81,7 @@ pub(super) fn load(
     let chain = own.cert.clone();
     let own = Arc::new(SingleCertAndKey::from(own));
     let builder = Builder { provider, own };
-    let mut configs = Configs { expiries, ..Configs::default() };
+    let mut configs = Configs { expiries, authorities, ..Configs::default() };
     if let Some(roots) = roots.as_ref().filter(|_| settings.nodes || settings.clients) {
         let verdict =
             builder.shown(files, roots)?.verify_client_cert(&chain[0], &chain[1..], now());
@@ -93,14 +97,24 @@ pub(super) fn load(
         (configs.plain, configs.http, configs.grpc) =
             (server(&[]), server(&[HTTP]), server(&[GRPC]));
         configs.tools = server(&[TOOL_PROTOCOL]);
-        configs.to_http = node.clone().map(|node| Arc::new(builder.client(node, HTTP)));
     }
+    configs.to_http = node.clone().map(|node| Arc::new(builder.client(node, HTTP)));
     if let Some((roots, node)) = roots.as_ref().zip(node).filter(|_| settings.nodes) {
         let verifier = PeerVerifier::new(builder.shown(files, roots)?, node.clone());
         configs.nodes = Some(Arc::new(builder.server(Some(Arc::new(verifier)), &[NODE])));
         configs.to_nodes = Some(Arc::new(builder.client(node, NODE)));
     }
     Ok(configs)
+}
+
+/// The number of authorities, and a short digest that does not depend on their order.
+fn summary(authorities: &[CertificateDer<'_>]) -> String {
+    let distinct: BTreeSet<&[u8]> = authorities.iter().map(AsRef::as_ref).collect();
+    let count = distinct.len();
+    let digest =
+        ::ring::digest::digest(&::ring::digest::SHA256, &Vec::from_iter(distinct).concat());
+    let short = u32::from_be_bytes(*digest.as_ref().first_chunk().expect("it has 32 bytes"));
+    format!("{count} {} ({short:08x})", if count == 1 { "authority" } else { "authorities" })
 }
 
 /// Loads a certificate with its key.

@@ -8,6 +8,7 @@ mod refusal;
 mod trial;
 mod trust;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
@@ -136,6 +137,16 @@ impl Tls {
     /// For each setting with certificates in use, the Unix time at which the first one expires.
     pub(crate) fn expiries(&self) -> Vec<(&'static str, u64)> {
         self.configs().expiries
+    }
+
+    /// Whom this node trusts: `tls-ca` and `tls-node-names`, if in use, each in a few words that
+    /// are the same for the same value.
+    pub(crate) fn trusted(&self) -> BTreeMap<&'static str, String> {
+        let names: BTreeSet<_> = self.node_names.iter().map(ServerName::to_str).collect();
+        let names = Vec::from_iter(names).join(",");
+        let names = if names.is_empty() { "any name".to_owned() } else { names };
+        let names = self.settings.nodes.then_some(("tls-node-names", names));
+        self.configs().authorities.map(|it| ("tls-ca", it)).into_iter().chain(names).collect()
     }
 
     /// Whether the doors for clients require TLS.
@@ -268,9 +279,19 @@ impl Tls {
         stream: TcpStream,
         address: SocketAddr,
     ) -> io::Result<Stream> {
-        match self.configs().to_http {
+        self.connect_to_door(stream, address, self.settings.doors).await
+    }
+
+    /// The same for a node whose doors may differ from those of this one.
+    pub(crate) async fn connect_to_door(
+        &self,
+        stream: TcpStream,
+        address: SocketAddr,
+        has_tls: bool,
+    ) -> io::Result<Stream> {
+        match self.configs().to_http.filter(|_| has_tls) {
             Some(config) => net::connect(stream, ServerName::from(address.ip()), config).await,
-            None if self.settings.doors => {
+            None if has_tls => {
                 Err(io::Error::other("other nodes cannot be verified without tls-ca"))
             }
             None => Ok(Stream::Plain(stream)),

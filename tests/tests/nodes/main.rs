@@ -26,6 +26,7 @@ mod deployed;
 mod disk;
 mod documents;
 mod doors;
+mod drift;
 mod engines;
 mod eventual;
 mod forgotten;

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::Uri;
+use axum::http::{HeaderMap, Uri};
 use driftless_core::command::CommandId;
 use driftless_core::engine::Kind;
 use driftless_core::latency::Histogram;
@@ -16,8 +16,8 @@ use driftless_core::ring::{self, NodeRole};
 use driftless_core::{Liveness, NodeId, PartitionId, Role, store};
 use serde_json::{Map, Value, json};
 
-use super::peers::MemberOrClient;
-use super::{Authenticated, eventual, key, names};
+use super::peers::{self, MemberOrClient};
+use super::{Authenticated, drift, eventual, key, names};
 use crate::doors::context::Context;
 use crate::status::{
     self, EngineFacts, KEYSPACE_OF_DOORS, MemberFacts, NodeStatus, PartitionFacts, ReplicaFacts,
@@ -213,9 +213,19 @@ pub(super) fn partitions(context: &Context) -> Vec<Value> {
 }
 
 /// `GET /stats`: counters of this node since its start, and the size of its data.
-pub(super) async fn stats(State(context): State<Arc<Context>>, _: MemberOrClient) -> Json<Value> {
+pub(super) async fn stats(
+    State(context): State<Arc<Context>>,
+    _: MemberOrClient,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Json<Value> {
     context.local_clients.refresh_status().await;
-    Json(own_stats(&context))
+    let mut stats = own_stats(&context);
+    // Older members pass all statistics on to their clients. They sign no time for this path.
+    if peers::is_signed_lately(&context, &uri, &headers) {
+        drift::add_fingerprints(&context, &mut stats);
+    }
+    Json(stats)
 }
 
 /// The statistics of this node, from its status.
@@ -282,7 +292,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
     add_cpu(context, &mut stats);
     stats["now_ms"] = crate::clock::wall().0.into();
     stats["client_limit_reached"] = json!(context.runtime_settings.reached_limit());
-    stats["memory_settings"] = json!(super::memory_settings::MemorySettings::of(context));
+    drift::add_settings(context, &mut stats);
     stats["certificates"] = super::certificates::own_stats(context);
     if let Some(name) = &context.settings.own.node_id {
         stats["name"] = name.as_str().into();

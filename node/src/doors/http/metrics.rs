@@ -103,6 +103,7 @@ pub(super) async fn metrics(
     page.single("partitions_under_replicated", "gauge", help, lacking);
     transaction_metrics(&mut page, &context);
     backup_metrics(&mut page, &context);
+    drift_metrics(&mut page, &context);
     history_metrics(&mut page, context.runtime_settings.retention().ledger.history_from_ms());
     process_metrics(&mut page, &context);
     ([(header::CONTENT_TYPE, TEXT)], page.0).into_response()
@@ -140,6 +141,18 @@ fn backup_metrics(page: &mut Page, context: &Context) {
     ] {
         page.family(name, "gauge", help);
         value.inspect(|value| page.sample(name, &[], value));
+    }
+}
+
+fn drift_metrics(page: &mut Page, Context { status, .. }: &Context) {
+    let help = "1 if the cluster had scheduled backups, and no node writes them now.";
+    page.single("backups_ended", "gauge", help, u8::from(status.backups_have_ended()));
+    let help = "1 if a setting differed between nodes in the last comparison of this node.";
+    page.family("settings_differ", "gauge", help);
+    let differing = status.drift.differing();
+    for setting in super::drift::compared() {
+        let differs = u8::from(differing.contains(&setting));
+        page.sample("settings_differ", &[("setting", &setting)], differs);
     }
 }
 

@@ -63,7 +63,7 @@ pub(super) struct Gathered<Report> {
     pub(super) missing: Vec<String>,
 }
 
-/// Whether another member has sent a request by [`gather`], and not long ago.
+/// Whether another member has sent a request for a [`dated`] path, and not long ago.
 pub(super) fn is_signed_lately(context: &Context, uri: &Uri, headers: &HeaderMap) -> bool {
     let at = uri.query().and_then(|query| query.strip_prefix(SIGNED_AT)?.parse::<u64>().ok());
     let is_recent = at.is_some_and(|at| at.abs_diff(clock::wall().0) <= SIGNED_WITHIN_MS);
@@ -76,14 +76,18 @@ fn is_signed(context: &Context, uri: &Uri, headers: &HeaderMap) -> bool {
     signature.is_some_and(|it| context.links.guard().allows_report(context.node, path, &it))
 }
 
+/// A path whose signature expires.
+pub(super) fn dated(path: &str) -> String {
+    format!("{path}?{SIGNED_AT}{}", clock::wall().0)
+}
+
 /// Asks all other nodes for a report that quotes users. The caller has checked the client's rights.
 pub(super) async fn gather<Report: DeserializeOwned>(
     context: &Context,
     headers: &HeaderMap,
     path: &str,
 ) -> Gathered<Report> {
-    let path = format!("{path}?{SIGNED_AT}{}", clock::wall().0);
-    let mut answers = get_all(context, headers, &path).await;
+    let mut answers = get_all(context, headers, &dated(path)).await;
     let mut gathered = Gathered { reports: Vec::new(), missing: Vec::new() };
     for node in context.status.members().into_keys().filter(|node| *node != context.node) {
         match answers.remove(&node).flatten().and_then(|it| serde_json::from_value(it).ok()) {
@@ -100,7 +104,18 @@ pub(super) async fn get_all(
     headers: &HeaderMap,
     path: &str,
 ) -> BTreeMap<NodeId, Option<Value>> {
-    let members = context.status.members();
+    get_some(context, headers, path, |_| true).await
+}
+
+/// The same for those of them that are `wanted`.
+pub(super) async fn get_some(
+    context: &Context,
+    headers: &HeaderMap,
+    path: &str,
+    wanted: impl Fn(NodeId) -> bool,
+) -> BTreeMap<NodeId, Option<Value>> {
+    let mut members = context.status.members();
+    members.retain(|node, _| wanted(*node));
     let others = members.iter().filter(|(node, member)| {
         **node != context.node && member.ports.http > 0 && cluster::is_up(member.liveness)
     });
@@ -124,36 +139,61 @@ async fn get(
     let mut request = Request::get(path).header(header::HOST, address.to_string());
     request = request.header(SIGNATURE, signature);
     // Nodes of release 0.1 need the login. They get it only if a certificate proves them.
-    if let Some(login) = login.filter(|_| context.tls.doors()) {
+    let has_tls = has_tls(context, node);
+    if let Some(login) = login.filter(|_| has_tls && context.tls.doors()) {
         request = request.header(header::AUTHORIZATION, login);
     }
     let request = request.body(Body::empty()).ok()?;
     let timeout = context.settings.own.election_timeout_ms.clamp(TIMEOUT_MS.0, TIMEOUT_MS.1);
-    tokio::time::timeout(Duration::from_millis(timeout), ask(&context.tls, address, request))
-        .await
-        .ok()?
+    let asked = ask(&context.tls, address, has_tls, request);
+    let (code, body) = tokio::time::timeout(Duration::from_millis(timeout), asked).await.ok()??;
+    (code == StatusCode::OK).then_some(body)
 }
 
-async fn ask(tls: &Tls, address: SocketAddr, request: Request<Body>) -> Option<Value> {
-    let response = send(tls, address, request).await.ok()?;
-    if response.status() != StatusCode::OK {
-        return None;
+/// Sends `GET path` without any proof or time limit. Returns the body, also that of an error.
+pub(super) async fn probe(
+    context: &Context,
+    address: SocketAddr,
+    has_tls: bool,
+    path: &str,
+) -> Option<Value> {
+    let request = Request::get(path).header(header::HOST, address.to_string());
+    let (_, body) = ask(&context.tls, address, has_tls, request.body(Body::empty()).ok()?).await?;
+    Some(body)
+}
+
+/// Whether to use TLS at the doors of a node. Only signed gossip can turn it off.
+pub(super) fn has_tls(context: &Context, node: NodeId) -> bool {
+    match context.status.drift.announced(node).tls {
+        Some(tls) if tls.doors || context.links.guard().demands() => tls.doors,
+        _ => context.tls.doors(),
     }
+}
+
+async fn ask(
+    tls: &Tls,
+    address: SocketAddr,
+    has_tls: bool,
+    request: Request<Body>,
+) -> Option<(StatusCode, Value)> {
+    let response = send(tls, address, has_tls, request).await.ok()?;
+    let code = response.status();
     let body = axum::body::to_bytes(response.into_body(), MOST_BYTES).await.ok()?;
-    serde_json::from_slice(&body).ok()
+    Some((code, serde_json::from_slice(&body).ok()?))
 }
 
 /// Sends one request to the HTTP door of a node, and returns once the head of the response is here.
 pub(super) async fn send(
     tls: &Tls,
     address: SocketAddr,
+    has_tls: bool,
     request: Request<Body>,
 ) -> io::Result<Response> {
     if !net::may_connect(net::Claimant::Http) {
         return Err(io::Error::other("too many open files"));
     }
     let stream = net::dial(address).await?;
-    let stream = tls.connect_to_http(stream, address).await?;
+    let stream = tls.connect_to_door(stream, address, has_tls).await?;
     let (mut sender, connection) =
         http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
     // The connection closes when the sender and the response are dropped.

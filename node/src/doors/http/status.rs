@@ -9,13 +9,13 @@ use axum::http::HeaderMap;
 use driftless_core::latency::Histogram;
 use driftless_core::ring::Ring;
 use driftless_core::{Liveness, NodeId};
+use futures_util::future::join;
 use serde_json::{Value, json};
 
 use super::catch_up::Reports;
+use super::drift::Survey;
 use super::problem::Problem;
-use super::{
-    Authenticated, certificates, cluster, eventual, lost, memory_settings, past, peers, room,
-};
+use super::{Authenticated, certificates, cluster, cut_off, eventual, lost, past, room};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::doors::session::has_password;
@@ -57,8 +57,10 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     context.local_clients.refresh_status().await;
     let status = &context.status;
     let members = status.members();
-    let mut stats = peers::get_all(context, headers, "/stats").await;
-    stats.insert(context.node, Some(cluster::own_stats(context)));
+    let survey = Survey::take(context, headers, |_| true);
+    let (survey, cut_off) = join(survey, cut_off::diagnoses(context, &members)).await;
+    let drift_notes = survey.notes(context).await;
+    let stats = survey.stats;
     let mut partitions = cluster::partitions(context);
     let leaders = merge_reports(&mut partitions, &stats);
     let reports = Reports::new(&stats);
@@ -85,9 +87,9 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
         "partitions": partitions,
     });
     let (mut overview, replication) =
-        (overview(&state, context.node, &members, &reports), status.replication());
+        (overview(&state, context.node, &members, &reports, &cut_off), status.replication());
     // The remedy that loses nothing comes first.
-    let mut outage = Vec::from_iter(replication.problem());
+    let mut outage = Vec::from_iter(replication.problem_if(|node| cut_off.contains_key(&node)));
     outage.extend(status.apart.problem(status));
     outage.extend(stalls);
     outage.extend(state["way_out"].as_str().map(str::to_owned));
@@ -99,7 +101,10 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     notes.extend(status.ring().advice_on_prefixes(stats.values().flatten().flat_map(crossings)));
     notes.extend(members.iter().filter_map(|(node, member)| unchecked(*node, member)));
     notes.extend(stats.iter().filter_map(|(node, stats)| saturated(*node, stats.as_ref()?)));
-    notes.extend(memory_settings::notes(&status.ring(), &stats));
+    notes.extend(drift_notes);
+    // The other members that are cut off have a problem that says so.
+    let unlisted = cut_off.into_iter().filter(|(node, _)| !members.contains_key(node));
+    notes.extend(unlisted.map(|(_, diagnosis)| diagnosis));
     for expiry in certificates::expiries(&stats, clock::wall()) {
         let list = if expiry.is_problem { &mut overview.problems } else { &mut notes };
         list.push(expiry.text);
@@ -195,6 +200,7 @@ fn overview(
     own: NodeId,
     members: &BTreeMap<NodeId, MemberFacts>,
     reports: &Reports,
+    cut_off: &BTreeMap<NodeId, String>,
 ) -> Overview {
     let partitions = state["partitions"].as_array().map_or(&[][..], Vec::as_slice);
     let told = state["nodes"].as_array().map_or(&[][..], Vec::as_slice);
@@ -212,7 +218,7 @@ fn overview(
         })
         .collect();
     let eventual = serde_json::from_value(state["eventual"].clone()).unwrap_or_default();
-    let mut problems = problems(&nodes, partitions, members, reports);
+    let mut problems = problems(&nodes, partitions, members, reports, cut_off);
     problems.extend(reports.disk_problems());
     for (node, told) in nodes.iter().zip(told) {
         problems.extend(room::problem(node.node, &told["stats"]));
@@ -296,6 +302,7 @@ fn problems(
     partitions: &[Value],
     members: &BTreeMap<NodeId, MemberFacts>,
     reports: &Reports,
+    cut_off: &BTreeMap<NodeId, String>,
 ) -> Vec<String> {
     let mut problems = Vec::new();
     let leaderless = partitions.iter().filter(|partition| partition["served"] == false).count();
@@ -308,6 +315,10 @@ fn problems(
         let is_alive = member.liveness == Liveness::Alive;
         if let Some(problem) = reports.problem(NodeId(id), leaderless > 0).filter(|_| is_alive) {
             problems.push(problem);
+            continue;
+        }
+        if let Some(diagnosis) = cut_off.get(&NodeId(id)) {
+            problems.push(diagnosis.clone());
             continue;
         }
         match (member.liveness, &node.facts) {
@@ -428,7 +439,8 @@ mod tests {
         let mut partitions = [1, 2].map(|id| json!({"partition": id, "leader": null}));
         let stats = BTreeMap::from([(NodeId(1), Some(json!({"leads": [], "follows": [1]})))]);
         merge_reports(&mut partitions, &stats);
-        let problems = problems(&[], &partitions, &BTreeMap::new(), &Reports::new(&stats));
+        let problems =
+            problems(&[], &partitions, &BTreeMap::new(), &Reports::new(&stats), &BTreeMap::new());
         assert_eq!(problems, ["1 of 2 partitions have no leader"]);
     }
 }

@@ -84,7 +84,7 @@ async fn fetch(context: &Context, address: SocketAddr, asked: &Parts) -> io::Res
         request = request.header(header::AUTHORIZATION, login);
     }
     let request = request.body(Body::empty()).map_err(io::Error::other)?;
-    peers::send(&context.tls, address, request).await
+    peers::send(&context.tls, address, context.tls.doors(), request).await
 }
 
 /// The same bytes, which end with an error once their sender is silent for too long.

@@ -160,6 +160,6 @@ fn the_login_of_a_client_does_not_go_to_other_addresses() {
         heir.accept().ok()
     });
     let head: Vec<_> = BufReader::new(asked).lines().map_while(Result::ok).collect();
-    assert_eq!(head[0], "GET /stats HTTP/1.1");
+    assert!(head[0].starts_with("GET /stats?"), "{head:?}");
     assert!(!head.concat().contains("authorization"), "{head:?}");
 }

@@ -1,4 +1,5 @@
-//! What `status` says of nodes with TLS: certificates that expire, and the limit of clients.
+//! What `status` says of nodes with TLS: certificates that expire, settings that differ, and the
+//! limit of clients.
 
 use std::time::Duration;
 
@@ -35,6 +36,40 @@ fn a_certificate_is_noted_in_its_last_two_weeks() {
     arguments(&place, &authority, &lasting(&authority, 15));
     (0..2).for_each(|at| cluster.signal(at, Signal::HUP));
     until("the notes go", || Some(status()).filter(|it| it.0 == 0 && !it.1.contains("expires")));
+}
+
+#[test]
+fn a_node_with_other_tls_settings_is_noted_and_still_reports() {
+    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let flags = arguments(&place, &authority, &authority.node());
+    let mut cluster = start(2, &flags, &["--password=right"]);
+    let ca = place.0.join("ca.pem").display().to_string();
+    let (secure, plain) = (cluster.address(0), cluster.address(1));
+    let status = || tool(secure, &["status", "--tls", "--cacert", &ca, "--password=right"]);
+    let (_, said) = until("there is no problem", || Some(status()).filter(|it| it.0 == 0));
+    assert!(!said.contains("differ"), "{said}");
+
+    let other = Place::new();
+    let mut flags = arguments(&other, &authority, &authority.node());
+    other.write("ca.pem", &(Authority::new("former").pem + &authority.pem));
+    flags.retain(|flag| flag != "--tls-doors");
+    let peer = format!("--peers={}", cluster.nodes_address(0));
+    let more = [peer.as_str(), "--password=right", "--tls-node-names=localhost"];
+    cluster.kill(1);
+    cluster.set_arguments(1, &flags.iter().map(String::as_str).chain(more).collect::<Vec<_>>());
+    cluster.restart(1);
+    let parts = [
+        "nodes differ in tls-doors: on at node 1; off at node 2",
+        "nodes differ in tls-ca: 1 authority (",
+        ") at node 1; 2 authorities (",
+        "nodes differ in tls-node-names: any name at node 1; localhost at node 2",
+        "no problems",
+    ];
+    let has_all = |(code, said): (i32, String)| {
+        (code == 0 && parts.iter().all(|part| said.contains(part))).then_some(())
+    };
+    until("the node with TLS notes it", || has_all(status()));
+    until("so does the other one", || has_all(tool(plain, &["status", "--password=right"])));
 }
 
 #[test]
