@@ -15,6 +15,7 @@ const RELEASE_0_2: Level = Level(11);
 const RELEASE_0_3: Level = Level(12);
 const RELEASE_0_4: Level = Level(13);
 const RELEASE_0_5: Level = Level(14);
+const RELEASE_0_6: Level = Level(15);
 
 /// Seeds at this distance choose the same older nodes, with the same release.
 pub(crate) const SEED_PERIOD: u64 = 10 * 7 * Level::SPOKEN.0 as u64;
@@ -38,9 +39,10 @@ impl Releases {
             5 => RELEASE_0_2,
             3 => RELEASE_0_3,
             4 => RELEASE_0_4,
+            8 => RELEASE_0_5,
             2 | 7 => Level((options.seed / 5 % u64::from(Level::SPOKEN.0)) as u8),
             // Most upgrades start from the last release.
-            _ => RELEASE_0_5,
+            _ => RELEASE_0_6,
         };
         let level = if options.eventual.is_empty() { level } else { level.max(Level::EVENTUAL) };
         // Without an older founder, the cluster is too new for an older node that joins.

@@ -19,7 +19,7 @@ use crate::table::Table;
 
 const NODES: usize = 3;
 /// The commit of the last release.
-const RELEASE: &str = "55df6919";
+const RELEASE: &str = "f3b94622";
 /// Writes that are acknowledged before a node stops, while it is away, and after its return.
 const WRITES: u64 = 1_000;
 const PASSWORD: &str = "herring";
@@ -83,6 +83,7 @@ pub(crate) fn run(arguments: &Upgrade) -> Result<(), Failure> {
         if at + 1 < NODES {
             expect_old_node(&cluster, at)?;
         }
+        expect_no_drift(&cluster)?;
         table.step();
     }
     drop(table);
@@ -140,6 +141,19 @@ fn expect_old_node(cluster: &Cluster, at: usize) -> Result<(), Failure> {
     });
     if !answer.contains(&format!("node {} speaks level", at + 2)) {
         return Err(format!("with old nodes, `ring upgrade` gave {answer}").into());
+    }
+    Ok(())
+}
+
+/// All nodes have the same settings, and older ones must not seem to differ by what they omit.
+fn expect_no_drift(cluster: &Cluster) -> Result<(), Failure> {
+    let login = [("authorization", &*format!("Bearer {PASSWORD}"))];
+    for at in 0..NODES {
+        let status = request(cluster.http_address(at), "GET", "/status", &login, b"");
+        let text = String::from_utf8_lossy(&status.body);
+        if text.contains("nodes differ in") || text.contains("had scheduled backups") {
+            return Err(format!("node {} reports drift: {text}", at + 1).into());
+        }
     }
     Ok(())
 }

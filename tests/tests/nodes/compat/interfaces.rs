@@ -11,7 +11,8 @@ use driftless_tests::http::{get, request};
 use driftless_tests::info::{Info, connect};
 use redis::cmd;
 
-const RELEASES: [&str; 6] = ["0c079ce", "d6d92da3", "9b75d1cf", "359cee96", "b460a1a0", "55df6919"];
+const RELEASES: [&str; 7] =
+    ["0c079ce", "d6d92da3", "9b75d1cf", "359cee96", "b460a1a0", "55df6919", "f3b94622"];
 
 /// Names by their topic, such as `flags serve` or `info memory`.
 type Names = BTreeMap<String, BTreeSet<String>>;

@@ -4,6 +4,7 @@ mod client_0c079ce;
 mod client_55df6919;
 mod client_b460a1a0;
 mod client_d6d92da3;
+mod client_f3b94622;
 mod interfaces;
 mod libraries;
 mod scripts;
@@ -37,4 +38,9 @@ fn a_client_of_b460a1a0_works() {
 #[test]
 fn a_client_of_55df6919_works() {
     run(client_55df6919::main);
+}
+
+#[test]
+fn a_client_of_f3b94622_works() {
+    run(client_f3b94622::main);
 }

@@ -5,6 +5,8 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
+use driftless::clock;
+use driftless_core::WallTime;
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::http::get;
 use driftless_tests::info::connect;
@@ -13,6 +15,7 @@ use redis::{Commands as _, Connection, FromRedisValue, RedisResult, Value, cmd};
 use sha1_smol::Sha1;
 
 use crate::releases::{KEYSPACES, Unpacked, keys, load, run};
+use crate::restore;
 
 /// The lists show a longer value by its hash.
 const LONGEST_VALUE: usize = 500;
@@ -20,7 +23,18 @@ const NEWEST_FORMAT: u32 = 20;
 
 /// Compares all nodes, and again after `ring upgrade` and a crash. Returns the running nodes.
 pub(super) fn check(unpacked: &Unpacked, nodes: usize, format: u32, expected: &str) -> Cluster {
-    let mut cluster = Cluster::start_on(Some(&unpacked.0), nodes, &[]);
+    check_with(unpacked, nodes, &[], format, expected)
+}
+
+/// The same for nodes that need flags.
+pub(super) fn check_with(
+    unpacked: &Unpacked,
+    nodes: usize,
+    flags: &[&str],
+    format: u32,
+    expected: &str,
+) -> Cluster {
+    let mut cluster = Cluster::start_on(Some(&unpacked.0), nodes, flags);
     let check_nodes = |cluster: &Cluster, format: u32| {
         for at in 0..cluster.len() {
             assert_eq!(contents(cluster, at), expected, "at node {}", at + 1);
@@ -40,6 +54,21 @@ pub(super) fn check(unpacked: &Unpacked, nodes: usize, format: u32, expected: &s
     (0..cluster.len()).for_each(|at| cluster.restart(at));
     check_nodes(&cluster, NEWEST_FORMAT);
     cluster
+}
+
+/// Undoes the `FLUSHALL` of a sample. That must bring back three keys, and change nothing else.
+pub(super) fn check_undo(cluster: &Cluster, written_by: WallTime, expected: &str) {
+    const FLUSHED: [&str; 3] = ["flushed-1", "flushed-2", "flushed-3"];
+    assert!(clock::wall() > written_by, "`restore` needs a clock that is later than the sample");
+    let mut node = restore::client(cluster, 0);
+    let undone = restore::run(cluster, &["restore", "--last-flush", "-n", "0", "--yes"], "");
+    restore::expect(undone, 0, &["3 of 3 keys are restored"]);
+    let values: Vec<String> = until("the keys are read", || node.mget(&FLUSHED).ok());
+    assert_eq!(values, ["x"; 3]);
+
+    let all = contents(cluster, 0);
+    let others = all.lines().filter(|line| !line.starts_with("0 \"flushed-"));
+    assert_eq!(others.collect::<Vec<_>>(), expected.lines().collect::<Vec<_>>());
 }
 
 /// The contents of a new node that has loaded a backup.

@@ -3,16 +3,14 @@
 
 use std::fs;
 
-use driftless::clock;
 use driftless_core::WallTime;
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::info::connect;
 use driftless_tests::ring;
-use redis::{Commands as _, cmd};
+use redis::cmd;
 
-use crate::releases::contents::{check, contents, exported, loaded};
+use crate::releases::contents::{check, check_undo, exported, loaded};
 use crate::releases::{KEYS, Unpacked, keys_at, sample};
-use crate::restore::{client, expect, run};
 
 const ONE_NODE: &str = include_str!("../../../releases/0.5.0/one-node.txt");
 const THREE_NODES: &str = include_str!("../../../releases/0.5.0/three-nodes.txt");
@@ -27,13 +25,13 @@ fn one_node_finishes_its_upgrade_and_keeps_its_flush() {
     let kept = keeping();
     let cluster = check(&unpacked, 1, FORMAT, ONE_NODE);
     assert_eq!(keeping(), kept);
-    check_undo(&cluster, ONE_NODE);
+    check_undo(&cluster, WRITTEN_BY, ONE_NODE);
 }
 
 #[test]
 fn a_flush_is_undone_before_the_upgrade_is_finished() {
     let unpacked = Unpacked::new("0.5.0/one-node", &["one"]);
-    check_undo(&Cluster::start_on(Some(&unpacked.0), 1, &[]), ONE_NODE);
+    check_undo(&Cluster::start_on(Some(&unpacked.0), 1, &[]), WRITTEN_BY, ONE_NODE);
 }
 
 /// The flush is older than the present partitions.
@@ -44,7 +42,7 @@ fn three_nodes_are_exported_finish_their_upgrade_and_keep_their_flush() {
     assert_eq!(exported(&unpacked, &["node1", "node2", "node3"]), THREE_NODES);
     let cluster = check(&unpacked, 3, FORMAT, THREE_NODES);
     assert_eq!(ring::number(&cluster, "virtual-nodes"), 64);
-    check_undo(&cluster, THREE_NODES);
+    check_undo(&cluster, WRITTEN_BY, THREE_NODES);
 }
 
 #[test]
@@ -77,19 +75,4 @@ fn check_passwords(cluster: &Cluster) {
     assert_eq!(login.unwrap_err().code(), Some("WRONGPASS"));
     let read = cmd("DBSIZE").exec(&mut stranger);
     assert_eq!(read.unwrap_err().code(), Some("NOAUTH"));
-}
-
-/// Undoes the `FLUSHALL` of a sample. That must bring back three keys, and change nothing else.
-fn check_undo(cluster: &Cluster, expected: &str) {
-    const FLUSHED: [&str; 3] = ["flushed-1", "flushed-2", "flushed-3"];
-    assert!(clock::wall() > WRITTEN_BY, "`restore` needs a clock that is later than the sample");
-    let mut node = client(cluster, 0);
-    let undone = run(cluster, &["restore", "--last-flush", "-n", "0", "--yes"], "");
-    expect(undone, 0, &["3 of 3 keys are restored"]);
-    let values: Vec<String> = until("the keys are read", || node.mget(&FLUSHED).ok());
-    assert_eq!(values, ["x"; 3]);
-
-    let all = contents(cluster, 0);
-    let others = all.lines().filter(|line| !line.starts_with("0 \"flushed-"));
-    assert_eq!(others.collect::<Vec<_>>(), expected.lines().collect::<Vec<_>>());
 }

@@ -5,6 +5,7 @@ mod contents;
 mod fifth;
 mod fourth;
 mod second;
+mod sixth;
 mod third;
 
 use std::collections::{BTreeMap, BTreeSet};
