@@ -45,7 +45,7 @@ lint shellcheck sim/coverage.sh tests/deployments.sh tests/kubernetes.sh tests/l
 lint shellcheck tests/python_client.sh node/packaging/dist/*.sh tests/releases/scripts/*.sh
 lint ruff check --no-cache tests/guide
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null tests/guide
-lint shellcheck node/packaging/install.sh node/src/app/apply/agent.sh tests/guide.sh tests/guide/{bin,remote}/*
+lint shellcheck node/packaging/install.sh node/src/app/apply/agent.sh tests/guide.sh tests/guide/boot.sh
 cd tests/ordinary_clients
 lint ruff check --no-cache {applications,busy,cached_models,celery_jobs,dramatiq_jobs}.py \
     {failovers,nodes,pipelines,queues,servers,spread,table,writer}.py writers
@@ -57,6 +57,7 @@ lint rustfmt --check --edition 2024 writers/rust/main.rs
 lint "$tools/node_modules/.bin/eslint" {bullmq,eslint.config,locks,pipelines,sentinel,writers/node}.cjs
 rules=$PWD/eslint.config.cjs
 cd ../..
+lint "$tools/node_modules/.bin/eslint" --config "$rules" tests/guide/applications/*.cjs
 for page in sim/src/trace/page node/src/doors/http/page; do
     # TypeScript knows the names that a browser defines, and checks them.
     lint "$tools/node_modules/.bin/eslint" --config "$rules" --rule 'no-undef: off' "$page"/*.js

@@ -25,9 +25,7 @@ jobs:
       - uses: actions/checkout@v4
       - name: Install Rust
         run: rustup toolchain install 1.95 --profile minimal --component rustfmt
-      - name: Let the test of the guide make its machines without root
-        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      # The power cuts mount a volume, which needs root.
+      # The power cuts and the test of the guide mount volumes, which needs root.
       - name: Run all checks that have no job of their own
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run clippy rustdoc madsim
 

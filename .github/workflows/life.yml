@@ -1,0 +1,34 @@
+# Follows the guide through the whole life of a cluster. A failure prints the command that repeats it.
+name: Life of a cluster
+
+on:
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  life:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    env:
+      RUSTUP_TOOLCHAIN: "1.95"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade builds 0.6.0 from the history.
+          fetch-depth: 0
+      - name: Install Rust
+        run: rustup toolchain install 1.95 --profile minimal
+      - name: Run all steps
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" tests/guide.sh --all
+      - name: Run them again, and kill each apply once
+        if: ${{ !cancelled() }}
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" tests/guide.sh --all --kill "$GITHUB_RUN_NUMBER"
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs
+          path: /tmp/driftless-test-*.logs

@@ -1,0 +1,27 @@
+"""A job that adds a word to a set. As a program, it prints each word whose job has succeeded."""
+
+import os
+import time
+import uuid
+
+from celery import Celery  # type: ignore[import-not-found]
+from redis import Redis
+
+# Celery finds its broker and its result backend in the environment.
+app = Celery("with_celery")
+client = Redis.from_url(os.environ["REDIS_PY_URL"])
+
+
+@app.task(name="add")  # type: ignore[untyped-decorator]
+def add(word: str) -> None:
+    client.sadd("written", word)
+
+
+while __name__ == "__main__":
+    word = uuid.uuid4().hex
+    try:
+        add.delay(word).get(timeout=3)
+        print("acknowledged", word, time.time(), flush=True)
+    except Exception as error:  # noqa: BLE001
+        print("error", repr(error), flush=True)
+    time.sleep(0.2)
