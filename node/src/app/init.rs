@@ -1,7 +1,7 @@
 //! `driftless init`: writes all that a secure cluster needs into one folder.
 //!
-//! It copies nothing to any machine: `apply` does that. Its later steps are for operators who install
-//! the folders themselves.
+//! It copies nothing to any machine: `apply` does that. Its later steps are for operators who
+//! install the folders themselves.
 
 pub(super) mod advice;
 pub(super) mod authority;

@@ -142,7 +142,7 @@ fn warn_if_needed(connection: &mut Connection, node: u32, epoch: &Value) {
 }
 
 /// Fails if the ring has accepted the request at an epoch, but does not make the keyspace eventual.
-fn await_kind(
+pub(super) fn await_kind(
     connection: &mut Connection,
     keyspace: Keyspace,
     epoch: &Value,
@@ -177,7 +177,7 @@ fn verdict_on_kind(Keyspace(number): Keyspace, status: &Value) -> Option<Result<
 }
 
 /// Why a settled ring has withdrawn a setting that moves all keys. Setting either clears that note.
-fn given_up(name: &str, status: &Value) -> Option<String> {
+pub(super) fn given_up(name: &str, status: &Value) -> Option<String> {
     let moves_all = matches!(name, "partitions" | "colocate");
     note(status, "the resharding to ").filter(|note| moves_all && note.contains("gave up"))
 }

@@ -157,7 +157,8 @@ fn all_nodes_get_equal_ports_and_safe_settings() {
             &settings,
             "bind=0.0.0.0 port=6379 http-port=8001 gossip-port=16379 cluster-port=7379 \
              lines-port=7001 grpc-port=50051 tls-doors=true tls-nodes=true founding=explicit \
-             cluster-wide-clients=true withhold-moving=true cluster-pubsub=own backup-dir=/var/lib/driftless-backups zones=a,b,c",
+             cluster-wide-clients=true withhold-moving=true cluster-pubsub=own \
+             backup-dir=/var/lib/driftless-backups zones=a,b,c",
         );
         let unit = fs::read_to_string(root().join("node/packaging/driftless.service")).unwrap();
         assert_eq!(operator.read(&format!("{host}/driftless.service")), unit);

@@ -1,6 +1,6 @@
 //! Checks the ports between the machines, and from the operator to each of them.
 //!
-//! The hidden command `check-ports` runs on the machines. Where no node runs, it listens in its place.
+//! The hidden command `check-ports` runs on the machines. It stands in for a node that is down.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _, UdpSocket};

@@ -25,8 +25,8 @@ impl Program {
         Ok(Self { bytes, digest, is_named: named.is_some() })
     }
 
-    /// Puts it beside the installed program. Returns the build that the machine should run, which is
-    /// the installed one if the operator's own does not run there.
+    /// Puts it beside the installed program. Returns the build that the machine should run, which
+    /// is the installed one if the operator's own does not run there.
     pub(super) fn offer(
         &self,
         shell: &mut Shell,

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use driftless_core::ring::{Kind as KeyspaceKind, Setting};
 use serde_json::Value;
 
 use self::waiting::{Pending, patiently};
@@ -77,7 +78,7 @@ impl<'a> Runner<'a> {
             Step::Found => founding::order(self.folder, self.plan).map(drop),
             Step::Load { backup } => self.load(backup),
             Step::SetUp => self.anywhere(|it| Ok(founding::set_up(it, self.plan)?)),
-            Step::SetRing { name, value } => self.change_ring(&["set", name, value]).map(drop),
+            Step::SetRing { name, value } => self.set_ring(name, value),
             Step::Settle => self.settle(&Value::Null),
             Step::Retire { number, host, .. } => self.retire(*number, host),
             Step::Backup(target) => self.back_up(target),
@@ -235,6 +236,20 @@ impl<'a> Runner<'a> {
         }
         let epoch = self.change_ring(&["remove", &number])?;
         self.settle(&epoch)
+    }
+
+    /// The ring may refuse a kind, or give a resharding up, after it has accepted the request.
+    fn set_ring(&self, name: &str, value: &str) -> Result<(), Failure> {
+        let epoch = self.change_ring(&["set", name, value])?;
+        if let Ok(Setting::Kind(keyspace, KeyspaceKind::Eventual)) = Setting::parse(name, value) {
+            self.anywhere(|it| ring::await_kind(it, keyspace, &epoch))?;
+        }
+        if matches!(name, "partitions" | "colocate") {
+            self.settle(&epoch)?;
+            let status = self.anywhere(|it| ring::ask(it, &["status"]))?;
+            ring::given_up(name, &status).map_or(Ok(()), Err)?;
+        }
+        Ok(())
     }
 
     /// Returns the epoch of the change.

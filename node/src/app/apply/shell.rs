@@ -1,6 +1,6 @@
 //! A shell of root on one machine, through the operator's own `ssh` and `sudo`.
 //!
-//! One connection serves the whole run, so `sudo` asks once, and its end releases the machine's lock.
+//! One connection serves the whole run, so `sudo` asks once, and its end releases the lock.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Write as _};

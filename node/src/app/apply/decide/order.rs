@@ -181,7 +181,7 @@ impl<'a> Order<'a> {
             }
         }
         if let Some(cluster) = cluster.filter(|it| it.partitions != self.plan.partitions) {
-            if !self.positions(false).is_empty() {
+            if !self.positions(false).is_empty() || !self.situation.leaving.is_empty() {
                 return Err("change `partitions` in a run of its own, while all nodes serve".into());
             }
             // As in a cluster that `init` has sharded, commands on several keys stay atomic.
