@@ -331,7 +331,7 @@ mod tests {
     fn a_kill_names_the_nodes_that_it_has_missed() {
         let check = |by_address, parts: [&str; 2], expected: &str| {
             let mut bytes = Vec::new();
-            let mut reply = Reply::new(&mut bytes, crate::resp::Proto::Resp2);
+            let mut reply = Reply::new(&mut bytes, Proto::Resp2);
             let rule = MergeRule::Reached { by_address, is_upgraded: true };
             assert_eq!(rule.apply(&parts.map(str::as_bytes), 0..0, &mut reply), Ok(()));
             assert_eq!(String::from_utf8_lossy(&bytes).trim_end(), expected);

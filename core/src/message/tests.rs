@@ -151,7 +151,7 @@ fn messages_of_eventual_partitions_come_back() {
 #[test]
 fn messages_about_clients_come_back() {
     let exchange = Exchange { life: Life(2), serial: 3 };
-    let at = crate::time::Instant(5);
+    let at = Instant(5);
     check(&Message::Clients(AboutClients::Command { exchange, args: b"abc" }));
     check(&Message::Clients(AboutClients::Part { exchange, bytes: b":1\r\n" }));
     for step in [

@@ -6,14 +6,14 @@ use super::facts::Machine;
 use super::shell::{Closed, Shell, SudoPassword};
 use super::site;
 use crate::app::Failure;
-use crate::app::init::authority::{NODE_CERTIFICATE, NODE_KEY, TRUSTED};
+use crate::app::init::authority::{self, NODE_CERTIFICATE, NODE_KEY, TRUSTED};
 use crate::app::init::choices::{Variables, setting_in};
 use crate::app::init::folder::{Access, Folder};
 use crate::app::init::host::Host;
 use crate::app::init::machine::{ORIGIN, Origin, file_of};
 use crate::app::init::plan::{Beginning, Node, Plan};
 use crate::app::init::secrets::Kind;
-use crate::app::init::{advice, clients, founding};
+use crate::app::init::{advice, clients, founding, write_all};
 
 pub(super) fn run(root: &Path, hosts: &[String]) -> Result<(), Failure> {
     let password = &mut SudoPassword::default();
@@ -48,8 +48,14 @@ pub(super) fn run(root: &Path, hosts: &[String]) -> Result<(), Failure> {
         }
     }
     founding::mark(&mut folder)?;
-    clients::write(&mut folder, &plan)?;
-    plan.write(&mut folder)?;
+    if recorded.is_some() {
+        plan.nodes().iter().try_for_each(|node| authority::introduce(&mut folder, node))?;
+        write_all(&mut folder, &plan)?;
+    } else {
+        // The next run would take settings from here for those of the first day.
+        clients::write(&mut folder, &plan)?;
+        plan.write(&mut folder)?;
+    }
     folder.commit()?;
     say!("Wrote the folder {} for {}.", root.display(), plan.cluster);
     if recorded.is_none() {
