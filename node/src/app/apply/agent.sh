@@ -237,11 +237,14 @@ start() {
     rm -f "$outdated"
 }
 
-# Stops the node for good, unless the machine has gone to another cluster meanwhile.
+# Whether the machine starts a node of the cluster with this id. It may have gone to another one.
+is_enabled() {
+    grep -qsF " ($1) " "$etc/origin" || exit 1
+    systemctl is-enabled --quiet driftless || [ "$(process_id)" != 0 ]
+}
+
 disable() {
-    if grep -qsF " ($1) " "$etc/origin" && [ -e "$(place_of driftless.service)" ]; then
-        systemctl disable --now driftless
-    fi
+    if (is_enabled "$1"); then systemctl disable --now driftless; fi
 }
 
 last_words() {

@@ -37,6 +37,8 @@ pub(super) struct Facts {
     pub(super) machines: Vec<Machine>,
     /// The machines of `--remove` that do not answer.
     pub(super) silent: Vec<String>,
+    /// Those that still start a node of this cluster.
+    pub(super) enabled: Vec<String>,
     /// Or why no node has told.
     pub(super) cluster: Result<Cluster, String>,
 }
@@ -177,6 +179,7 @@ impl Facts {
             trusted: authority::trusted(folder)?,
             machines: Vec::new(),
             silent: Vec::new(),
+            enabled: Vec::new(),
             cluster: Err("no node is ready".to_owned()),
         })
     }

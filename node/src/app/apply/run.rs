@@ -81,6 +81,7 @@ impl<'a> Runner<'a> {
             Step::SetRing { name, value } => self.set_ring(name, value),
             Step::Settle => self.settle(&Value::Null),
             Step::Retire { number, host, .. } => self.retire(*number, host),
+            Step::Disable { host } => self.disable(host),
             Step::Backup(target) => self.back_up(target),
             Step::Mark => founding::mark(self.folder).and_then(|()| self.folder.commit().map(drop)),
             Step::LookAgain => Ok(()),
@@ -231,11 +232,16 @@ impl<'a> Runner<'a> {
         let number = number.to_string();
         let epoch = self.change_ring(&["drain", &number])?;
         self.settle(&epoch)?;
+        self.disable(host)?;
+        let epoch = self.change_ring(&["remove", &number])?;
+        self.settle(&epoch)
+    }
+
+    fn disable(&mut self, host: &str) -> Result<(), Failure> {
         if let Some(shell) = self.site.leaving.iter_mut().find(|it| it.host() == host) {
             shell.call(&["disable", &self.plan.id])?;
         }
-        let epoch = self.change_ring(&["remove", &number])?;
-        self.settle(&epoch)
+        Ok(())
     }
 
     /// The ring may refuse a kind, or give a resharding up, after it has accepted the request.

@@ -36,14 +36,16 @@ impl Site {
         let mut site = Self { shells: Vec::new(), leaving: Vec::new(), silent: Vec::new() };
         let password = &mut SudoPassword::default();
         let hosts: Vec<_> = plan.nodes().iter().map(|node| node.host.name()).collect();
+        let mut missing = Vec::new();
         for host in &hosts {
-            site.shells.push(Shell::open(host, password).map_err(|closed| match closed {
-                Closed::Silent(problem) => format!(
-                    "{problem}. If that machine is gone for good, delete its entry and give \
-                     --remove {host}"
-                ),
-                Closed::Refused(problem) => problem,
-            })?);
+            match Shell::open(host, password) {
+                Ok(shell) => site.shells.push(shell),
+                Err(Closed::Silent(_)) => missing.push(*host),
+                Err(Closed::Refused(problem)) => return Err(problem),
+            }
+        }
+        if !missing.is_empty() {
+            return Err(about_missing(&missing, hosts.len()));
         }
         for host in leaving.iter().filter(|it| !hosts.contains(&it.as_str())) {
             match Shell::open(host, password) {
@@ -60,6 +62,11 @@ impl Site {
         facts.silent.clone_from(&self.silent);
         for (node, shell) in plan.nodes().iter().zip(&mut self.shells) {
             facts.machines.push(survey(shell, &plan.chosen(node))?);
+        }
+        for shell in &mut self.leaving {
+            if shell.call(&["is_enabled", &plan.id]).is_ok() {
+                facts.enabled.push(shell.host().to_owned());
+            }
         }
         cluster::survey(folder, plan, &mut facts)?;
         Ok(facts)
@@ -109,6 +116,16 @@ impl Site {
         }
         ports::check(plan, facts, wanted, &mut self.shells)
     }
+}
+
+fn about_missing(missing: &[&str], hosts: usize) -> String {
+    let names = missing.join(",");
+    let advice = if 2 * missing.len() < hosts {
+        format!("If that is for good, delete the entry of each, and give --remove {names}")
+    } else {
+        "No majority is left. Bring them back, or see Disaster recovery in the manual".to_owned()
+    };
+    format!("ssh cannot reach {names}. {advice}")
 }
 
 /// Asks one machine. `chosen` tells where its data would be if it has no settings yet.

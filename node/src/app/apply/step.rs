@@ -54,6 +54,10 @@ pub(super) enum Step {
         /// Whether its machine answers.
         can_stop: bool,
     },
+    /// Stops a machine from starting a node that was removed in its absence.
+    Disable {
+        host: String,
+    },
     Backup(Target),
     /// Notes in the folder that the cluster exists.
     Mark,
@@ -125,6 +129,7 @@ impl fmt::Display for Step {
             Self::Retire { number, host, can_stop: false } => {
                 write!(f, "{host}: replace the replicas of node {number}, and remove it")
             }
+            Self::Disable { host } => write!(f, "{host}: stop its removed node for good"),
             Self::Backup(target) => write!(f, "{target}: write a backup"),
             Self::Mark => write!(f, "note in the folder that the cluster exists"),
             Self::LookAgain => write!(f, "look at the cluster, and plan the rest"),

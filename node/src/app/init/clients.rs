@@ -129,7 +129,7 @@ listen driftless
     )
 }
 
-/// HAProxy tries only one address of a name, and prefers IPv6. But unless the plan has an IPv6
+/// The proxy tries only one address of a name, and prefers IPv6. But unless the plan has an IPv6
 /// address, a node listens on IPv6 only if its name has nothing else.
 fn servers(plan: &Plan) -> String {
     let port = plan.ports().redis;

@@ -53,7 +53,7 @@ pub(super) fn amend(amended: &mut Amended, facts: &Facts, request: &Request) -> 
     give_numbers(plan, facts)?;
     plan.check_numbers().map_err(|problem| format!("{FILE} is damaged: {problem}"))?;
     for ((node, machine), before) in plan.nodes().iter().zip(&facts.machines).zip(before) {
-        check_number(node, machine, facts)?;
+        check_number(plan, node, machine, facts)?;
         if node.number != before {
             remarks.push(format!("{} becomes node {}", node.host.name(), node.number));
         }
@@ -123,10 +123,13 @@ fn give_numbers(plan: &mut Plan, facts: &Facts) -> Result<(), String> {
 }
 
 /// A node with data never gets another number.
-fn check_number(node: &Node, machine: &Machine, facts: &Facts) -> Result<(), String> {
+fn check_number(plan: &Plan, node: &Node, machine: &Machine, facts: &Facts) -> Result<(), String> {
     let host = node.host.name();
     let members = facts.cluster.iter().flat_map(|it| &it.members);
-    let is_removed = |number| members.clone().any(|it| it.number == number && it.is_removed);
+    let is_removed = |number| {
+        let is_out = members.clone().any(|it| it.number == number && it.is_removed);
+        is_out || plan.removed().iter().any(|it| it.number == number)
+    };
     match machine.data.as_ref().and_then(|it| it.node) {
         Some(number) if is_removed(number) => {
             Err(format!("{host} has the data of node {number}, which was removed. {GIVE_UP}"))

@@ -211,6 +211,11 @@ impl<'a> Order<'a> {
             let can_stop = !self.facts.silent.contains(&host);
             self.steps.push(Step::Retire { number: node.number, host, can_stop });
         }
+        for host in &self.facts.enabled {
+            if self.situation.leaving.iter().all(|it| it.host.name() != host) {
+                self.steps.push(Step::Disable { host: host.clone() });
+            }
+        }
     }
 
     fn restart(&mut self, remarks: &mut Vec<String>) {

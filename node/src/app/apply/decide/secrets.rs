@@ -204,14 +204,14 @@ impl Passwords {
         let follows = kind == Kind::Password && is_stored && wanted.len() == 1 && !has_unknown;
         let user = kind.user().unwrap_or_default();
         Self {
-            grant: (!passwords.is_empty()).then(|| Step::Grant {
+            grant: (!passwords.is_empty()).then_some(Step::Grant {
                 kind,
                 passwords,
                 replace_setting,
             }),
             // Without stored passwords, the restart of a node revokes its setting.
             revoke: (is_stored && !revoked.is_empty())
-                .then(|| Step::Revoke { kind, passwords: revoked }),
+                .then_some(Step::Revoke { kind, passwords: revoked }),
             follow: follows.then_some(Step::FollowSetting),
             remark: has_unknown.then(|| {
                 format!("the user {user} has a password that {FILE} does not know, and keeps it")

@@ -118,6 +118,7 @@ impl World {
                 trusted: AUTHORITY.to_owned(),
                 machines: Vec::new(),
                 silent: Vec::new(),
+                enabled: Vec::new(),
                 cluster: Ok(cluster),
             },
             request: Request::default(),
@@ -240,6 +241,7 @@ fn short(step: &Step) -> String {
         Step::Settle => "settle".into(),
         Step::Retire { host, can_stop: true, .. } => format!("retire {host}"),
         Step::Retire { host, .. } => format!("retire silent {host}"),
+        Step::Disable { host } => format!("disable {host}"),
         Step::Mark => "mark".into(),
         Step::LookAgain => "look again".into(),
     }

@@ -142,6 +142,15 @@ fn machines_join_before_others_leave() {
              silent db1, backup db4",
         ),
         (
+            "the dead machine returns",
+            |it| {
+                it.file.push_str("[[removed]]\nnumber = 4\nhost = \"db4\"\n");
+                it.facts.enabled.push("db4".into());
+                remove(it, "db4");
+            },
+            "folder, record, disable db4",
+        ),
+        (
             "fewer replicas on request",
             |it| {
                 it.delete(3);
@@ -204,6 +213,17 @@ fn no_slip_retires_or_confuses_a_machine() {
             "!ssh cannot reach it",
         ),
         ("a removed node", |it| it.cluster().members[2].is_removed = true, "!which was removed"),
+        (
+            "a retired machine with its old data",
+            |it| {
+                it.file.push_str("[[removed]]\nnumber = 4\nhost = \"db4\"\n");
+                it.add("db4");
+                let mut machine = it.machine("db1").clone();
+                machine.data.as_mut().unwrap().node = Some(4);
+                it.machines.insert("db4", machine);
+            },
+            "!db4 has the data of node 4, which was removed",
+        ),
         (
             "a member that has joined by hand",
             |it| {
