@@ -327,7 +327,7 @@ fn an_incomplete_folder_names_its_remedy() {
     operator.run("init --renew");
     assert_eq!(operator.read("db2/driftless.env"), settings);
     fs::write(operator.path("init.toml"), "cluster = ").unwrap();
-    operator.refuses("init --renew", "init.toml is damaged");
+    operator.refuses("init --renew", "init.toml has an error");
     fs::remove_file(operator.path("init.toml")).unwrap();
     operator.refuses("init db1 db2 db3", "an interrupted `init`");
 }

@@ -229,7 +229,7 @@ impl Plan {
 
 fn wrong(folder: &Folder, problem: &str) -> Failure {
     match folder.stored_path(FILE) {
-        Ok(path) => format!("{} is damaged: {problem}", path.display()).into(),
+        Ok(path) => format!("{} has an error: {problem}", path.display()).into(),
         Err(error) => error,
     }
 }

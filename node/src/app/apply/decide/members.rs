@@ -51,7 +51,7 @@ pub(super) fn amend(amended: &mut Amended, facts: &Facts, request: &Request) -> 
         note_deleted(plan, facts, request)?;
     }
     give_numbers(plan, facts)?;
-    plan.check_numbers().map_err(|problem| format!("{FILE} is damaged: {problem}"))?;
+    plan.check_numbers().map_err(|problem| format!("{FILE} has an error: {problem}"))?;
     for ((node, machine), before) in plan.nodes().iter().zip(&facts.machines).zip(before) {
         check_number(plan, node, machine, facts)?;
         if node.number != before {
@@ -68,7 +68,7 @@ pub(in crate::app::apply) fn amend_offline(mut plan: Plan, facts: &Facts) -> Res
         plan.add_removed(&node)?;
     }
     give_numbers(&mut plan, facts)?;
-    plan.check_numbers().map_err(|problem| format!("{FILE} is damaged: {problem}"))?;
+    plan.check_numbers().map_err(|problem| format!("{FILE} has an error: {problem}"))?;
     Ok(plan)
 }
 
