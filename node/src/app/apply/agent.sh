@@ -147,7 +147,7 @@ receive_file() {
 }
 
 receive_program() {
-    mkdir -p -m 755 "$(dirname "$program")"
+    (umask 022 && mkdir -p "$(dirname "$program")")
     receive "$program.new" "$1" "$2"
     chmod 755 "$program.new"
     "$program.new" --version 2>/dev/null || echo "does not run on $(uname -sm)"
