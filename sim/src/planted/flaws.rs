@@ -221,8 +221,8 @@ const WITNESSES: &[Witness] = &[
         "a_new_leader_that_steps_down_owes_its_events"
     ),
     witness!(MissedNodeUnreported, "OneServer", "balanced_clients_meet_a_split"),
-    witness!(LateRedirectTrusted, "OneServer", "balanced_clients_meet_a_split"),
     witness!(RedirectGapIgnored, "OneServer", "balanced_clients_lose_messages"),
+    witness!(LateRedirectTrusted, "OneServer", "balanced_clients_meet_a_split"),
 ];
 
 thread_local! {
