@@ -154,9 +154,7 @@ fn renew(wanted: &Init) -> Result<(), Failure> {
     let mut folder = Folder::open(&wanted.dir)?;
     let mut plan = Plan::read(&folder)?;
     plan.add_proxies(&wanted.proxy)?;
-    // The operator has deleted the mark to begin anew, and no node contradicts that.
-    let begins_anew = !folder.has(founding::DONE)? && !plan.has_all_founders();
-    let renumbers = begins_anew && !founding::is_running(&folder, &plan)?;
+    let renumbers = founding::needs_other_founders(&folder, &plan)?;
     if renumbers {
         plan.renumber()?;
     }

@@ -26,6 +26,8 @@ const APPLICATION_RULES: &str = "on ~* &* +@all -@admin -flushall -flushdb -swap
     -function|flush -function|restore +client|list +role +cluster|replicas +cluster|slaves";
 /// Shows that the cluster exists. A second founding would hide missing volumes behind an empty one.
 pub(crate) const DONE: &str = "founded";
+/// Outlasts that mark. So it tells a folder whose operator begins anew from one that never began.
+const WANTED: &str = ".founding";
 /// Time limit for one answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Time limit for the first election.
@@ -42,6 +44,8 @@ pub(crate) fn run(root: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     if !plan.has_all_founders() && !is_running(&folder, &plan)? {
+        note_wanted(&mut folder)?;
+        folder.commit()?;
         let advice = "run `driftless init --renew`, install each folder again, and repeat this";
         return Err(
             format!("a founder has been removed, so other nodes must take over: {advice}").into()
@@ -65,11 +69,23 @@ pub(crate) fn mark(folder: &mut Folder) -> Result<(), Failure> {
     if folder.has(DONE)? {
         return Ok(());
     }
+    note_wanted(folder)?;
     folder.put(DONE, "This folder has founded its cluster.\n".to_owned(), Access::Anybody)
 }
 
+fn note_wanted(folder: &mut Folder) -> Result<(), Failure> {
+    folder.put(WANTED, "A founding was asked for in this folder.\n".to_owned(), Access::Anybody)
+}
+
+/// Whether the operator begins the cluster anew without one of its founders, and no node
+/// contradicts that.
+pub(super) fn needs_other_founders(folder: &Folder, plan: &Plan) -> Result<bool, Failure> {
+    let begins_anew = folder.has(WANTED)? && !folder.has(DONE)?;
+    Ok(begins_anew && !plan.has_all_founders() && !is_running(folder, plan)?)
+}
+
 /// Whether any node answers as a member of a founded cluster, or has a password of its own.
-pub(super) fn is_running(folder: &Folder, plan: &Plan) -> Result<bool, Failure> {
+fn is_running(folder: &Folder, plan: &Plan) -> Result<bool, Failure> {
     let secure = secure(folder, plan)?;
     let ask = |node: &Node| {
         let port = plan.ports().redis;

@@ -146,7 +146,7 @@ fn a_cluster_grows_and_outlives_the_key_of_its_authority() {
 
 #[test]
 fn present_machines_found_again_but_no_running_node_is_renumbered() {
-    let (operator, mut nodes) = found("again", "");
+    let (operator, mut nodes) = found("again", "--partitions 1");
     operator.run(&format!("init --add {}", HOSTS[3]));
     operator.run(&format!("init --remove {}", HOSTS[0]));
     fs::remove_file(operator.path("founded")).unwrap();
@@ -194,7 +194,7 @@ fn a_node_takes_the_previous_token_and_answers_a_check_of_its_port() {
 
 #[test]
 fn a_load_can_keep_a_revoked_password_revoked() {
-    let (operator, _nodes) = found("keeping", "");
+    let (operator, _nodes) = found("keeping", "--partitions 1");
     assert_has(&operator.ask("acl setuser app -get"), "OK");
     operator.run("cli --url cluster/connection.toml --save backup");
     assert_has(&operator.ask("acl setuser app resetpass >new +get"), "OK");
