@@ -176,7 +176,7 @@ impl Balanced {
             }
             (Task::Waits, ..) => {
                 // Only a client that has written waits.
-                clients.send_untagged(client, &[b"SET", b"waiter", b"x", b"PX", b"200"]);
+                clients.send_untagged(client, &[b"SET", b"needed", b"x", b"PX", b"200"]);
                 send(client, "WAIT 99 0", Sent::Wait, clients);
             }
             (Task::Operates, ..) => self.operate(client, id, clients),
