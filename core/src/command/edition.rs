@@ -5,7 +5,8 @@
 //! two apart: by the code of an operation, by a bit in a transaction, and by the level of a script.
 //!
 //! Release 0.5 has changed a few more, but only in cases that earlier logs have in scripts and
-//! transactions alone. So their former rows need no codes.
+//! transactions alone. So their former rows need no codes. The same holds for release 0.7, whose
+//! changes reach keys only through scripts.
 
 use crate::command::run::Run;
 use crate::command::spec::Spec;
@@ -21,6 +22,13 @@ static BEFORE_0_5: [Spec; 4] = [
     former("xread", Run::Read(read::xread::<false>)),
     former("xreadgroup", Run::Write(read::xreadgroup::<false>)),
 ];
+
+/// The rows with an uneven draw, and without short cursors. No release before 0.7 has changed them.
+static BEFORE_0_7: [Spec; 2] = [unrevised("randomkey"), unrevised("scan")];
+
+const fn unrevised(name: &str) -> Spec {
+    Spec { edition: Edition::Earlier, ..*CommandId::named(name).spec() }
+}
 
 const fn former(name: &str, run: Run) -> Spec {
     Spec { run, ..*CommandId::named(name).spec() }
@@ -59,11 +67,12 @@ impl Spec {
     #[inline]
     pub(crate) fn at(&self, level: Level) -> &Self {
         match self.revision {
+            _ if level >= Level::RELEASE_0_7 || self.edition == Edition::Earlier => self,
             Some(revision) if level < Level::RELEASE_0_3 => table::earlier(revision),
-            _ if level < Level::RELEASE_0_5 && self.edition == Edition::Current => {
-                BEFORE_0_5.iter().find(|row| row.id == self.id).unwrap_or(self)
+            _ => {
+                let before_0_5 = BEFORE_0_5.iter().filter(|_| level < Level::RELEASE_0_5);
+                before_0_5.chain(&BEFORE_0_7).find(|row| row.id == self.id).unwrap_or(self)
             }
-            _ => self,
         }
     }
 

@@ -23,6 +23,9 @@ pub(crate) enum MergeRule {
         /// Whether the cluster has the feature level at which nodes ask each other.
         is_upgraded: bool,
     },
+    /// Each partition answers DBSIZE and then RANDOMKEY. This random number picks one of the keys,
+    /// by the sizes.
+    Drawn(u64),
 }
 
 impl From<Merge> for MergeRule {
@@ -50,6 +53,12 @@ impl MergeRule {
             Self::Reached { by_address, is_upgraded } => {
                 let Some(values) = values_of(parts, reply)? else { return Ok(()) };
                 reached(arrays(values)?, by_address, is_upgraded, reply)
+            }
+            Self::Drawn(chance) => {
+                if let Some(values) = values_of(parts, reply)? {
+                    drawn(&values, chance, reply);
+                }
+                Ok(())
             }
         }
     }
@@ -132,6 +141,23 @@ fn values_of<'a>(
         }
     }
     Ok(Some(values))
+}
+
+fn drawn(values: &[Value<'_>], chance: u64, reply: &mut Reply<'_>) {
+    let offers = values.chunks(2).filter_map(|pair| match *pair {
+        // The key may have come after the count.
+        [Value::Integer(keys), Value::Bulk(name)] => Some((keys.max(1).unsigned_abs(), name)),
+        _ => None,
+    });
+    let total = offers.clone().fold(0, |total: u64, (keys, _)| total.saturating_add(keys));
+    let mut rank = chance % total.max(1);
+    for (keys, name) in offers {
+        if rank < keys {
+            return reply.bulk(name);
+        }
+        rank -= keys;
+    }
+    reply.null();
 }
 
 fn sum(values: &[Value<'_>], reply: &mut Reply<'_>) -> Result<(), Malformed> {

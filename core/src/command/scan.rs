@@ -2,6 +2,8 @@
 
 use alloc::vec::Vec;
 
+use crate::command::cursor::{Cursor, is_short};
+use crate::command::edition::Edition;
 use crate::command::glob;
 use crate::command::keys::{WALK, generic};
 use crate::command::numbers::integer;
@@ -13,7 +15,7 @@ use crate::command::spec::{Argument, KEY, Spec};
 use crate::command::texts;
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Proto, Reply, put_decimal};
-use crate::store::{Content, Field, Kind, Store, Value};
+use crate::store::{Content, Field, Grain, Kind, Store, Value};
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
@@ -53,7 +55,8 @@ pub(super) const SCAN_ITEMS: &[Argument] = &[
     Argument::integer("count").after("COUNT").optional(),
 ];
 
-/// The low bits of a client's cursor name a place within a partition, the others the partition.
+/// The low bits of a long cursor name a place within a partition, the others the partition. SCAN
+/// takes such cursors at every level, and returns them below that of release 0.7.
 pub const PLACE_BITS: u32 = 48;
 
 /// Keys that a SCAN without COUNT visits.
@@ -179,13 +182,27 @@ pub fn scan(
     names: &mut Vec<u8>,
 ) -> Scanned {
     // Both versions of the protocol have the same bulk strings.
-    put_names(store, keyspace, cursor, options, reading, &mut Reply::new(names, Proto::Resp2))
+    let reply = &mut Reply::new(names, Proto::Resp2);
+    put_names(store, keyspace, Start::fine(cursor), options, reading, reply)
+}
+
+/// Where a step begins in its store, and where it may end.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Start {
+    pub(crate) place: u64,
+    pub(crate) grain: Grain,
+}
+
+impl Start {
+    fn fine(place: u64) -> Self {
+        Self { place, grain: Grain::Fine }
+    }
 }
 
 fn put_names(
     store: &Store,
     keyspace: Keyspace,
-    cursor: u64,
+    Start { place, grain }: Start,
     options: &ScanOptions<'_>,
     reading: Reading<'_>,
     reply: &mut Reply<'_>,
@@ -193,7 +210,7 @@ fn put_names(
     let start = reply.bytes_len();
     let mut count = 0;
     let mut overdue = false;
-    let next = store.scan(keyspace, cursor, options.count, &mut |name, value| {
+    let next = store.walk_by(grain, keyspace, place, options.count, |name, value| {
         if !options.wants(name, value) {
             return;
         }
@@ -218,12 +235,19 @@ fn put_names(
 fn scan_store<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let cursor = scan_cursor(args.at(1))?;
     let options = ScanOptions::parse(args)?;
-    let place = cursor & ((1 << PLACE_BITS) - 1);
+    let start = Start::fine(place_in_only_partition(cursor, view.edition));
     let View { store, keyspace, reading, .. } = *view;
-    match put_step(store, keyspace, place, &options, reading, |next| next.unwrap_or(0), reply) {
+    match put_step(store, keyspace, start, &options, reading, |next| next.unwrap_or(0), reply) {
         Outcome::Overdue => Err(Stop::Overdue),
         Outcome::Done | Outcome::Long => Ok(()),
     }
+}
+
+/// Where a cursor goes on in the partition that has all keys of its keyspace.
+fn place_in_only_partition(cursor: u64, edition: Edition) -> u64 {
+    // Such a partition returns bare cursors. A short one is from before a resharding.
+    let begins_again = is_short(cursor) && edition == Edition::Current;
+    if begins_again { 0 } else { Cursor::of_long(cursor).place }
 }
 
 /// Replies with one step of SCAN over a store. `cursor` makes the client's cursor of the next
@@ -231,14 +255,14 @@ fn scan_store<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Do
 pub(crate) fn put_step(
     store: &Store,
     keyspace: Keyspace,
-    place: u64,
+    start: Start,
     options: &ScanOptions<'_>,
     reading: Reading<'_>,
     cursor: impl FnOnce(Option<u64>) -> u64,
     reply: &mut Reply<'_>,
 ) -> Outcome {
     let (names, step) =
-        reply.aside(|names| put_names(store, keyspace, place, options, reading, names));
+        reply.aside(|names| put_names(store, keyspace, start, options, reading, names));
     let Scanned::Names { count, next } = step else { return Outcome::Overdue };
     reply.array(2);
     reply.bulk_with(|out| put_decimal(out, cursor(next)));
@@ -308,7 +332,7 @@ fn step_of<'a>(spec: &Spec, args: &Args<'a>) -> Option<(u64, Filter<'a>)> {
         filter.parse(args, at + 1, skip).and_then(|()| scan_cursor(args.at(at))).ok()
     };
     let cursor = match spec.name {
-        "scan" => parse(1).map(|cursor| cursor & ((1 << PLACE_BITS) - 1)),
+        "scan" => parse(1).map(|cursor| place_in_only_partition(cursor, spec.edition)),
         "sscan" | "hscan" | "zscan" => parse(2),
         "keys" => {
             filter = Filter { pattern: Some(args.at(1)), count: usize::MAX };
@@ -357,7 +381,7 @@ fn keys<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
     let options = ScanOptions { pattern: Some(args.at(1)), count: usize::MAX, kind: None };
     let View { store, keyspace, reading, .. } = *view;
     let (names, step) =
-        reply.aside(|names| put_names(store, keyspace, 0, &options, reading, names));
+        reply.aside(|names| put_names(store, keyspace, Start::fine(0), &options, reading, names));
     let Scanned::Names { count, .. } = step else { return Err(Stop::Overdue) };
     reply.array(count);
     reply.raw(&names);
@@ -366,7 +390,11 @@ fn keys<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
 
 /// RANDOMKEY.
 fn randomkey<'a>(_: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let name = view.store.random(view.keyspace, view.reading.chance, view.reading.log);
+    let View { store, keyspace, reading, .. } = *view;
+    let name = match view.edition {
+        Edition::Earlier => store.random(keyspace, reading.chance, reading.log),
+        Edition::Current => store.draw(keyspace, reading.chance, reading.log),
+    };
     match name {
         None => reply.null(),
         Some(name) => {

@@ -23,7 +23,7 @@ pub enum Scope {
     Scan,
     /// CHANGES: the partition that the first argument names.
     Changes,
-    /// RANDOMKEY: all partitions, from a random one on; the first key found is the answer.
+    /// RANDOMKEY: all partitions; the odds of each answer follow the number of keys behind it.
     RandomKey,
     /// SUBSCRIBE and its relatives: the partitions of the channels, or all for a pattern.
     Subscribe(ChannelKind),

@@ -12,7 +12,7 @@ use crate::ids::Key;
 use crate::store::{Content, Store};
 use crate::time::WallTime;
 
-const DBSIZE: CommandId = CommandId::named("dbsize");
+pub(crate) const DBSIZE: CommandId = CommandId::named("dbsize");
 const KEYS: CommandId = CommandId::named("keys");
 const RANDOMKEY: CommandId = CommandId::named("randomkey");
 const SCAN: CommandId = CommandId::named("scan");

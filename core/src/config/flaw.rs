@@ -322,6 +322,10 @@ pub enum Flaw {
     RedirectGapIgnored,
     /// The targets of such a stream stay open although its sender has fallen silent.
     LateRedirectTrusted,
+    /// SCAN returns long cursors at every level.
+    CursorStaysLong,
+    /// RANDOMKEY picks a partition regardless of the number of its keys.
+    PartitionsDrawnAlike,
 }
 
 impl Flaw {

@@ -46,9 +46,7 @@ use crate::wal::Wal;
 pub(crate) use probes::{Probes, Unanswered};
 pub(crate) use receiver::{Arrival, Receiver};
 pub(crate) use request::{Caller, Origin, Request, StoredRequest, always_answers_ok, writes};
-pub(crate) use scan::{
-    cursor_of, is_within_partition, longest_step, partition_of_cursor, sample_options, scan,
-};
+pub(crate) use scan::{longest_step, sample_options, scan};
 pub(crate) use work::{Done, command_apart, open_apart};
 pub(crate) use written::Written;
 

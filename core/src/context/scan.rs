@@ -1,35 +1,16 @@
-//! SCAN: a cursor names a partition and a place in the order of its keys' hashes. So it is valid at
-//! every replica.
+//! One step of SCAN at a replica.
 
-use alloc::vec::Vec;
-
-use crate::command::{self, Outcome, PLACE_BITS, Reading, ScanOptions, parse_integer, scan_cursor};
+use crate::command::{self, Cursor, Outcome, Reading, ScanOptions, ScanStep, Start, parse_integer};
+use crate::config::Flaw;
 use crate::context::Context;
 use crate::effort::{self, Task};
 use crate::ids::{Keyspace, PartitionId};
-use crate::resp::{Args, Bounded, Reply, put_decimal};
-use crate::store::{Sampling, Store};
+use crate::resp::{Args, Bounded, Reply};
+use crate::ring::Level;
+use crate::store::{Grain, Sampling, Store};
 
 /// The keys that a step may always visit, even while the heap is critical.
 const SMALL_STEP: usize = 100;
-
-/// The partition in a client's cursor; 0 stands for the first.
-pub(crate) fn partition_of_cursor(text: &[u8]) -> Option<PartitionId> {
-    let cursor = scan_cursor(text).ok()?;
-    Some(PartitionId((cursor >> PLACE_BITS) as u32))
-}
-
-/// Whether a scan has already returned keys of the partition in its cursor.
-pub(crate) fn is_within_partition(text: &[u8]) -> bool {
-    scan_cursor(text).is_ok_and(|cursor| cursor & ((1 << PLACE_BITS) - 1) != 0)
-}
-
-/// The cursor that begins with a partition.
-pub(crate) fn cursor_of(partition: PartitionId) -> Vec<u8> {
-    let mut text = Vec::new();
-    put_decimal(&mut text, u64::from(partition.0) << PLACE_BITS);
-    text
-}
 
 /// The count and prefix of `SCAN cursor SAMPLE count prefix`, which only doors may send. Logs never
 /// run this form, and earlier releases reply with a syntax error, so it needs no feature level.
@@ -60,21 +41,22 @@ pub(crate) fn scan(
 ) -> Outcome {
     let _task = effort::begin(|| Task::Command { name: "scan", bytes: args.bytes_len() });
     let partitioning = context.ring.partitioning_of(id);
-    let next = |place| match place {
-        Some(place) => u64::from(id.0) << PLACE_BITS | place,
-        None if id.0 + 1 < partitioning.end().0 => u64::from(id.0 + 1) << PLACE_BITS,
-        None => 0,
-    };
-    let place = scan_cursor(args.at(1)).map(|cursor| cursor & ((1 << PLACE_BITS) - 1));
+    let step = ScanStep { partition: id, partitioning, keyspace };
+    let place = Cursor::parse(args.at(1)).map(|cursor| cursor.place);
     match (place, sample_options(args), ScanOptions::parse(args)) {
         (Ok(place), Some((count, prefix)), _) => {
             let sampling = Sampling { keyspace, prefix, count, now: reading.clock };
-            reply.bounded(|reply| put_sample(store, sampling, place, next, reply))
+            let cursor = |next| step.behind(next).long();
+            reply.bounded(|reply| put_sample(store, sampling, place, cursor, reply))
         }
         (Ok(place), None, Ok(options)) => reply.bounded(|reply| {
             let options =
                 ScanOptions { count: options.count.min(longest_step(context)), ..options };
-            command::put_step(store, keyspace, place, &options, reading, next, reply)
+            let stays_long = Flaw::CursorStaysLong.active(context.flaw);
+            let level = if stays_long { Level::FIRST } else { context.ring.level() };
+            let start = Start { place, grain: Grain::Coarse };
+            let cursor = |next| step.cursor(next, level);
+            command::put_step(store, keyspace, start, &options, reading, cursor, reply)
         }),
         (Err(text), ..) | (_, None, Err(text)) => {
             reply.error(text);

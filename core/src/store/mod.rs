@@ -11,6 +11,7 @@ mod collection;
 mod content;
 mod deadline;
 mod defrag;
+mod draw;
 mod events;
 mod eviction;
 mod flushes;
@@ -70,6 +71,7 @@ pub(crate) use prefetch::{Prefetch, TOGETHER};
 use record::INLINE_MOST;
 pub(crate) use retime::retime;
 pub(crate) use sample::Sampling;
+pub(crate) use scan::Grain;
 pub(crate) use shadow::ChunkEnd;
 pub use stream::{
     Consumer, ConsumerGroup, Pending, Stream, StreamEdit, StreamEntry, StreamHead, StreamId, Word,

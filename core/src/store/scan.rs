@@ -1,4 +1,4 @@
-//! SCAN and RANDOMKEY: iteration in the order of hashes.
+//! SCAN: iteration in the order of hashes.
 
 use alloc::vec::Vec;
 
@@ -8,6 +8,30 @@ use crate::store::segment::Segment;
 use crate::store::slots::{Slot, from_prefix_number, prefix_number};
 use crate::store::{Store, Value};
 use crate::time::WallTime;
+
+/// The places at which a step of a scan may end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Grain {
+    /// Any place.
+    Fine,
+    /// Only those that a short cursor can name.
+    Coarse,
+}
+
+impl Grain {
+    /// The top bits of a hash that tell its places apart.
+    pub(crate) const fn bits(self) -> u32 {
+        match self {
+            Self::Fine => 40,
+            Self::Coarse => 30,
+        }
+    }
+
+    /// The last such place at or before a hash.
+    fn place_of(self, hash: u64) -> u64 {
+        prefix_number(hash & !(u64::MAX >> self.bits()))
+    }
+}
 
 impl Store {
     /// Visits at least `count` keys of a keyspace in the order of their hashes, from `cursor` on.
@@ -32,6 +56,18 @@ impl Store {
         keyspace: Keyspace,
         cursor: u64,
         count: usize,
+        visit: impl FnMut(&'s [u8], Value<'s>),
+    ) -> Option<u64> {
+        self.walk_by(Grain::Fine, keyspace, cursor, count, visit)
+    }
+
+    /// The same, up to a place of this grain. All keys that share a place are visited together.
+    pub(crate) fn walk_by<'s>(
+        &'s self,
+        grain: Grain,
+        keyspace: Keyspace,
+        cursor: u64,
+        count: usize,
         mut visit: impl FnMut(&'s [u8], Value<'s>),
     ) -> Option<u64> {
         if prefix_number(from_prefix_number(cursor)) != cursor {
@@ -44,14 +80,15 @@ impl Store {
         while let Some(from) = next {
             let segment = table.directory.segment(from)?;
             for slot in in_order(segment, from) {
-                if visited >= count && last.is_some_and(|last| last != slot.hash) {
-                    return Some(prefix_number(slot.hash));
+                let place = grain.place_of(slot.hash);
+                if visited >= count && last.is_some_and(|last| last != place) {
+                    return Some(place);
                 }
                 let entry = segment.entry(slot.offset);
                 effort::visit();
                 visit(entry.key, entry.to_value());
                 visited += 1;
-                last = Some(slot.hash);
+                last = Some(place);
             }
             next = segment.last().checked_add(1);
         }
@@ -65,7 +102,8 @@ impl Store {
     }
 
     /// A random key of a keyspace that is not expired at `now`: the first whose hash is at or after
-    /// `chance`, any random number. It is the same at every replica.
+    /// `chance`, any random number. It is the same at every replica. A key behind a wide gap between
+    /// hashes comes more often than others.
     pub fn random(&self, keyspace: Keyspace, chance: u64, now: WallTime) -> Option<Vec<u8>> {
         let table = self.table(keyspace)?;
         if table.len == 0 {
@@ -97,7 +135,7 @@ impl Store {
 
 /// The slots of a segment from a hash on. Equal hashes lie in the order of their arrival, which
 /// differs between replicas. A script could store that order, so they come by their names.
-fn in_order(segment: &Segment, from: u64) -> impl Iterator<Item = Slot> {
+pub(super) fn in_order(segment: &Segment, from: u64) -> impl Iterator<Item = Slot> {
     let mut slots = segment.slots().starting_at(from).peekable();
     let mut equals = Vec::new();
     core::iter::from_fn(move || {
@@ -132,5 +170,23 @@ mod tests {
         store.scan(keyspace, 0, 1, &mut |name, _| names.extend_from_slice(name));
         assert_eq!(names, b"abc");
         assert_eq!(store.random(keyspace, 7, WallTime(0)).as_deref(), Some(&b"a"[..]));
+    }
+
+    #[test]
+    fn a_coarse_step_has_all_keys_of_its_last_place() {
+        let keyspace = Keyspace(0);
+        let mut store = Store::new(42);
+        // Four coarse places, each with up to 1,024 fine ones.
+        store.tables.iter_mut().for_each(|table| table.hasher.mask = 3 << 62 | 1_023 << 24);
+        for number in 0..100_u8 {
+            store.set(Key { keyspace, name: &[number] }, b"v", None, Version(1));
+        }
+        let mut names = Vec::new();
+        let mut step =
+            |from| store.walk_by(Grain::Coarse, keyspace, from, 1, |name, _| names.push(name[0]));
+        let places = [0, 1 << 38, 2 << 38, 3 << 38].map(&mut step);
+        assert_eq!(places, [Some(1 << 38), Some(2 << 38), Some(3 << 38), None]);
+        names.sort_unstable();
+        assert!(names.into_iter().eq(0..100), "each key comes once");
     }
 }

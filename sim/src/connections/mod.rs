@@ -34,6 +34,7 @@ use crate::check::heard::Heard;
 use crate::check::incidents::Incidents;
 pub(crate) use crate::check::resp as reply;
 use crate::check::retry_is_safe::RetryIsSafe;
+use crate::check::short_cursors::ShortCursors;
 use crate::check::strictly_serializable::StrictlySerializable;
 use crate::check::victims::Victims;
 use crate::check::{Checkers, Moment, OperationId, Violation};
@@ -70,6 +71,7 @@ pub(crate) struct Connections {
     harm: harm::Harm,
     incidents: Incidents,
     readiness: readiness::Readiness,
+    cursors: ShortCursors,
     followed: Followed,
     ambush: Ambush,
     features: Features,
@@ -292,6 +294,7 @@ impl Connections {
             serializable: StrictlySerializable::default(),
             incidents: Incidents::default(),
             readiness: readiness::Readiness::default(),
+            cursors: ShortCursors::default(),
             followed: Followed::default(),
             ambush: Ambush::default(),
             features: Features::default(),

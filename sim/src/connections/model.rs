@@ -4,7 +4,7 @@ use driftless_core::ring::Level;
 use driftless_core::{Epoch, NodeId};
 
 use crate::check::as_modelled::{self, Finding, Missed, Reader};
-use crate::check::{Moment, strictly_serializable};
+use crate::check::{Moment, short_cursors, strictly_serializable};
 use crate::connections::Clients;
 use crate::connections::client::{Pending, role};
 use crate::excuse::Excuse;
@@ -41,6 +41,9 @@ impl Clients<'_> {
         let (node, thread) = self.connections.place_of(client);
         if let Some(spec) = pending.sent.spec {
             self.connections.harm.closes.answered(self.machines.now, (node, client), spec, answer);
+            if spec.name.ends_with("scan") || spec.name.starts_with("eval") || spec.name == "exec" {
+                self.check_cursors(pending.sent.at, answer);
+            }
         }
         let stale = self.staleness(client).unwrap_or_default();
         let (state, rows) = (&mut self.connections.clients[client], &mut self.counts.rows);
@@ -63,6 +66,13 @@ impl Clients<'_> {
             && !self.connections.waits(client)
         {
             self.connections.model.rests(client as u32, engine.ring().partitioning());
+        }
+    }
+
+    /// Checks the cursors in the reply to a command that was `sent` then.
+    pub(crate) fn check_cursors(&mut self, sent: Moment, reply: &[u8]) {
+        if let Some(what) = self.connections.cursors.judge(sent, reply) {
+            self.report_violation(short_cursors::NAME, what);
         }
     }
 
@@ -94,6 +104,7 @@ impl Clients<'_> {
             let (at, patience) = (Moment(self.machines.now), self.options.timing.patience);
             self.connections.incidents.after_turn(at, (node, thread), engine, patience);
             self.connections.readiness.after_turn((node, thread), engine, self.machines);
+            self.connections.cursors.after_turn(at, (node, thread), engine.ring().level());
         }
         let busy_until = self.machines.nodes[node].threads[thread].busy_until;
         if busy_until > self.machines.now + 5 * MS

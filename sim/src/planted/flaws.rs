@@ -223,6 +223,8 @@ const WITNESSES: &[Witness] = &[
     witness!(MissedNodeUnreported, "OneServer", "balanced_clients_meet_a_split"),
     witness!(RedirectGapIgnored, "OneServer", "balanced_clients_lose_messages"),
     witness!(LateRedirectTrusted, "OneServer", "balanced_clients_meet_a_split"),
+    witness!(CursorStaysLong, "ShortCursors", "a_scan_runs_across_an_upgrade"),
+    witness!(PartitionsDrawnAlike, "AsDocumented", "draws_are_fair"),
 ];
 
 thread_local! {

@@ -3,16 +3,21 @@
 
 use alloc::vec::Vec;
 
+use crate::command::cursor::Cursor;
 use crate::command::flush::is_flush;
 use crate::command::run::{Done, Refusal};
-use crate::command::scan::{PLACE_BITS, ScanOptions, scan_cursor};
+use crate::command::scan::{ScanOptions, scan_cursor};
 use crate::command::spec::Spec;
 use crate::command::transaction::Queued;
 use crate::effort;
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Proto, Reply, put_decimal};
-use crate::store::{KeySet, Store, Value};
+use crate::rng::{Chance, Seed};
+use crate::store::{Grain, KeySet, Store, Value};
 use crate::time::WallTime;
+
+/// RANDOMKEY takes any key once this many draws have met keys that the draft has replaced.
+const DRAWS: usize = 32;
 
 /// Whether a command is one of them.
 pub(super) fn includes(spec: &Spec) -> bool {
@@ -48,7 +53,7 @@ impl AllKeys<'_> {
                     Refusal { spec, stop }.put(reply);
                 }
             }
-            _ => match self.any() {
+            _ => match self.draw().or_else(|| self.any()) {
                 Some(name) => reply.bulk(&name),
                 None => reply.null(),
             },
@@ -77,7 +82,7 @@ impl AllKeys<'_> {
     fn scan<'a>(self, args: &Args<'a>, reply: &mut Reply<'_>) -> Done<'a> {
         let cursor = scan_cursor(args.at(1))?;
         let options = ScanOptions::parse(args)?;
-        self.step(cursor & ((1 << PLACE_BITS) - 1), &options, reply, |next, reply| {
+        self.step(Cursor::of_long(cursor).place, &options, reply, |next, reply| {
             reply.array(2);
             reply.bulk_with(|out| put_decimal(out, next.unwrap_or(0)));
         });
@@ -106,7 +111,8 @@ impl AllKeys<'_> {
             }
         };
         let end = self.frozen.and_then(|frozen| {
-            frozen.scan(keyspace, place, options.count, &mut |name, value| add(name, value, true))
+            let add = |name, value| add(name, value, true);
+            frozen.walk_by(Grain::Coarse, keyspace, place, options.count, add)
         });
         // Both stores order their keys alike, so the draft adds those of the same range.
         let mut next = Some(place);
@@ -125,6 +131,23 @@ impl AllKeys<'_> {
         head(end, reply);
         reply.array(count);
         reply.raw(&bytes);
+    }
+
+    /// A key of either store, each with the same odds.
+    fn draw(self) -> Option<Vec<u8>> {
+        let Self { keyspace, now, draft, .. } = self;
+        let frozen = self.frozen.map_or(0, |frozen| frozen.len(keyspace));
+        let last = (frozen + draft.len(keyspace)).checked_sub(1)?;
+        let mut chance = Chance::new(Seed::from_number(self.chance), 0);
+        for _ in 0..DRAWS {
+            let is_frozen = chance.up_to(last) < frozen;
+            let store = self.frozen.filter(|_| is_frozen).unwrap_or(draft);
+            let name = store.draw(keyspace, chance.bits(), now)?;
+            if !(is_frozen && self.is_fetched(&name)) {
+                return Some(name);
+            }
+        }
+        None
     }
 
     /// Some key, if there is one.

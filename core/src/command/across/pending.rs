@@ -4,11 +4,13 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command::across::rounds::{Calls, Rounds};
-use crate::command::merge::merge;
-use crate::command::scan::{PLACE_BITS, scan_cursor};
+use crate::command::cursor::ScanStep;
+use crate::command::merge::{MergeRule, merge};
+use crate::command::scan::scan_cursor;
 use crate::command::scope::Merge;
-use crate::ids::PartitionId;
+use crate::ids::{Keyspace, PartitionId};
 use crate::resp::{Proto, Reply, Value, decode, put_decimal};
+use crate::ring::Level;
 
 /// The reply to a command that needs no further calls.
 #[derive(Debug)]
@@ -17,11 +19,11 @@ pub(super) enum Pending {
     /// Each of these calls gives it.
     Agreed(Calls),
     /// The parts of a split command, and the part of each key.
-    Split(Calls, Merge, Vec<usize>),
+    Split(Calls, MergeRule, Vec<usize>),
     /// One call for each stream.
     Streams(Calls),
-    /// A step of SCAN in this partition.
-    Step(Calls, PartitionId),
+    /// A step of SCAN in this partition and keyspace.
+    Step(Calls, PartitionId, Keyspace),
 }
 
 impl Pending {
@@ -36,37 +38,38 @@ impl Pending {
                 reply.raw(bytes);
                 return Some(Ok(()));
             }
-            Self::Agreed(it) | Self::Split(it, ..) | Self::Streams(it) | Self::Step(it, _) => it,
+            Self::Agreed(it) | Self::Split(it, ..) | Self::Streams(it) | Self::Step(it, ..) => it,
         };
         let results = rounds.take_results(calls)?;
         let parts: Vec<&[u8]> = results.iter().map(AsRef::as_ref).collect();
         Some(match self {
-            Self::Split(_, how, order) => merge(*how, &parts, order.iter().copied(), reply),
+            Self::Split(_, how, order) => how.apply(&parts, order.iter().copied(), reply),
             Self::Streams(_) => merge_streams(&parts, reply),
-            Self::Step(_, id) => put_step(parts[0], *id, rounds.terms.partitioning.end(), reply),
+            &Self::Step(_, partition, keyspace) => {
+                let step =
+                    ScanStep { partition, partitioning: &rounds.terms.partitioning, keyspace };
+                put_step(parts[0], step, rounds.terms.level, reply)
+            }
             _ if parts.iter().any(|part| *part != parts[0]) => Err(Malformed),
             _ => merge(Merge::First, &parts[..1], core::iter::empty(), reply),
         })
     }
 }
 
-/// Replies with a step of SCAN, and names its partition or the next one in the cursor.
+/// Replies with the `result` of a step of SCAN, whose next place becomes the client's cursor.
 fn put_step(
-    step: &[u8],
-    id: PartitionId,
-    end: PartitionId,
+    result: &[u8],
+    step: ScanStep<'_>,
+    level: Level,
     reply: &mut Reply<'_>,
 ) -> Result<(), Malformed> {
-    let Value::Array(mut items) = decode(step)?.ok_or(Malformed)?.0 else {
-        reply.raw(step);
+    let Value::Array(mut items) = decode(result)?.ok_or(Malformed)?.0 else {
+        reply.raw(result);
         return Ok(());
     };
     let Some(Value::Bulk(place)) = items.next() else { return Err(Malformed) };
-    let cursor = match scan_cursor(place).map_err(|_| Malformed)? {
-        0 if id.0 + 1 == end.0 => 0,
-        0 => u64::from(id.0 + 1) << PLACE_BITS,
-        place => u64::from(id.0) << PLACE_BITS | place,
-    };
+    let place = scan_cursor(place).map_err(|_| Malformed)?;
+    let cursor = step.cursor((place > 0).then_some(place), level);
     reply.array(2);
     reply.bulk_with(|out| put_decimal(out, cursor));
     reply.raw(items.encoded());

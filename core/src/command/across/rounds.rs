@@ -130,8 +130,8 @@ impl Rounds {
     }
 
     /// A random number, which changes with each call.
-    pub(super) fn chance(&self) -> usize {
-        xxh3_64_with_seed(&(self.calls as u64).to_le_bytes(), self.terms.seed) as usize
+    pub(super) fn chance(&self) -> u64 {
+        xxh3_64_with_seed(&(self.calls as u64).to_le_bytes(), self.terms.seed)
     }
 
     /// Returns the calls that `add` adds.

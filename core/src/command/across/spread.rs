@@ -2,6 +2,7 @@
 //! usual function.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use crate::bytes::Reader;
@@ -9,9 +10,10 @@ use crate::command::across::call::{Action, Call, Command};
 use crate::command::across::pending::Pending;
 use crate::command::across::rounds::{Calls, Rounds, encode};
 use crate::command::across::{copies, derived};
+use crate::command::cursor::Cursor;
 use crate::command::long::keys_of;
+use crate::command::merge::MergeRule;
 use crate::command::operation::check;
-use crate::command::scan::{PLACE_BITS, scan_cursor};
 use crate::command::scope::{Merge, Scope};
 use crate::command::sort::patterns;
 use crate::command::spec::KeySpec;
@@ -93,7 +95,7 @@ pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) 
     Some(match (spec.scope, spec.keys) {
         (Scope::Scan, _) => spread.scan(rounds),
         (Scope::EveryRead(how) | Scope::EveryWrite(how), _) => spread.run_everywhere(how, rounds),
-        (Scope::RandomKey, _) => spread.run_everywhere(Merge::FirstFound, rounds),
+        (Scope::RandomKey, _) => spread.draw(rounds),
         _ if !patterns(spec, &args).is_empty() => spread.sort(probe, rounds)?,
         _ if spread.keys.iter().all(|named| named.home == first) => spread.run_at(first, rounds),
         (Scope::SplitRead(how) | Scope::SplitWrite(how), _) => spread.split(how, rounds),
@@ -113,31 +115,47 @@ impl<'a> Spread<'a> {
     /// KEYS, FLUSHDB and their like: each partition of the keyspace runs it.
     fn run_everywhere(&self, how: Merge, rounds: &mut Rounds) -> Pending {
         let command = self.command;
-        let mut homes: Vec<_> = command.reach(&rounds.terms.partitioning).collect();
-        if how == Merge::FirstFound {
-            let first = rounds.chance() % homes.len();
-            homes.rotate_left(first);
-        }
+        let homes = command.reach(&rounds.terms.partitioning);
         let add = |rounds: &mut Rounds| {
             for id in homes {
                 rounds.add(id, &command.call(), command.writes());
             }
         };
         let calls = rounds.collect(add);
-        Pending::Split(calls, how, Vec::new())
+        Pending::Split(calls, how.into(), Vec::new())
+    }
+
+    /// RANDOMKEY: each partition of the keyspace counts its keys, and draws one.
+    fn draw(&self, rounds: &mut Rounds) -> Pending {
+        let draw = self.command.call();
+        let count = Call { words: &encode(&[b"DBSIZE"]), ..draw };
+        let homes = self.command.reach(&rounds.terms.partitioning);
+        let rule = MergeRule::Drawn(rounds.chance());
+        let add = |rounds: &mut Rounds| {
+            for id in homes {
+                rounds.add(id, &count, false);
+                rounds.add(id, &draw, false);
+            }
+        };
+        Pending::Split(rounds.collect(add), rule, Vec::new())
     }
 
     /// SCAN goes on in the partition of its cursor. After a resharding, it begins again.
     fn scan(&self, rounds: &mut Rounds) -> Pending {
         let partitioning = rounds.terms.partitioning;
+        let keyspace = self.command.keyspace;
+        let is_current = |cursor: &Cursor| cursor.partition.is_none_or(|id| partitioning.has(id));
+        let parsed = Cursor::parse(self.args.at(1)).ok();
+        let cursor = parsed.filter(is_current).unwrap_or(Cursor::ZERO);
+        let id = cursor.partition.or(partitioning.whole(keyspace)).unwrap_or(partitioning.first());
+        let place = cursor.place.to_string();
         let mut words = self.args.iter().collect::<Vec<_>>();
-        let mut id = PartitionId((scan_cursor(words[1]).unwrap_or(0) >> PLACE_BITS) as u32);
-        if !partitioning.has(id) {
-            words[1] = if id.0 == 0 { words[1] } else { b"0" };
-            id = partitioning.whole(self.command.keyspace).unwrap_or(partitioning.first());
+        // The participant refuses a malformed cursor.
+        if parsed.is_some() {
+            words[1] = place.as_bytes();
         }
         let call = Call { words: &encode(&words), ..self.command.call() };
-        Pending::Step(rounds.collect(|rounds| rounds.add(id, &call, false)), id)
+        Pending::Step(rounds.collect(|rounds| rounds.add(id, &call, false)), id, keyspace)
     }
 
     /// MGET, DEL and their like: each partition gets its own keys.
@@ -155,7 +173,7 @@ impl<'a> Spread<'a> {
                 rounds.add(*home, &call, self.command.writes());
             }
         });
-        Pending::Split(calls, how, order.collect())
+        Pending::Split(calls, how.into(), order.collect())
     }
 
     /// XREAD and XREADGROUP: one call for each stream. No stream may deliver if another one fails,

@@ -24,6 +24,7 @@ pub(crate) mod read_after_wait;
 pub mod reply_matches_commit;
 pub(crate) mod retry_is_safe;
 pub mod search;
+pub(crate) mod short_cursors;
 pub(crate) mod sizes;
 pub(crate) mod stays_connected;
 pub(crate) mod strictly_serializable;

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::resp::decode;
 
+use crate::check::Moment;
 use crate::check::as_documented::{AS_DOCUMENTED, PROMPT};
 use crate::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party};
@@ -21,12 +22,20 @@ const SILENCE: Time = 20 * MS;
 /// With 8 choices, fewer than 4 different replies have a probability below one in 10^11.
 const TRIES: usize = 32;
 const LEAST_DIFFERENT: usize = 4;
+/// The draws for each possible reply. Half more or less is five standard deviations away.
+const DRAWS: usize = 100;
+/// The variable with the cursor of the scan that is under way.
+const CURSOR: &str = "$cursor";
+/// A scan that takes more steps is caught in a loop.
+const MOST_STEPS: usize = 1_000;
 
 /// The connections and variables of a scenario.
 #[derive(Debug, Default)]
 pub(super) struct Dialogs {
     clients: BTreeMap<String, usize>,
     variables: BTreeMap<String, String>,
+    /// The names that the scan has returned so far.
+    scanned: BTreeSet<String>,
 }
 
 impl Dialogs {
@@ -52,7 +61,8 @@ impl Dialogs {
         within: Option<Time>,
     ) -> Option<(&'static str, String)> {
         let (client, begun) = (self.clients[name], world.now());
-        let mut dialog = Dialog { world, client, variables: &mut self.variables };
+        let Self { variables, scanned, .. } = self;
+        let mut dialog = Dialog { world, client, began: Moment(begun), variables, scanned };
         if let Err(what) = dialog.play(step) {
             return Some((AS_DOCUMENTED, what));
         }
@@ -64,7 +74,9 @@ impl Dialogs {
 struct Dialog<'w> {
     world: &'w mut World,
     client: usize,
+    began: Moment,
     variables: &'w mut BTreeMap<String, String>,
+    scanned: &'w mut BTreeSet<String>,
 }
 
 impl Dialog<'_> {
@@ -78,6 +90,13 @@ impl Dialog<'_> {
                 self.expect(pattern, pattern.starts_with('>'))?;
             }
             Step::Varies(commands) => self.vary(commands)?,
+            Step::Draws(commands, count) => self.draw(commands, *count)?,
+            Step::Scans(commands, None) => {
+                if self.scan_step(commands)? {
+                    return Err("its scan has ended".into());
+                }
+            }
+            Step::Scans(commands, Some(count)) => self.finish_scan(commands, *count)?,
             Step::Gets(pattern) => self.expect(pattern, true)?,
             Step::GetsNothing => {
                 self.world.run_until(now + SILENCE);
@@ -118,17 +137,58 @@ impl Dialog<'_> {
     fn vary(&mut self, commands: &[Vec<String>]) -> Result<(), String> {
         let mut replies = BTreeSet::new();
         for _ in 0..TRIES {
-            let mut last = String::new();
-            for words in commands {
-                self.send(words, false);
-                last = self.next(false)?;
-            }
-            replies.insert(last);
+            replies.insert(self.last_reply(commands)?);
             if replies.len() == LEAST_DIFFERENT {
                 return Ok(());
             }
         }
         Err(format!("it gets only {replies:?} in {TRIES} tries"))
+    }
+
+    fn draw(&mut self, commands: &[Vec<String>], count: usize) -> Result<(), String> {
+        let mut times = BTreeMap::new();
+        for _ in 0..count * DRAWS {
+            *times.entry(self.last_reply(commands)?).or_insert(0_usize) += 1;
+        }
+        let is_even = times.values().all(|times| times.abs_diff(DRAWS) < DRAWS / 2);
+        if is_even && times.len() == count { Ok(()) } else { Err(format!("it gets {times:?}")) }
+    }
+
+    fn finish_scan(&mut self, commands: &[Vec<String>], count: usize) -> Result<(), String> {
+        for _ in 0..MOST_STEPS {
+            if self.scan_step(commands)? {
+                let found = std::mem::take(self.scanned).len();
+                return if found == count {
+                    Ok(())
+                } else {
+                    Err(format!("it finds {found} names"))
+                };
+            }
+        }
+        Err("its scan does not end".into())
+    }
+
+    /// Returns whether the scan has ended.
+    fn scan_step(&mut self, commands: &[Vec<String>]) -> Result<bool, String> {
+        self.variables.entry(CURSOR.into()).or_insert_with(|| "0".into());
+        self.began = Moment(self.world.now());
+        let got = self.last_reply(commands)?;
+        let (cursor, names) = got.split_once(", [").ok_or_else(|| unwanted(&got))?;
+        let cursor = cursor.trim_start_matches('[');
+        let names = names.trim_end_matches(']').split_terminator(", ");
+        self.scanned.extend(names.map(String::from));
+        self.variables.insert(CURSOR.into(), cursor.into());
+        Ok(cursor == "0")
+    }
+
+    /// Sends commands one at a time.
+    fn last_reply(&mut self, commands: &[Vec<String>]) -> Result<String, String> {
+        let mut last = String::new();
+        for words in commands {
+            self.send(words, false);
+            last = self.next(false)?;
+        }
+        Ok(last)
     }
 
     /// Lets time pass until a value has arrived, and no longer.
@@ -155,7 +215,8 @@ impl Dialog<'_> {
             }
             at += length;
         };
-        inbox.drain(at..at + length);
+        let reply: Vec<u8> = inbox.drain(at..at + length).collect();
+        self.world.clients().check_cursors(self.began, &reply);
         let (now, party) = (self.world.now(), Party::client(self.client));
         self.world.trace.tell(now, party, Kind::Routine, format_args!("gets {text:?}"));
         Some(text)
@@ -179,6 +240,9 @@ mod tests {
             ("a gets ...", "AsDocumented", "it gets nothing"),
             ("a is closed", "AsDocumented", "it stays open"),
             ("a varies: PING", "AsDocumented", "in 32 tries"),
+            ("a draws 2: PING", "AsDocumented", "it gets {\"+PONG\": 200}"),
+            ("a scans: SCAN $cursor", "AsDocumented", "its scan has ended"),
+            ("a scans 1: SCAN $cursor", "AsDocumented", "it finds 0 names"),
             ("a within 1us: SET k 1 -> +OK", "Prompt", "it takes"),
         ] {
             let report = replay(&format!("cluster nodes=1\nopen a at n1\n{lines}"));

@@ -15,6 +15,10 @@ pub(in crate::scenario) enum Step {
     Ask(Vec<String>, String),
     /// Repeats commands, until the last one has had several different replies.
     Varies(Vec<Vec<String>>),
+    /// Repeats commands, whose last one must get this many different replies about equally often.
+    Draws(Vec<Vec<String>>, usize),
+    /// Takes steps of a scan. With a number, it goes to the end, and must have that many names.
+    Scans(Vec<Vec<String>>, Option<usize>),
     /// The next reply or message must fit a pattern.
     Gets(String),
     GetsNothing,
@@ -39,7 +43,16 @@ fn step(text: &str) -> Parsed<Step> {
             Some((command, pattern)) => Step::Ask(command_words(command)?, pattern.into()),
             None => Step::Send(command_words(rest)?),
         },
-        ("varies:", all) => Step::Varies(all.split(';').map(command_words).collect::<Parsed<_>>()?),
+        ("varies:", all) => Step::Varies(commands(all)?),
+        ("draws", rest) => {
+            let (count, all) = rest.split_once(':').ok_or("`draws` needs a number and a colon")?;
+            Step::Draws(commands(all)?, number(count)? as usize)
+        }
+        ("scans:", all) => Step::Scans(commands(all)?, None),
+        ("scans", rest) => {
+            let (count, all) = rest.split_once(':').ok_or("`scans` needs a colon")?;
+            Step::Scans(commands(all)?, Some(number(count)? as usize))
+        }
         ("gets", "nothing") => Step::GetsNothing,
         ("gets", pattern) => Step::Gets(pattern.into()),
         ("is", "closed") => Step::IsClosed,
@@ -48,6 +61,10 @@ fn step(text: &str) -> Parsed<Step> {
         ("reports", what) => Step::Report(report(what)?),
         _ => return Err(format!("unknown action `{text}` of a connection")),
     })
+}
+
+fn commands(text: &str) -> Parsed<Vec<Vec<String>>> {
+    text.split(';').map(command_words).collect()
 }
 
 fn report(text: &str) -> Parsed<Report> {

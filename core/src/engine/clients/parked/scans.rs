@@ -7,8 +7,8 @@ use alloc::collections::BTreeMap;
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
-use crate::command::ScanOptions;
-use crate::context::{Context, is_within_partition, longest_step};
+use crate::command::{Cursor, ScanOptions};
+use crate::context::{Context, longest_step};
 use crate::engine::clients::parked::Parts;
 use crate::engine::clients::route::router::partitioning_for;
 use crate::engine::clients::{Asked, StoredCommand};
@@ -118,7 +118,8 @@ impl Page {
         }
         let added = self.count - before;
         // A step that ends within its partition has visited all that it may, matching or not.
-        let used = if is_within_partition(cursor) { longest.max(added) } else { added };
+        let is_within = Cursor::parse(cursor).is_ok_and(|cursor| cursor.place > 0);
+        let used = if is_within { longest.max(added) } else { added };
         self.wanted = self.wanted.saturating_sub(used);
         Some(())
     }

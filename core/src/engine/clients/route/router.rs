@@ -1,16 +1,15 @@
 //! Brings each command to the partitions of its keys, in parts if they are several.
 
 use alloc::collections::BTreeMap;
+use alloc::string::ToString as _;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::command::connection::{NodeAddress, is_of_sentinel};
 use crate::command::spec::flag;
-use crate::command::{self, Merge, Scope, Spec, Unresolved};
-use crate::context::{
-    Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor, sample_options,
-    writes,
-};
+use crate::command::{self, Cursor, DBSIZE, Merge, MergeRule, Scope, Spec, Unresolved};
+use crate::config::Flaw;
+use crate::context::{Context, Origin, Request, sample_options, writes};
 use crate::engine::clients::Asked;
 use crate::engine::clients::admit::eventual::{FLUSHALL, level_of_flush};
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
@@ -221,6 +220,10 @@ impl Router {
         if refuses_copies(asked, ids.len(), context) {
             return;
         }
+        if asked.spec.scope == Scope::RandomKey && !Flaw::PartitionsDrawnAlike.active(context.flaw)
+        {
+            return self.draw(&ids, asked, partitions, context);
+        }
         let gather =
             context.sessions.split(asked.ticket, merge, asked.proto, ids.len(), Vec::new());
         if let Some(gather) = gather {
@@ -230,6 +233,29 @@ impl Router {
         let start = context.chance.up_to(ids.len() as u64 - 1) as usize;
         ids.rotate_left(start);
         self.ask_parts(&ids, asked, partitions, context);
+    }
+
+    /// RANDOMKEY: asks each of these partitions for the number of its keys, and for one of them.
+    fn draw(
+        &self,
+        ids: &[PartitionId],
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let rule = MergeRule::Drawn(context.chance.bits());
+        let gather = context.sessions.split(asked.ticket, rule, asked.proto, 2 * ids.len(), vec![]);
+        if let Some(gather) = gather {
+            gather.bound(context.config.limits.result_bytes, Vec::new());
+        }
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let args = buffer.compose(&mut bytes, &[b"DBSIZE"]);
+        let count = &Asked { spec: DBSIZE.spec(), args, ..*asked };
+        for (part, &id) in (0..).step_by(2).zip(ids) {
+            self.ask(id, count, part, &count.args, partitions, context);
+            self.ask(id, asked, part + 1, &asked.args, partitions, context);
+        }
     }
 
     /// Ends a FLUSHALL that the consensus partitions have applied.
@@ -274,25 +300,26 @@ impl Router {
     /// the partitions of other leaders.
     fn scan(&self, asked: &Asked<'_>, partitions: &mut Partitions, context: &mut Context<'_>) {
         let partitioning = partitioning_for(asked.agreed.eventual, context);
-        let named = partition_of_cursor(asked.args.at(1));
+        let cursor = Cursor::parse(asked.args.at(1)).ok();
         let first = partitioning.first();
         // A scan goes on in its partition, whichever node leads that now. The partition also
         // refuses malformed cursors.
-        let begun = named.is_none() || is_within_partition(asked.args.at(1));
-        let named = named.filter(|id| id.0 > 0).unwrap_or(first);
+        let begun = cursor.is_none_or(|cursor| cursor.place > 0);
+        let start = partitioning.whole(asked.keyspace).unwrap_or(first);
+        let named = cursor.and_then(|cursor| cursor.partition).unwrap_or(start);
         // The cursor may come from a node with another ring. Then the scan begins again.
         let foreign = !partitioning.has(named) && (named < first || context.ring.has(named));
         let part = if foreign || !begun { self.part_asked(asked, context) } else { Part::Whole };
-        let from = if foreign { first } else { named };
+        let from = if foreign { start } else { named };
         let mut rest = (from.0..partitioning.end().0).map(PartitionId);
         match rest.find(|id| self.covers(part, *id, context)) {
             Some(id) if id == named => self.ask(id, asked, 0, &asked.args, partitions, context),
             Some(id) => {
                 let mut buffer = ArgsBuffer::default();
                 let mut bytes = Vec::new();
-                let cursor = cursor_of(id);
+                let cursor = Cursor::start_of(id).long().to_string();
                 let mut words: Vec<&[u8]> = asked.args.iter().collect();
-                words[1] = &cursor;
+                words[1] = cursor.as_bytes();
                 let args = buffer.compose(&mut bytes, &words);
                 self.ask(id, asked, 0, &args, partitions, context);
             }

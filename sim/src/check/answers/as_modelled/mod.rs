@@ -99,7 +99,7 @@ pub struct Sent {
     pub(crate) spec: Option<&'static Spec>,
     /// Its words, if the checker judges its client.
     pub words: Option<Command>,
-    at: Moment,
+    pub(crate) at: Moment,
 }
 
 /// How a client reads.
