@@ -1,5 +1,5 @@
 //! When and how often keys were used, as far as this replica has seen. Only the choice of keys to
-//! evict depends on it, so it is neither replicated nor stored.
+//! evict and the replies of OBJECT depend on it, so it is neither replicated nor stored.
 //!
 //! The table is a set-associative cache with about a cell for each key. A new key replaces the
 //! coldest cell of its bucket. So a key without a cell is colder than all keys in its bucket.
@@ -31,6 +31,8 @@ const DECAY_EVERY: Span = Span::millis(60_000);
 #[derive(Debug)]
 pub(crate) struct Accesses {
     buckets: Vec<[Cell; WAYS]>,
+    /// For each bucket: the tick of the last use of any key that has lost its cell there.
+    dropped: Vec<u32>,
     secret: u64,
     began: Instant,
     /// When a key last lost its cell to another one, or else when the table began.
@@ -59,11 +61,12 @@ pub(crate) struct Heat {
 impl Accesses {
     pub(crate) fn new(secret: u64, now: Instant) -> Self {
         let buckets = vec![[Cell::default(); WAYS]; 1 << LEAST_BITS];
-        Self { buckets, secret, began: now, complete_since: now, by_frequency: false }
+        let dropped = vec![0; buckets.len()];
+        Self { buckets, dropped, secret, began: now, complete_since: now, by_frequency: false }
     }
 
     pub(crate) fn memory(&self) -> usize {
-        size_of_val(self.buckets.as_slice())
+        size_of_val(self.buckets.as_slice()) + size_of_val(self.dropped.as_slice())
     }
 
     /// How long it has noted accesses.
@@ -77,6 +80,8 @@ impl Accesses {
             let half = self.buckets.len();
             self.buckets.reserve_exact(half);
             self.buckets.extend_from_within(..);
+            self.dropped.reserve_exact(half);
+            self.dropped.extend_from_within(..);
             let bit = (half >> LEAST_BITS) as u32;
             for (at, bucket) in self.buckets.iter_mut().enumerate() {
                 let is_foreign = |cell: &&mut Cell| (cell.tag() & bit != 0) != (at >= half);
@@ -101,6 +106,7 @@ impl Accesses {
             let coldest = bucket.iter_mut().min_by_key(rank).expect("a bucket has cells");
             if !coldest.is_empty() {
                 self.complete_since = now;
+                self.dropped[at] = later(self.dropped[at], coldest.tick, tick);
             }
             (coldest, FIRST_COUNT)
         };
@@ -114,10 +120,22 @@ impl Accesses {
         cell.copied().unwrap_or_default().heat(self.tick(now))
     }
 
-    /// Frees the cell of a key that is evicted.
-    pub(crate) fn forget(&mut self, key: Key<'_>) {
+    /// The time for which a key has surely not been used. Clients delete keys by it, so a key
+    /// without a cell counts as the last one that has lost its cell in that bucket.
+    pub(crate) fn least_idle(&self, key: Key<'_>, now: Instant) -> Span {
         let (at, tag) = self.place_of(self.hash_of(key));
+        let cell = self.buckets[at].iter().find(|cell| cell.holds(tag));
+        let used = cell.map_or(self.dropped[at], |cell| cell.tick);
+        Span(u64::from(self.tick(now).wrapping_sub(used)) * TICK.0)
+    }
+
+    /// Frees the cell of a key that is evicted.
+    pub(crate) fn forget(&mut self, key: Key<'_>, now: Instant) {
+        let (at, tag) = self.place_of(self.hash_of(key));
+        let tick = self.tick(now);
         if let Some(cell) = self.buckets[at].iter_mut().find(|cell| cell.holds(tag)) {
+            // The key stays if it is written before its eviction is applied.
+            self.dropped[at] = later(self.dropped[at], cell.tick, tick);
             *cell = Cell::default();
         }
     }
@@ -135,6 +153,11 @@ impl Accesses {
     fn tick(&self, now: Instant) -> u32 {
         (now.since(self.began).0 / TICK.0) as u32
     }
+}
+
+/// The later of two ticks before `now`.
+fn later(one: u32, other: u32, now: u32) -> u32 {
+    if now.wrapping_sub(one) < now.wrapping_sub(other) { one } else { other }
 }
 
 impl Cell {
@@ -192,6 +215,22 @@ mod tests {
             assert_eq!(idle, second(1_000).since(second(number)), "key {number}");
         }
         assert_eq!(accesses.heat(key(b"never"), second(1_000)).idle, Span::millis(1_000_000));
+    }
+
+    #[test]
+    fn a_key_that_has_lost_its_cell_is_never_idle_for_too_long() {
+        let mut accesses = Accesses::new(7, second(0));
+        let chance = &mut Chance::new(Seed::from_number(1), 0);
+        for number in 1..=1_000_u64 {
+            accesses.note(access_hash(key(&number.to_le_bytes()), 7), second(number), chance);
+        }
+        accesses.forget(key(&999_u64.to_le_bytes()), second(1_000));
+        accesses.reserve(1_000);
+        for number in 1..=1_000_u64 {
+            let idle = accesses.least_idle(key(&number.to_le_bytes()), second(2_000));
+            assert!(idle <= second(2_000).since(second(number)), "key {number}: {idle:?}");
+            assert!(idle >= Span::millis(1_000_000), "key {number}: {idle:?}");
+        }
     }
 
     #[test]

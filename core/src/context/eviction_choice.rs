@@ -159,7 +159,7 @@ impl Victims {
             victims.retain(|victim| accesses.heat(victim.key, now).idle >= now.since(previous));
         }
         for victim in &victims {
-            accesses.forget(victim.key);
+            accesses.forget(victim.key, now);
         }
         victims
     }

@@ -322,13 +322,13 @@ impl Eviction {
             return;
         }
         let key = command::keys_of(spec, args, keyspace).next().expect("the read has found it");
-        let heat = accesses.heat(key, context.now.mono);
+        let now = context.now.mono;
         answer.clear();
         let mut reply = Reply::new(answer, proto);
         match spec.id {
-            FREQ => reply.count(heat.frequency.into()),
+            FREQ => reply.count(accesses.heat(key, now).frequency.into()),
             _ if accesses.by_frequency => reply.error(NO_IDLE_TIME),
-            _ => reply.count(heat.idle.as_millis() / 1_000),
+            _ => reply.count(accesses.least_idle(key, now).as_millis() / 1_000),
         }
     }
 }
