@@ -21,6 +21,8 @@ const DATA_PART: u64 = 3;
 const RESERVE_PART: u64 = 8;
 /// A node with less than this part of its disk free is out of disk, however few its keys are.
 const LAST_PART: u64 = 16;
+/// A snapshot has a header, and the answers to forwarded writes, beside its keys.
+pub(crate) const BESIDE_KEYS: u64 = 64 << 10;
 /// A write or a moving replica may overfill a node by this part. Otherwise no node could replace a
 /// full one of the same size.
 const TOLERANCE_PART: u64 = 8;

@@ -68,11 +68,19 @@ impl Capacities {
         if self.max_disk > 0 { volume.min(self.max_disk) } else { volume }
     }
 
+    /// Takes the bytes of an engine's files before its recovery. Engines that start sooner would
+    /// otherwise take them for free space.
+    pub(crate) fn note_files(&self, engine: EngineId, bytes: u64) {
+        self.state().usages[usize::from(engine.0)].log = bytes;
+    }
+
     /// Takes what an engine uses, and returns its capacity on a volume with this room.
     pub fn exchange(&self, engine: EngineId, usage: Usage, volume: u64) -> Capacity {
         let mut state = self.state();
         let own = usize::from(engine.0);
-        state.usages[own] = Usage::default();
+        let before = std::mem::take(&mut state.usages[own]);
+        // An engine has no figures before its first turn.
+        let usage = if usage == Usage::default() { before } else { usage };
         let elsewhere = state.usages.iter().copied().fold(Usage::default(), Usage::plus);
         state.usages[own] = usage;
         let memory = if state.max_memory > 0 { state.max_memory } else { self.derived() };
@@ -158,5 +166,27 @@ impl Capacities {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::Flags;
+
+    #[test]
+    fn the_files_of_an_engine_count_before_its_first_measurement() {
+        let mut settings = Settings::check(&Flags::default()).expect("the defaults are valid");
+        settings.shared.engines = 2;
+        let capacities = Capacities::new(&settings);
+        let files_beside = |engine, usage| {
+            capacities.exchange(EngineId(engine), usage, u64::MAX).elsewhere.files()
+        };
+        capacities.note_files(EngineId(1), 500);
+        assert_eq!(files_beside(0, Usage::default()), 500);
+        files_beside(1, Usage::default());
+        assert_eq!(files_beside(0, Usage::default()), 500);
+        files_beside(1, Usage { log: 300, ..Usage::default() });
+        assert_eq!(files_beside(0, Usage::default()), 300);
     }
 }

@@ -326,6 +326,8 @@ pub enum Flaw {
     CursorStaysLong,
     /// RANDOMKEY picks a partition regardless of the number of its keys.
     PartitionsDrawnAlike,
+    /// A snapshot begins if it alone fits into the free disk of the last measurement.
+    SnapshotsTakeLastByte,
 }
 
 impl Flaw {

@@ -47,6 +47,10 @@ pub(super) struct Meter {
     capacity: Option<Capacity>,
     usage: Usage,
     holdings: Holdings,
+    /// Bytes of the snapshots at the last measurement, and at the last one before the capacity. The
+    /// driver has given that one to the other engines.
+    snapshots: u64,
+    shared_snapshots: u64,
     /// No measurement comes before this time.
     next: Instant,
     /// Whether a partition or a report has changed since the last measurement.
@@ -87,6 +91,8 @@ impl Default for Meter {
             capacity,
             usage,
             holdings: Holdings::default(),
+            snapshots: 0,
+            shared_snapshots: 0,
             next,
             is_stale,
             is_urgent,
@@ -109,6 +115,7 @@ impl Turn<'_> {
         let Engine { shared, meter, .. } = &mut *self.engine;
         let limits = |it: Capacity| (it.memory, it.policy);
         let before = meter.capacity.replace(capacity);
+        meter.shared_snapshots = meter.snapshots;
         if before.map(limits) != Some(limits(capacity)) {
             // The commands of this turn meet the new limits.
             meter.next = shared.now.mono;
@@ -313,6 +320,9 @@ impl Meter {
         let me = context.config.node;
         self.usage = usage_of(partitions, &capacity, context);
         self.growth = 0;
+        self.snapshots = context.wal.snapshot_bytes();
+        context.peers.rooms.counted_snapshots =
+            if context.config.engines == 1 { self.snapshots } else { self.shared_snapshots };
         note_peak(partitions, context);
         if has_budget(context) {
             self.holdings.book(partitions, &mut self.usage, context);

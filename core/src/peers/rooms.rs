@@ -27,6 +27,8 @@ pub(crate) struct Rooms {
     /// The partitions that need the full disks among their replicas, and until when that counts.
     needing_disks: BTreeMap<PartitionId, Instant>,
     pub(crate) disk_allowance: DiskAllowance,
+    /// Bytes of this engine's snapshots that all engines count in the room of their node.
+    pub(crate) counted_snapshots: u64,
     pub(crate) drafted: Drafted,
     pub(crate) long_drafts: LongDrafts,
     pub(crate) permits: Permits,
@@ -68,6 +70,7 @@ impl Default for Rooms {
             favoured: None,
             needing_disks: BTreeMap::new(),
             disk_allowance: DiskAllowance::UNLIMITED,
+            counted_snapshots: 0,
             drafted: Drafted::default(),
             long_drafts: LongDrafts::default(),
             large_calls: LargeCalls::default(),

@@ -72,6 +72,12 @@ impl Wal {
         is_named && self.finished.iter().all(|finished| finished.partition != id)
     }
 
+    /// Whether no snapshot is under way, and none waits for its successor to become durable.
+    pub(crate) fn are_all_settled(&self) -> bool {
+        !self.has_snapshot_under_way()
+            && self.partitions.values().all(|log| log.logged == log.durable)
+    }
+
     /// The index of the newest snapshot that is on disk or on its way there. Earlier entries may be
     /// removed.
     pub fn snapshot_index(&self, partition: PartitionId) -> Index {

@@ -159,6 +159,9 @@ impl StartingEngine {
         let id = self.config.engine;
         let inbox = inboxes[usize::from(id.0)].clone();
         self.config.limits.volume_bytes = runtime_settings.capacities.disk(u64::MAX);
+        // The recovery reports a directory that cannot be listed.
+        let files = self.disk.list().unwrap_or_default();
+        runtime_settings.capacities.note_files(id, files.iter().map(|(_, bytes)| bytes).sum());
         let budget = runtime_settings.capacities.budget().of_engine(inboxes.len());
         let mut loss = AcceptedLoss::read(&settings.own.data_dir, id);
         let mut extra = config::extra(&settings, &extras, budget);

@@ -225,6 +225,7 @@ const WITNESSES: &[Witness] = &[
     witness!(LateRedirectTrusted, "OneServer", "balanced_clients_meet_a_split"),
     witness!(CursorStaysLong, "ShortCursors", "a_scan_runs_across_an_upgrade"),
     witness!(PartitionsDrawnAlike, "AsDocumented", "draws_are_fair"),
+    witness!(SnapshotsTakeLastByte, "expect", "snapshots_leave_a_full_node_room_to_run"),
 ];
 
 thread_local! {

@@ -343,6 +343,14 @@ impl Parser<'_> {
                 self.at += 1;
                 Expectation::Waits(client.to_string())
             }
+            _ if self.peek() == Some("keeps") => {
+                self.at -= 1;
+                let target = self.target()?;
+                self.at += 1;
+                let bytes = number(&self.word()?)?;
+                self.expect("free")?;
+                Expectation::KeepsFree { target, bytes }
+            }
             _ if self.peek() == Some("has") => {
                 self.at -= 1;
                 let target = if self.optional("each") { None } else { Some(self.target()?) };

@@ -383,6 +383,11 @@ impl Runner<'_> {
             Expectation::Has { target, count, stock } => {
                 self.await_stock(target.as_ref(), (*count, *stock), until)?
             }
+            Expectation::KeepsFree { target, bytes } => {
+                let node = self.node(target)?;
+                let has_less = self.world.run_while(until, |world| world.free_disk(node) < *bytes);
+                has_less.then(|| format!("n{} has {} free", node + 1, self.world.free_disk(node)))
+            }
             Expectation::Copies(count) => {
                 let there =
                     self.world.run_while(until, |world| world.fewest_copies() >= Some(*count));

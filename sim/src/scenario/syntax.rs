@@ -169,6 +169,8 @@ pub(super) enum Expectation {
     Sees { target: Target, other: Target, liveness: Liveness },
     /// The eventual replicas of a node, or of each running one, have this number of something.
     Has { target: Option<Target>, count: u64, stock: Stock },
+    /// The files of a node leave this many bytes of its disk free, all the time.
+    KeepsFree { target: Target, bytes: u64 },
     /// Running nodes have at least this number of filled replicas of each eventual partition.
     Copies(usize),
     /// The run has been in a rare state.

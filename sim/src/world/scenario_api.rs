@@ -128,6 +128,14 @@ impl World {
         self.nemesis.own_disks.insert(node, bytes);
     }
 
+    /// The bytes of a node's disk that its files leave free.
+    pub(crate) fn free_disk(&self, node: usize) -> u64 {
+        let disk = self.nemesis.own_disks.get(&node).copied().or(self.nemesis.disk);
+        let threads = self.machines.nodes[node].threads.iter();
+        let files: u64 = threads.map(|thread| thread.disk.recorded_bytes()).sum();
+        disk.unwrap_or(u64::MAX).saturating_sub(files)
+    }
+
     /// The state of another node in the view of a node.
     pub fn opinion(&self, node: usize, other: usize) -> Option<Liveness> {
         let machine = self.machines.nodes[node].gossip.machine.as_ref()?;

@@ -4,12 +4,10 @@
 use crate::config::Size;
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions, stagger};
-use crate::room::Occupancy;
+use crate::room::{BESIDE_KEYS, Occupancy};
 
 /// Files of less than this part of the disk are not worth an early snapshot.
 const SMALL_PART: u64 = 4;
-/// A snapshot has a header, and the answers to forwarded writes, beside its keys.
-const BESIDE_KEYS: u64 = 64 << 10;
 /// A restart applies a log of writes this large about as fast as it loads a snapshot.
 const LARGE_WRITE: usize = 1 << 10;
 /// Such a log may be this many times as large as the keys. Snapshots then add a third to the bytes

@@ -443,7 +443,7 @@ impl Partitions {
 
     #[cold]
     fn begin_snapshot(&mut self, id: PartitionId, is_urgent: bool, context: &mut Context<'_>) {
-        let has_room = has_room_on_disk(self.get(id).map_or(0, Partition::data), context);
+        let has_room = has_room_on_disk(id, self.get(id).map_or(0, Partition::data), context);
         if !has_room || !(is_urgent || self.stagger.ask(id, context)) {
             return;
         }

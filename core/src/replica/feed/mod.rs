@@ -467,7 +467,7 @@ impl Feed {
         // A new snapshot helps only if it would contain more entries than the newest one.
         let (settled, _) = leader.contents.settled?;
         let helps = newest.map_or(Index(0), |snapshot| snapshot.last().0) < settled;
-        if helps && has_room_on_disk(data, context) {
+        if helps && has_room_on_disk(leader.contents.partition, data, context) {
             leader.wants_snapshot = true;
             return None;
         }

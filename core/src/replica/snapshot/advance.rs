@@ -31,7 +31,8 @@ impl Replica {
     pub(crate) fn on_read(&mut self, node: NodeId, block: &Block<'_>, context: &mut Context<'_>) {
         let is_intact = self.feeds.on_read(node, block, &mut self.base.raft, context);
         // The next start would need the bad file, unless a snapshot replaces it.
-        if !is_intact && has_room_on_disk(self.base.store.live_memory() as u64, context) {
+        let data = self.base.store.live_memory() as u64;
+        if !is_intact && has_room_on_disk(self.base.id, data, context) {
             self.snapshot.want_again();
         }
     }

@@ -2,6 +2,7 @@
 //! [installs](install) one from a leader. Its [feeds](super::feed) send them to followers.
 //!
 //! * `save`: writes a snapshot of the keys in memory to the disk.
+//! * `disk_room`: whether such a snapshot fits.
 //! * `install`: the follower's side of `InstallSnapshot`.
 //! * `chunks`: makes the chunks of a snapshot from memory.
 //! * `format`: the content of a snapshot.
@@ -11,6 +12,7 @@
 mod advance;
 pub(super) mod backup;
 mod chunks;
+mod disk_room;
 pub(super) mod format;
 mod install;
 mod save;
@@ -24,7 +26,7 @@ use crate::store::Store;
 use crate::time::Instant;
 
 pub(super) use chunks::{Chunks, Contents};
-pub(crate) use save::has_room_on_disk;
+pub(crate) use disk_room::has_room_on_disk;
 
 use install::Taking;
 use save::Saving;

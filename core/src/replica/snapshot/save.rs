@@ -77,21 +77,3 @@ impl Snapshots {
         }
     }
 }
-
-/// Whether the disk can hold a new snapshot of `data` bytes. A write that fails would stop the
-/// node, and then no client could delete a key.
-pub(crate) fn has_room_on_disk(data: u64, context: &Context<'_>) -> bool {
-    let Some(room) = context.peers.rooms.of(context.config.node) else { return true };
-    if room.used.data < room.free_disk() {
-        return true;
-    }
-    // All engines hear at once that the disk is full, and none knows what the others begin. Half of
-    // the free bytes may also be zeros ahead of their logs.
-    // A node that writes wait for keeps nothing back, because only snapshots can make room.
-    let me = context.config.node;
-    let is_spared = |id| context.ring.keeps(me, id) && context.spares(id, me);
-    let is_out =
-        context.is_out_of_disk(me) && context.ring.partitioning().each_partition().any(is_spared);
-    let parts = if is_out { 2 * u64::from(context.config.engines) } else { 1 };
-    !context.wal.has_snapshot_under_way() && data < room.free_disk() / parts
-}

@@ -1,0 +1,60 @@
+//! Whether a new snapshot fits on the disk. A write that fails would stop the node, and then no
+//! client could delete a key.
+//!
+//! The log shrinks only once all its partitions have a snapshot. On a nearly full disk, these add
+//! up until the next one does not fit, and free nothing.
+//!
+//! **Invariant: the snapshots that the room of a node does not count yet fit into its free disk.**
+//! Either all of them fit, or each engine has at most one such snapshot.
+
+use crate::config::Flaw;
+use crate::context::Context;
+use crate::ids::PartitionId;
+use crate::room::{BESIDE_KEYS, Occupancy};
+
+/// The bytes that snapshots leave to the log of each engine: for its zeros, restarts and deletes.
+const LOG_MARGIN: u64 = 4 << 20;
+/// The margins of a small disk take only this part of it.
+const MARGIN_PART: u64 = 32;
+
+/// Whether the disk can hold a new snapshot of a partition with `data` bytes of keys.
+pub(crate) fn has_room_on_disk(id: PartitionId, data: u64, context: &Context<'_>) -> bool {
+    let rooms = &context.peers.rooms;
+    let Some(room) = rooms.of(context.config.node) else { return true };
+    let engines = u64::from(context.config.engines);
+    let free = room.free_disk();
+    if Flaw::SnapshotsTakeLastByte.active(context.flaw) {
+        return data < free;
+    }
+    let other_data = room.used.data.saturating_sub(data);
+    // A single snapshot needs no margin, because it frees the log.
+    let margin = (engines * LOG_MARGIN).min(room.disk / MARGIN_PART).min(other_data);
+    if data + other_data + margin < free {
+        return true;
+    }
+    if !context.wal.are_all_settled() || context.wal.snapshot_bytes() > rooms.counted_snapshots {
+        return false;
+    }
+    // No write waits for the snapshots of such a node, so it keeps half of its free disk back.
+    if is_spared(context) && data >= free / (2 * engines) {
+        return false;
+    }
+    // Such snapshots do not add up, and after deletes they make room.
+    let is_no_larger = data <= context.wal.snapshot_bytes_of(id) + BESIDE_KEYS;
+    if is_no_larger && data < free / engines {
+        return true;
+    }
+    data + of_other_engines(room, other_data, engines) + margin < free
+}
+
+/// The most bytes of the snapshots that other engines may begin at the same moment.
+fn of_other_engines(room: &Occupancy, other_data: u64, engines: u64) -> u64 {
+    other_data.min((engines - 1) * room.used.largest)
+}
+
+/// Whether this node is out of disk, and some partition goes on without it.
+fn is_spared(context: &Context<'_>) -> bool {
+    let me = context.config.node;
+    let goes_on = |id| context.ring.keeps(me, id) && context.spares(id, me);
+    context.is_out_of_disk(me) && context.ring.partitioning().each_partition().any(goes_on)
+}
