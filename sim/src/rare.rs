@@ -133,7 +133,9 @@ crate::tally::counted! {
         WritesPassedFullDisk,
         /// Then that disk is needed for a delete, because other nodes stop.
         FullDiskNeeded,
-        /// Then deletes give it room.
+        /// Or it is needed, and too far behind to be of use.
+        FullDiskAwaited,
+        /// Or deletes give it room.
         DeletesFreedFullDisk,
         /// An invalidation reaches a connection at another node.
         RedirectedAcrossNodes,

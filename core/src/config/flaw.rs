@@ -328,6 +328,10 @@ pub enum Flaw {
     PartitionsDrawnAlike,
     /// A snapshot begins if it alone fits into the free disk of the last measurement.
     SnapshotsTakeLastByte,
+    /// A leader that cannot commit without a spared follower still takes commands into its log.
+    WriteWaitsForFullDisk,
+    /// A node that has fallen behind for its full disk passes for one that has caught up.
+    FullFollowerStaysReady,
 }
 
 impl Flaw {

@@ -15,6 +15,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cell::LazyCell;
 
+use crate::config::Flaw;
 use crate::engine::{Engine, ReplicaView, Shared};
 use crate::eventual::is_founded;
 use crate::ids::{Life, NodeId, PartitionId};
@@ -53,7 +54,7 @@ pub struct Verdict {
     /// Its replicas that do not count.
     pub shortfalls: Vec<(PartitionId, Shortfall)>,
     /// Whether it has been caught up since its start, since it was last refilled, and since its
-    /// disk last hung.
+    /// disk last hung, or was so full that it fell behind.
     pub has_caught_up: bool,
 }
 
@@ -72,7 +73,7 @@ impl Verdict {
 /// partitions lack a replica.
 #[derive(Debug, Default)]
 pub struct Judge {
-    /// The life in which the engine was found caught up, unless it was refilled or hung since.
+    /// The life in which the engine was found caught up, unless it was set back since.
     caught_up_in: Option<Life>,
 }
 
@@ -95,7 +96,7 @@ impl Judge {
         let is_refilled = verdict.shortfalls.iter().any(|(_, it)| *it == Shortfall::Refilling);
         if verdict.is_caught_up() {
             self.caught_up_in = Some(*life);
-        } else if is_refilled || case.has_hung_disk() {
+        } else if is_refilled || case.has_hung_disk() || case.is_behind_full_disk() {
             self.caught_up_in = None;
         }
         verdict.has_caught_up = self.caught_up_in == Some(*life);
@@ -147,6 +148,12 @@ impl Case<'_> {
         let rows = if busy.is_empty() { idle } else { busy };
         let mut others = rows.iter().flat_map(|(_, row)| row.voters());
         others.any(|other| peers.disks(self.me, now.mono).outpaces(*other, self.me))
+    }
+
+    /// Whether a replica acknowledges no new entry, because its full disk lacks earlier ones.
+    fn is_behind_full_disk(&self) -> bool {
+        self.engine.partitions.replicas().any(|replica| replica.sparing.is_behind())
+            && !Flaw::FullFollowerStaysReady.active(self.engine.shared.flaw)
     }
 
     /// Adds the replicas that partitions lack, and that are to come to this node.

@@ -76,6 +76,11 @@ impl ReplicaView<'_> {
         followers.iter().filter(|follower| follower.is_spared()).map(|follower| follower.node)
     }
 
+    /// Leader: a [spared](Self::spared) voter, if nothing can be committed without those.
+    pub fn awaited_disk(&self) -> Option<NodeId> {
+        self.replica.awaited_disk(&self.engine.shared.peers)
+    }
+
     fn feed_of(&self, follower: &Progress) -> Option<Feed> {
         let raft = self.replica.base.raft();
         let shared = &self.engine.shared;

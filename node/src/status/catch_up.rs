@@ -22,8 +22,13 @@ struct Findings {
     verdict: Verdict,
     stalled_nodes: Vec<NodeId>,
     is_spared: bool,
+    awaited_disks: AwaitedDisks,
     feeds: Feeds,
 }
+
+/// The nodes with full disks without which leaders cannot commit, each with the nodes whose refills
+/// wait for it.
+type AwaitedDisks = BTreeMap<NodeId, BTreeSet<NodeId>>;
 
 impl CatchUp {
     pub(super) fn new(engines: u8) -> Self {
@@ -36,6 +41,13 @@ impl CatchUp {
         findings.stalled_nodes = engine.stalled_nodes().collect();
         findings.is_spared = engine.is_spared();
         findings.feeds.update(engine);
+        findings.awaited_disks.clear();
+        for view in engine.partitions().filter_map(|id| engine.view(id)) {
+            if let Some(full) = view.awaited_disk() {
+                let refills = view.damaged_followers().filter(|node| *node != full);
+                findings.awaited_disks.entry(full).or_default().extend(refills);
+            }
+        }
     }
 
     /// The verdicts on all engines, as one.
@@ -70,6 +82,15 @@ impl CatchUp {
     /// Whether the disk of this node is full, and its partitions go on without it.
     pub(crate) fn is_spared(&self) -> bool {
         self.0.iter().all(|it| lock(it).is_spared)
+    }
+
+    /// The full disks that the leaders on this node wait for.
+    pub(crate) fn awaited_disks(&self) -> AwaitedDisks {
+        let mut all = AwaitedDisks::new();
+        for (full, refills) in self.0.iter().flat_map(|it| lock(it).awaited_disks.clone()) {
+            all.entry(full).or_default().extend(refills);
+        }
+        all
     }
 
     /// The followers that are behind the leaders on this node.

@@ -226,6 +226,8 @@ const WITNESSES: &[Witness] = &[
     witness!(CursorStaysLong, "ShortCursors", "a_scan_runs_across_an_upgrade"),
     witness!(PartitionsDrawnAlike, "AsDocumented", "draws_are_fair"),
     witness!(SnapshotsTakeLastByte, "expect", "snapshots_leave_a_full_node_room_to_run"),
+    witness!(WriteWaitsForFullDisk, "AsDocumented", "a_write_beside_a_full_disk_gets_an_answer"),
+    witness!(FullFollowerStaysReady, "MajorityGoesOn", "a_leader_with_a_full_disk_hands_over"),
 ];
 
 thread_local! {

@@ -1,5 +1,6 @@
 //! Fills one disk of a settled cluster, for [`crate::check::majority_goes_on`].
 
+use driftless_core::engine::{Judge, Shortfall};
 use driftless_core::ids::Key;
 use driftless_core::ring::Level;
 use driftless_core::rng::{Chance, Seed};
@@ -99,12 +100,14 @@ impl Trial<'_> {
             return Ok(());
         }
         self.await_level("before its disk is full")?;
+        let mut judges = self.judges();
         // Whatever expires meanwhile, the keys of the trial keep it full.
         self.world.limit_disk(self.node, DISK);
         tell!(self.world, Party::node(self.node), Kind::Harm, "has a full disk");
         self.world.run_until(self.world.now() + NOTICED_WITHIN);
         self.go_on_without()?;
         Rare::WritesPassedFullDisk.count();
+        self.holds_rollout_back(&mut judges)?;
         // Deletes help only a disk that has room for the keys that stay.
         if remedy == Remedy::Deletes && self.has_room_for_copy() && 2 * self.data() < DISK {
             (0..KEYS).try_for_each(|key| self.delete(self.node, key))?;
@@ -144,6 +147,50 @@ impl Trial<'_> {
         }
     }
 
+    /// One for each engine of the node, which has judged it once.
+    fn judges(&self) -> Vec<Judge> {
+        let judged = |engine| {
+            let mut judge = Judge::default();
+            judge.judge(engine);
+            judge
+        };
+        self.world.machines.engines_at(self.node).map(judged).collect()
+    }
+
+    /// A node that lags for its full disk must not pass for one that has caught up.
+    fn holds_rollout_back(&mut self, judges: &mut [Judge]) -> Result<(), String> {
+        let mut lags = |world: &World| {
+            let verdicts = world.machines.engines_at(self.node).zip(&mut *judges);
+            let mut verdicts = verdicts.map(|(engine, judge)| judge.judge(engine));
+            verdicts.find(|it| it.shortfalls.contains(&(self.partition, Shortfall::Lagging)))
+        };
+        self.world.run_until(self.world.now() + SECOND);
+        let has_lagged = lags(self.world).is_some();
+        self.world.run_until(self.world.now() + SECOND / 2);
+        if has_lagged && lags(self.world).is_some_and(|verdict| verdict.has_caught_up) {
+            return Err(format!("node {} stays ready, though it is full and lags", self.node + 1));
+        }
+        Ok(())
+    }
+
+    /// A leader that spares the full node, although it needs it, still answers in time.
+    fn answers_without_majority(&mut self, leader: usize) -> Result<(), String> {
+        let view = self.world.machines.view(leader, self.partition);
+        if view.is_none_or(|view| view.spared().next().is_none()) {
+            return Ok(());
+        }
+        Rare::FullDiskAwaited.count();
+        for command in ["DEL", "STRLEN"] {
+            let answer = self.ask(leader, &[command, &self.key(0)]);
+            if answer.parse::<u64>().is_err() && !answer.contains("CLUSTERDOWN") {
+                return Err(format!(
+                    "{command} gets no fitting answer beside a full disk; {answer:?}"
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Stops followers until the full one is needed, and starts them again.
     fn lose_others(&mut self) -> Result<(), String> {
         let (voters, leader) = (self.voters(), self.world.leader(self.partition));
@@ -153,12 +200,20 @@ impl Trial<'_> {
         let others = voters.iter().copied().filter(|it| ![leader, self.node].contains(it));
         let lost: Vec<_> = others.take((voters.len() - 1) / 2).collect();
         let can_catch_up = self.has_room_for_copy() && self.has_usual_segments();
+        if !can_catch_up {
+            // It now lacks more than a leader sends to a full disk in any case.
+            (KEYS..4 * KEYS).try_for_each(|key| self.write(leader, key))?;
+        }
         for node in &lost {
             self.world.stop(*node, Stop::Killed);
         }
         self.world.run_until(self.world.now() + 2 * NOTICED_WITHIN);
         let refusal = self.set(leader, 0);
-        let deleted = if can_catch_up { self.delete(leader, 0) } else { Ok(()) };
+        let deleted = if can_catch_up {
+            self.delete(leader, 0)
+        } else {
+            self.answers_without_majority(leader)
+        };
         for node in lost {
             self.world.start(node);
         }

@@ -93,6 +93,7 @@ pub(crate) fn dispatch(
     let is_next = serves
         && outbox.may_be_passed()
         && !(write && pauses_writes(replica))
+        && !replica.waits_for_disk(request.spec, request.keyspace, &request.args, context)
         && !context.is_early_watch(request.spec)
         && replica.backlog.has_room(context.config.node, request.spec, context);
 
@@ -150,7 +151,7 @@ pub(crate) fn receive(
         context.not_taken(partition, origin, Fate::NotLeader, Term(0), None);
         return Ok(false);
     };
-    let fate = fate_if_next(from, forward.term, command.as_ref(), replica, context);
+    let fate = fate_if_next(from, forward, command.as_ref(), replica, context);
     let term = replica.base.raft.term();
     let leader = replica.base.raft.leader();
     let receiver = replica.receivers.entry(from).or_default();
@@ -202,18 +203,20 @@ pub(crate) fn receive(
 #[inline]
 fn fate_if_next(
     from: NodeId,
-    term: Term,
+    forward: &Forward<'_>,
     command: Option<&(&'static Spec, Args<'_>)>,
     replica: &Replica,
     context: &Context<'_>,
 ) -> Fate {
     // An attempt is for the leader of one term. Another term may lack its earlier commands.
-    if !replica.base.accepts() || replica.base.raft.term() != term {
+    if !replica.base.accepts() || replica.base.raft.term() != forward.term {
         return Fate::NotLeader;
     }
     // The engine had no room for the arguments.
     let Some((spec, args)) = command else { return Fate::Busy };
-    if is_busy(from, spec, args, replica, context) { Fate::Busy } else { Fate::Done }
+    let waits = is_busy(from, spec, args, replica, context)
+        || replica.waits_for_disk(spec, forward.keyspace, args, context);
+    if waits { Fate::Busy } else { Fate::Done }
 }
 
 /// Returns a command to its node, with those of that node that are held before it.

@@ -26,7 +26,7 @@ use crate::message::{Answer, Fate, Forward, Sequence};
 use crate::replica::Replica;
 use crate::replica::forwarding::early::EarlyReplies;
 use crate::replica::forwarding::large_write;
-use crate::replica::forwarding::no_leader::{NO_LEADER, why_no_leader};
+use crate::replica::forwarding::no_leader::why_no_leader;
 use crate::replica::forwarding::queue::{Queue, Resend};
 use crate::replica::pubsub::channels::repeat_latest_change;
 use crate::replica::transactions::submissions::patience_with;
@@ -665,7 +665,7 @@ impl Outbox {
                 repeat_latest_change(id, spec, &change, self, context);
             }
             let origin = self.queue.give_up(overdue).expect("only what is not done is overdue");
-            let why = replica.map_or(NO_LEADER, |it| why_no_leader(&it.base.raft, context.peers));
+            let why = why_no_leader(id, replica.map(|it| &it.base.raft), context);
             context.answer(id, origin, proto, |reply| reply.error(why));
         }
         // The silent node may have ended the attempt, so a new one begins. With other commands on

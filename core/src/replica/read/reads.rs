@@ -483,7 +483,12 @@ impl Replica {
     ///
     /// Writes that are not committed count too. The client of the read may have sent one of them,
     /// and an earlier leader may have acknowledged one that this leader has inherited.
-    fn needed_by(&self, spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> Position {
+    pub(in crate::replica) fn needed_by(
+        &self,
+        spec: &Spec,
+        args: &Args<'_>,
+        context: &Context<'_>,
+    ) -> Position {
         if planted!(DoubtfulTailIgnored, context.config.bug)
             || planted!(ReadBeforeCommit, context.config.bug)
         {

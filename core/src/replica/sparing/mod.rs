@@ -2,6 +2,7 @@
 
 mod follower;
 mod leader;
+mod majority;
 
 use crate::context::Context;
 use crate::replica::Replica;
@@ -34,6 +35,12 @@ impl Sparing {
     #[inline]
     pub(crate) fn is_behind(&self) -> bool {
         self.is_behind
+    }
+
+    /// At a leader: whether a follower was out of disk at the last review.
+    #[inline]
+    pub(in crate::replica) fn has_full_follower(&self) -> bool {
+        self.is_active
     }
 
     /// Whether the next message is due. If so, the one after it has to wait.

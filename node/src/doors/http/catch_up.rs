@@ -22,6 +22,9 @@ pub(super) struct Stats {
     stalled_nodes: BTreeSet<u32>,
     /// By follower.
     feeds: BTreeMap<u32, FeedFacts>,
+    /// By node with a full disk that its leaders need: the nodes whose refills wait for it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    awaited_disks: BTreeMap<u32, BTreeSet<u32>>,
 }
 
 impl Stats {
@@ -31,6 +34,9 @@ impl Stats {
             own: catch_up.facts(),
             stalled_nodes: catch_up.stalled_nodes().iter().map(|node| node.0).collect(),
             feeds: catch_up.feeds().into_iter().map(|(node, feed)| (node.0, feed)).collect(),
+            awaited_disks: (catch_up.awaited_disks().into_iter())
+                .map(|(full, refills)| (full.0, refills.iter().map(|node| node.0).collect()))
+                .collect(),
         }
     }
 }
@@ -83,6 +89,24 @@ impl Reports {
         Some(format!("node {id} {reason}{progress}: stop no other node yet"))
     }
 
+    /// The full disks without which partitions have no majority.
+    pub(super) fn majority_problems(&self) -> impl Iterator<Item = String> {
+        let mut all: BTreeMap<u32, BTreeSet<u32>> = BTreeMap::new();
+        for (full, refills) in self.by_node.values().flat_map(|stats| &stats.awaited_disks) {
+            all.entry(*full).or_default().extend(refills);
+        }
+        all.into_iter().map(|(full, refills)| match refills.first() {
+            Some(node) => format!(
+                "writes and the refill of node {node} wait for the full disk of node {full}: add \
+                 space there"
+            ),
+            None => format!(
+                "writes wait for the full disk of node {full}, even deletes: add space there, or \
+                 bring another replica back"
+            ),
+        })
+    }
+
     /// The leaders that have too little disk to let a follower catch up.
     pub(super) fn disk_problems(&self) -> impl Iterator<Item = String> {
         self.by_node.iter().filter_map(|(leader, stats)| {
@@ -114,7 +138,9 @@ mod tests {
     fn problems(verdict: Option<CatchUpFacts>, feed: FeedFacts, stalled: &[u32]) -> Vec<String> {
         let stats = |own, stalled: &[u32], feeds| {
             let stalled_nodes = stalled.iter().copied().collect();
-            Some(json!({"catch_up": Stats { own, stalled_nodes, feeds }}))
+            Some(
+                json!({"catch_up": Stats { own, stalled_nodes, feeds, awaited_disks: BTreeMap::new() }}),
+            )
         };
         let fine = CatchUpFacts { caught_up: true, ..CatchUpFacts::default() };
         let reports = Reports::new(&BTreeMap::from([
@@ -136,6 +162,19 @@ mod tests {
         assert_eq!(problems(None, FeedFacts { copies: 1, ..feed }, &[]), named("gets a full copy"));
         assert_eq!(problems(None, feed, &[2]), named("has a disk that does not answer"));
         assert_eq!(problems(None, feed, &[]), [""; 0], "it is fed from memory");
+    }
+
+    #[test]
+    fn a_refill_that_waits_for_a_full_disk_is_named_once() {
+        let stats = |refills: &[u32]| {
+            let awaited_disks = BTreeMap::from([(3, refills.iter().copied().collect())]);
+            let (own, stalled_nodes, feeds) = <_>::default();
+            Some(json!({"catch_up": Stats { own, stalled_nodes, feeds, awaited_disks }}))
+        };
+        let all = BTreeMap::from([(NodeId(1), stats(&[2])), (NodeId(4), stats(&[]))]);
+        let named =
+            "writes and the refill of node 2 wait for the full disk of node 3: add space there";
+        assert_eq!(Reports::new(&all).majority_problems().collect::<Vec<_>>(), [named]);
     }
 
     #[test]

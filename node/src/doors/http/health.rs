@@ -20,7 +20,8 @@ enum Demand {
     /// Not even that, while a first founding waits for another founder.
     NothingInFounding,
     Nothing,
-    /// It has been caught up since its start, since it was last refilled, and since its disk hung.
+    /// It has been caught up since its start, since it was last refilled, and since its disk hung
+    /// or left it behind for lack of space.
     HasCaughtUp,
     IsCaughtUp,
 }

@@ -219,6 +219,7 @@ fn overview(
         .collect();
     let eventual = serde_json::from_value(state["eventual"].clone()).unwrap_or_default();
     let mut problems = problems(&nodes, partitions, members, reports, cut_off);
+    problems.extend(reports.majority_problems());
     problems.extend(reports.disk_problems());
     for (node, told) in nodes.iter().zip(told) {
         problems.extend(room::problem(node.node, &told["stats"]));

@@ -78,6 +78,12 @@ impl Outbox {
             if context.is_early_watch(next.spec) {
                 return;
             }
+            if replica.sparing.has_full_follower() {
+                let Request { spec, keyspace, args, .. } = next.request(&mut buffer);
+                if replica.waits_for_disk(spec, keyspace, &args, context) {
+                    return;
+                }
+            }
             if !replica.backlog.has_room(node, next.spec, context) {
                 if self.await_backlog(context) {
                     continue;
