@@ -42,7 +42,7 @@ impl Settings {
             ("cluster-secret", cluster_secret),
             ("accepted-secret", accepted_secret),
         ] {
-            if secret.as_ref().is_some_and(|it| it.ends_with(['\r', '\n'])) {
+            if secret.as_ref().is_some_and(|it| it.ends_with('\n')) {
                 doubts.push(format!("{name} ends with a line break, which counts as part of it"));
             }
         }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Test runs that wait neither for a reply nor for the end of their node.
+# Test runs that wait neither for a reply nor for the end of their node. Then a password from Windows.
 # shellcheck source=tests/releases/scripts/common.sh
 . "$(dirname "$0")/common.sh"
 
@@ -14,3 +14,11 @@ for _ in 1 2; do
     wait $!
     [[ ! -e data ]] || exit 1
 done
+
+password=$'swordfish\r'
+DRIFTLESS_PASSWORD=$password driftless serve --first-port "$PORT" --data-dir data &
+await is_open "$PORT"
+prints OK driftless cli -p "$PORT" -a "$password" set greeting hello
+kill $!
+wait $!
+rm -rf data

@@ -322,7 +322,7 @@ fn admit<'a>(user: &[u8], password: &[u8], facts: &Facts<'a>) -> Verdict<'a> {
         return Verdict::Wrong;
     }
     let account = facts.users.find(user).filter(|account| account.user.enabled());
-    let of_settings = || facts.password.is_none_or(|secret| same(password, secret));
+    let of_settings = || facts.password.is_none_or(|secret| is_password(password, secret));
     let right = match account.map(|account| account.user.passwords()) {
         Some(Passwords::NotNeeded) => true,
         Some(Passwords::OfSettings) if of_settings() => true,
@@ -341,6 +341,16 @@ fn admit<'a>(user: &[u8], password: &[u8], facts: &Facts<'a>) -> Verdict<'a> {
         }
     };
     account.filter(|_| right).map_or(Verdict::Wrong, Verdict::Right)
+}
+
+/// Whether a client has given the password of the settings. Either may come from a file with CRLF,
+/// and have kept its CR.
+pub(crate) fn is_password(given: &[u8], of_settings: &[u8]) -> bool {
+    same(without_return(given), without_return(of_settings))
+}
+
+fn without_return(password: &[u8]) -> &[u8] {
+    password.strip_suffix(b"\r").filter(|rest| !rest.is_empty()).unwrap_or(password)
 }
 
 /// Compares a password with the secret. The time depends on the length of the password alone.

@@ -25,6 +25,18 @@ fn valid(cluster: &Cluster) -> Vec<&'static str> {
 }
 
 #[test]
+fn the_password_of_the_settings_counts_with_and_without_a_carriage_return() {
+    for setting in ["swordfish", "swordfish\r"] {
+        let cluster = Cluster::start(1, &["--password", setting]);
+        let mut client = connect(&cluster, 0);
+        let mut login = |password: &str| redis::cmd("AUTH").arg(password).exec(&mut client).is_ok();
+        until("the node knows the users", || login("swordfish").then_some(()));
+        until("it takes the other form", || login("swordfish\r").then_some(()));
+        assert!(!login("swordfish\n") && !login("swordfish\r\r") && !login("\r"));
+    }
+}
+
+#[test]
 fn the_password_of_the_settings_counts_until_it_is_removed() {
     let (cluster, mut admin) = start();
     let by_hash = format!("!{SWORDFISH} >new");

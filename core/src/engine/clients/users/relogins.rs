@@ -11,6 +11,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::command::access::{Account, Passwords};
+use crate::command::connection::is_password;
 use crate::context::Context;
 use crate::ids::ClientId;
 use crate::outputs::{Given, Secret, SecretOutcome, SecretWork};
@@ -56,7 +57,7 @@ impl Relogins {
                     (Passwords::NotNeeded, _) => true,
                     (Passwords::OfSettings, _) => {
                         let wanted = context.config.server.password.as_deref();
-                        wanted.is_none() || wanted == password
+                        wanted.is_none_or(|it| password.is_some_and(|given| is_password(given, it)))
                     }
                     (Passwords::Hashes(_), None) => false,
                     (Passwords::Hashes(hashes), Some(password)) => {
