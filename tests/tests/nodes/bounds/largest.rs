@@ -127,6 +127,22 @@ fn large_values_of_three_nodes_take_turns() {
 }
 
 #[test]
+fn a_lone_engine_with_many_keys_counts_no_copies_on_links() {
+    let value = vec![7; LARGEST];
+    crowd_at(Cluster::start_program(capped(), 1, &["--fsync=never"]), 1, 1, |_, client| {
+        for number in 24..80 {
+            client.run(&[b"SET", number.to_string().as_bytes(), &value[..1 << 20]]);
+        }
+        let fitting = &value[..10 << 20];
+        assert_eq!(client.call(&[b"EVAL", SCRIPT, b"1", b"k", fitting]), Answer::Integer(1));
+        let answer = client.call(&[b"GETSET", &b"other"[..], &value[..9 << 20]]);
+        assert_eq!(answer, Answer::Null);
+        let answer = client.call(&[b"EVAL", SCRIPT, b"1", b"k", &value]);
+        assert!(matches!(&answer, Answer::Error(it) if it.starts_with("OOM node 1")), "{answer:?}");
+    });
+}
+
+#[test]
 fn a_node_with_many_keys_refuses_the_commands_with_most_copies() {
     let value = vec![7; LARGEST];
     crowd(1, 1, |_, client| {

@@ -32,6 +32,16 @@ impl Way {
             Self::Echoed | Self::Across => 10,
         }
     }
+
+    /// The same at the only engine of a cluster. Neither the command nor its reply is on a link or
+    /// arrives in parts there.
+    fn copies_without_links(self) -> usize {
+        match self {
+            Self::Plain | Self::Collected => 5,
+            Self::Echoed => 7,
+            Self::Across => 8,
+        }
+    }
 }
 
 /// A script adds its heap, and the arguments of its call.
@@ -60,7 +70,9 @@ impl Copies {
         mut nodes: impl Iterator<Item = NodeId>,
         context: &Context<'_>,
     ) -> Option<TooLarge> {
-        let count = self.way.copies() + if self.has_script { SCRIPT_COPIES } else { 0 };
+        let is_alone = context.config.engines == 1 && context.ring.nodes().nth(1).is_none();
+        let on_way = if is_alone { self.way.copies_without_links() } else { self.way.copies() };
+        let count = on_way + if self.has_script { SCRIPT_COPIES } else { 0 };
         nodes.find_map(|node| {
             let most = free_memory(node, context)? / count;
             (self.bytes > most).then_some(TooLarge { node, most })
