@@ -55,6 +55,12 @@ impl Config {
         [&self.voters, &self.outgoing].iter().any(|set| set.len() == 2 && set.contains(&node))
     }
 
+    /// The number of voters; during a change, of the smaller set.
+    pub(crate) fn smallest_set(&self) -> usize {
+        let outgoing = if self.is_joint() { self.outgoing.len() } else { usize::MAX };
+        self.voters.len().min(outgoing)
+    }
+
     /// Whether votes elect a candidate. Those of `damaged` replicas count only in a set of two,
     /// beside the vote of an intact one.
     pub(crate) fn elects(&self, bug: Bug, intact: &[NodeId], damaged: &[NodeId]) -> bool {

@@ -137,6 +137,8 @@ crate::tally::counted! {
         FullDiskAwaited,
         /// Or deletes give it room.
         DeletesFreedFullDisk,
+        /// Most nodes have run on empty disks, and their real disks serve again.
+        MostVolumesWereLate,
         /// An invalidation reaches a connection at another node.
         RedirectedAcrossNodes,
         /// Such a connection is closed while it is owed an invalidation.

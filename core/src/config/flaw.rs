@@ -332,6 +332,12 @@ pub enum Flaw {
     WriteWaitsForFullDisk,
     /// A node that has fallen behind for its full disk passes for one that has caught up.
     FullFollowerStaysReady,
+    /// A disk that returns resumes although the logs of other voters are newer.
+    NewerLogClearsReturn,
+    /// A leader does not tell a disk that returns of the repairs in its term.
+    RepairsUnreported,
+    /// An old copy of a disk takes all lives that it has missed for substitutes.
+    TrustedLifeIgnored,
 }
 
 impl Flaw {

@@ -33,7 +33,7 @@ use crate::extra::{ClientSettings, ExtraConfig};
 use crate::ids::{Epoch, Life, NodeId, PartitionId, Term};
 use crate::message::Lines;
 use crate::outputs::{FileId, Outputs};
-use crate::peers::Peers;
+use crate::peers::{OwnLives, Peers};
 use crate::placement::Placement;
 use crate::replica::{Replica, Restore};
 use crate::ring::{Member, Ring};
@@ -336,8 +336,10 @@ fn assemble(
     let longest_lease = config.timing.lease;
     let settings = settings(&config, extra.clients);
     // Other rings choose the neighbours in the first turn.
-    let peers =
+    let mut peers =
         Peers::new(ring.nodes().filter(|node| ring.is_fixed() && *node != config.node), now.mono);
+    let mut replicas = partitions.iter().filter_map(|partition| partition.replica.as_ref());
+    peers.own_lives = OwnLives::new(replicas.all(|replica| replica.base.raft().damaged()));
     let mut engine = Engine {
         partitions: Partitions::new(partitions),
         heartbeats: Heartbeats::new(now.wall),

@@ -15,8 +15,8 @@ use crate::engine::{Engine, ring};
 use crate::event::{Event, Liveness};
 use crate::ids::{ClientId, Life, NodeId, PartitionId};
 use crate::message::{
-    self, AppendEntries, AppendRefused, AppendReply, Eventual, Heartbeat, InstallSnapshot,
-    InstallSnapshotReply, Message, Piece, RequestVote, RequestVoteReply,
+    self, AppendEntries, AppendRefused, AppendReply, AskRepairs, Eventual, Heartbeat,
+    InstallSnapshot, InstallSnapshotReply, Message, Piece, Repairs, RequestVote, RequestVoteReply,
 };
 use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
 use crate::resp::{self, Args, ParseError};
@@ -257,6 +257,8 @@ impl Turn<'_> {
             | Message::Resigned { partition, .. }
             | Message::Digest { partition, .. }
             | Message::DiskShare(message::DiskShare { partition, .. })
+            | Message::AskRepairs(AskRepairs { partition, .. })
+            | Message::Repairs(Repairs { question: AskRepairs { partition, .. }, .. })
             | Message::Blank { partition, .. } => {
                 partitions.try_replica(partition, context, |replica, context| {
                     replica.receive(from, message, context)
@@ -308,7 +310,7 @@ impl Turn<'_> {
     }
 
     fn on_heartbeat(&mut self, from: NodeId, heartbeat: Heartbeat<'_>) {
-        if self.engine.check_life(from, heartbeat.knows, self.out) {
+        if self.engine.check_life(from, &heartbeat, self.out) {
             let Engine { shared, partitions, heartbeats, ring, .. } = &mut *self.engine;
             let context = &mut shared.context(self.out);
             heartbeats.on_heartbeat(from, heartbeat, partitions, context);

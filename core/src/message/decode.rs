@@ -4,20 +4,21 @@ use alloc::vec::Vec;
 
 use super::{
     ACCESSES, ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS,
-    ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, AboutClients, Agreed, Answer, AppendEntries,
-    AppendRefused, AppendReply, AudienceReport, BLANK, CLIENTS, CROWDED, CommandName, DEPARTED,
-    DIGEST, DISK_SHARE, DiskShare, EVENTUAL, EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF,
-    HEADER, HEARTBEAT, Handback, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY,
-    InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message,
-    NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Permit, Piece, Published,
-    QUERY, QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES,
-    ROOM, Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence,
-    SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, memo, query, room,
+    ASK_REPAIRS, ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, AboutClients, Agreed, Answer,
+    AppendEntries, AppendRefused, AppendReply, AskRepairs, AudienceReport, BLANK, CLIENTS, CROWDED,
+    CommandName, DEPARTED, DIGEST, DISK_SHARE, DiskShare, EVENTUAL, EventPlace, FORWARD, Fate,
+    Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff, Heartbeat, INSTALL_SNAPSHOT,
+    INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED, MEMO,
+    MESSAGES_LOST, MOST, Message, NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES, PERMIT, PIECE,
+    PUBLISHED, Permit, Piece, Published, QUERY, QUERY_REPLY, RELAY, REPAIRS, REQUEST_VOTE,
+    REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, Repairs, RequestVote,
+    RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket,
+    WITHDRAWN, check, eventual, memo, query, room,
 };
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
 use crate::ids::{ClientId, Epoch, Index, KEYSPACES, Keyspace, Life, NodeId, PartitionId, Term};
-use crate::peers::{DiskReport, SnapshotStage};
+use crate::peers::{DiskReport, KnownLives, LivesReport, SnapshotStage};
 use crate::resp::Proto;
 use crate::time::{Span, WallTime};
 
@@ -162,6 +163,8 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         SUBSCRIBERS => Message::Subscribers(take_subscribers(&mut reader)?),
         PUBLISHED => Message::Published(take_published(&mut reader)?),
         AUDIENCE => Message::Audience(AudienceReport::take(&mut reader)?),
+        ASK_REPAIRS => Message::AskRepairs(AskRepairs::take(&mut reader)?),
+        REPAIRS => Message::Repairs(Repairs::take(&mut reader)?),
         CLIENTS => Message::Clients(AboutClients::take(&mut reader)?),
         ASK_AUDIENCE => Message::AskAudience,
         MESSAGES_LOST => Message::MessagesLost,
@@ -330,14 +333,23 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
         unlinked: reader.bytes()?,
         skips_syncs: false,
         disk: None,
+        lives: None,
     };
     // The flags are left out unless one is set, since release 0.2 knows none.
     if reader.is_empty() {
         return Ok(heartbeat);
     }
-    let flags @ 1..=3 = reader.u8()? else { return Err(Malformed) };
+    let flags @ 1..=7 = reader.u8()? else { return Err(Malformed) };
     let disk = (flags & 2 != 0).then(|| take_disk_report(reader)).transpose()?;
-    Ok(Heartbeat { skips_syncs: flags & 1 != 0, disk, ..heartbeat })
+    let lives = (flags & 4 != 0).then(|| take_lives_report(reader)).transpose()?;
+    Ok(Heartbeat { skips_syncs: flags & 1 != 0, disk, lives, ..heartbeat })
+}
+
+fn take_lives_report(reader: &mut Reader<'_>) -> Result<LivesReport, Malformed> {
+    let is_substitute = flag(reader.u8()?)?;
+    let is_latest_trusted = flag(reader.u8()?)?;
+    let trusted_before = Life(reader.u64()?);
+    Ok(LivesReport { is_substitute, known: KnownLives { is_latest_trusted, trusted_before } })
 }
 
 fn take_disk_report(reader: &mut Reader<'_>) -> Result<DiskReport, Malformed> {

@@ -187,6 +187,8 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::Blank { partition, ask } => {
             put_fields(buffer, BLANK, &partition.0.to_le_bytes(), &[u8::from(*ask)])
         }
+        Message::AskRepairs(question) => question.put(buffer),
+        Message::Repairs(reply) => reply.put(buffer),
         Message::Forward(forward) => put_forward(buffer, forward),
         Message::Answer(answer) => put_answer(buffer, answer),
         Message::Piece(piece) => put_piece(buffer, piece),
@@ -241,7 +243,9 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
     put_u64(buffer, heartbeat.wall.0);
     put_u64(buffer, heartbeat.published);
     put_bytes(buffer, heartbeat.unlinked);
-    let flags = u8::from(heartbeat.skips_syncs) | u8::from(heartbeat.disk.is_some()) << 1;
+    let flags = u8::from(heartbeat.skips_syncs)
+        | u8::from(heartbeat.disk.is_some()) << 1
+        | u8::from(heartbeat.lives.is_some()) << 2;
     if flags != 0 {
         put_u8(buffer, flags);
     }
@@ -250,6 +254,11 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
             put_u32(buffer, span.as_millis().try_into().unwrap_or(u32::MAX));
         }
         put_u8(buffer, disk.snapshot as u8);
+    }
+    if let Some(lives) = heartbeat.lives {
+        put_u8(buffer, u8::from(lives.is_substitute));
+        put_u8(buffer, u8::from(lives.known.is_latest_trusted));
+        put_u64(buffer, lives.known.trusted_before.0);
     }
     start
 }

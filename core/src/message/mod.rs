@@ -15,6 +15,7 @@ mod memo;
 mod permit;
 mod pieces;
 mod query;
+mod returning;
 mod room;
 #[cfg(test)]
 mod tests;
@@ -28,7 +29,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bytes::Reader;
 use crate::ids::{ClientId, Epoch, Index, Keyspace, Life, NodeId, PartitionId, Term};
-use crate::peers::DiskReport;
+use crate::peers::{DiskReport, LivesReport};
 use crate::resp::Proto;
 use crate::ring::Ack;
 use crate::room::{Occupancy, Serial};
@@ -52,6 +53,7 @@ pub(crate) use memo::Memo;
 pub(crate) use permit::Permit;
 pub(crate) use pieces::{LOCAL_PIECE, Lines, Opening, decode_long};
 pub(crate) use query::{ChangedKeys, Finding, Query, QueryReply, Question, Rank, UserList};
+pub(crate) use returning::{AskRepairs, EntryId, Repairs};
 pub(crate) use room::DiskShare;
 pub(crate) use transaction::{Order, Report};
 
@@ -169,6 +171,8 @@ pub(crate) enum Message<'a> {
     MessagesLost,
     /// From another engine of this node.
     Memo(Memo<'a>),
+    AskRepairs(AskRepairs),
+    Repairs(Repairs),
     /// From another engine of this node: the leader of one of its partitions, as far as it knows.
     Led {
         partition: PartitionId,
@@ -182,6 +186,8 @@ pub(crate) struct Heartbeat<'a> {
     pub(crate) life: Life,
     /// The latest life of the receiver that the sender has heard.
     pub(crate) knows: Life,
+    /// From the level of release 0.7 on.
+    pub(crate) lives: Option<LivesReport>,
     /// Its disk has not answered for too long.
     pub(crate) stalled: bool,
     /// From the level of release 0.5 on.
@@ -578,6 +584,8 @@ const DISK_SHARE: u8 = 45;
 const NEEDS_DISKS: u8 = 46;
 const PERMIT: u8 = 47;
 const CLIENTS: u8 = 48;
+const ASK_REPAIRS: u8 = 49;
+const REPAIRS: u8 = 50;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

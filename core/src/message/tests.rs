@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::encode::put;
-use super::{AboutClients, Exchange, Feedback, RedirectStep};
+use super::{AboutClients, AskRepairs, EntryId, Exchange, Feedback, RedirectStep, Repairs};
 use super::{
     Agreed, Answer, AppendEntries, AppendRefused, AppendReply, AudienceReport, ChangedKeys,
     DiskShare, EventPlace, Fate, Finding, Forward, Handback, Handoff, Heartbeat, InstallSnapshot,
@@ -50,6 +50,10 @@ fn messages_between_engines_come_back() {
         epoch: crate::ids::Epoch(5),
         life: Life(1),
         knows: Life(4),
+        lives: Some(crate::peers::LivesReport {
+            is_substitute: true,
+            known: crate::peers::KnownLives { is_latest_trusted: false, trusted_before: Life(3) },
+        }),
         stalled: true,
         disk: Some(crate::peers::DiskReport {
             last_sync: Span::millis(1_300),
@@ -92,6 +96,12 @@ fn messages_between_engines_come_back() {
     check(&Message::TimeoutNow { partition: PARTITION, term: TERM, last: Index(9) });
     check(&Message::Resigned { partition: PARTITION, term: TERM });
     check(&Message::Blank { partition: PARTITION, ask: true });
+    let question = AskRepairs { partition: PARTITION, life: Life(9) };
+    check(&Message::AskRepairs(question));
+    let last = EntryId { term: Term(3), index: Index(8) };
+    for none_after in [None, Some(EntryId { term: Term(2), index: Index(5) })] {
+        check(&Message::Repairs(Repairs { question, term: Term(4), last, none_after }));
+    }
     check(&Message::Digest {
         partition: PARTITION,
         index: Index(1),

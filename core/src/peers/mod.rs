@@ -9,6 +9,7 @@ mod disk_allowance;
 mod disks;
 mod drafts;
 mod large_calls;
+mod lives;
 mod order;
 mod rooms;
 mod under_way;
@@ -27,6 +28,7 @@ pub(crate) use disk_allowance::DiskAllowance;
 use disks::PeerDisk;
 pub(crate) use disks::{DiskReport, SnapshotStage};
 pub(crate) use large_calls::LargeCall;
+pub(crate) use lives::{KnownLives, LivesReport, Missed, OwnLives};
 use order::NewestHeartbeat;
 use rooms::Rooms;
 
@@ -37,6 +39,7 @@ pub(crate) struct Peer {
     pub(crate) contact: Contact,
     /// The latest life of the node that was heard.
     pub(crate) life: Life,
+    pub(crate) lives: KnownLives,
     pub(crate) newest: NewestHeartbeat,
     /// The epoch of its ring.
     pub(crate) epoch: Epoch,
@@ -131,6 +134,7 @@ pub(crate) struct Peers {
     pub(crate) stalled: bool,
     /// What this engine tells others about its disk.
     pub(crate) disk: DiskReport,
+    pub(crate) own_lives: OwnLives,
     /// This node knows of users of the cluster.
     pub(crate) has_users: bool,
     /// Some node acknowledges entries before they are synced, or has done so. Then a leader may
@@ -169,6 +173,7 @@ impl Peers {
             contact,
             epoch: Epoch(0),
             life: Life(0),
+            lives: KnownLives::default(),
             newest: NewestHeartbeat::default(),
             heard: None,
             alive: false,

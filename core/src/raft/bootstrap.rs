@@ -29,7 +29,7 @@ pub(crate) struct Bootstrap {
 
 impl Raft {
     /// Whether the disk shows neither entries nor promises.
-    pub(super) fn is_blank(&self) -> bool {
+    pub(crate) fn is_blank(&self) -> bool {
         self.term == Term(0) && self.log.last() == Index(0)
     }
 

@@ -410,6 +410,7 @@ impl Raft {
         assert!(!self.damaged, "a damaged replica cannot lead");
         self.role = Role::Leader;
         self.leader = Some(self.me);
+        self.note_leader(self.me);
         self.campaign_at = None;
         self.electing.end();
         let hold_until = self.end_of_earlier_leases(context);

@@ -235,6 +235,7 @@ impl Raft {
         }
         if self.leader != Some(from) {
             self.leader = Some(from);
+            self.note_leader(from);
             context.events.push(Event::Following { partition: self.partition, term, leader: from });
         }
         // No election timeout runs while a leader is heard. `leader_lost` begins the next one.

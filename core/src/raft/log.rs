@@ -95,6 +95,13 @@ impl Log {
         self.starts.last_of(term)
     }
 
+    /// The last entry of the terms before `term`, with its term. `None` if memory has dropped it.
+    pub(crate) fn last_before(&self, term: Term) -> Option<(Index, Term)> {
+        let held = self.entries.partition_point(|entry| entry.term < term);
+        let index = Index(self.before.0 + held as u64);
+        self.term(index).filter(|found| *found < term).map(|found| (index, found))
+    }
+
     /// The record of the entry at `index`, if it is held.
     pub(crate) fn record(&self, index: Index) -> Option<u64> {
         self.slot(index).map(|entry| entry.record)

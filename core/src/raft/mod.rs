@@ -25,6 +25,7 @@
 //! | What if a follower is far behind? | [`stragglers`], [`term_starts`] |
 //! | What if a disk is slow? | [`slow_disks`] |
 //! | What if a disk is damaged, empty or an old copy? | [`repair`], [`bootstrap`], [`sole`] |
+//! | What if a volume was mounted late? | [`returning`] |
 //! | What if most disks are lost? | [`unclean`], [`salvage`] |
 //!
 //! # Differences from the paper
@@ -58,6 +59,7 @@ mod membership;
 mod progress;
 mod repair;
 mod resend;
+mod returning;
 mod salvage;
 mod slow_disks;
 mod sole;
@@ -197,6 +199,8 @@ pub(crate) struct Raft {
     handover: Option<handover_grace::Handover>,
     following: follow::Following,
     bootstrap: bootstrap::Bootstrap,
+    returning: Option<Box<returning::Returning>>,
+    last_leader: Option<returning::LastLeader>,
     electing: election::Electing,
     unclean: unclean::Unclean,
     leading: Option<Box<Leading>>,
@@ -253,6 +257,8 @@ impl Raft {
             handover: None,
             following: follow::Following::default(),
             bootstrap: bootstrap::Bootstrap::default(),
+            returning: None,
+            last_leader: None,
             electing: election::Electing::default(),
             unclean: unclean::Unclean::default(),
             leading: None,
@@ -422,6 +428,7 @@ impl Raft {
         let leading = self.leading.as_ref();
         let lead = leading.and_then(|leading| leading.deadline(self, now, config, peers));
         let repair = Instant::earlier(self.damage_due(config), self.bootstrap_due(config));
+        let repair = Instant::earlier(repair, self.return_due(config));
         Instant::earlier(Instant::earlier(self.campaign_at, lead), repair)
     }
 
@@ -435,6 +442,9 @@ impl Raft {
         }
         if self.bootstrap_due(context.config).is_some_and(|at| at <= context.now) {
             self.ask_if_blank(None, context);
+        }
+        if self.return_due(context.config).is_some_and(|at| at <= context.now) {
+            self.ask_for_repairs(None, context);
         }
         self.resend(context);
     }

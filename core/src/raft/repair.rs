@@ -32,12 +32,14 @@
 //! every promise. The other one votes for it at once, whatever its own log holds. Its repair needs
 //! no third replica. The candidate says whether they are two: a damaged log may be outdated.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::config::{Bug, EngineConfig, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::Index;
 use crate::message::{self, AppendEntries, Message, Relay};
+use crate::peers::Missed;
 use crate::raft::progress::Progress;
 use crate::raft::{Context, Journal, Raft, Role};
 use crate::time::Instant;
@@ -71,6 +73,9 @@ impl Raft {
                 // The winner of an unclean election repairs its voters without a majority.
                 let heals = others_hold_entry || self.unclean.has_vote_of(&follower, self.term);
                 self.leading.as_mut().expect("it has followers").progress[at].heals = heals;
+                if heals {
+                    self.note_repair(follower.heal);
+                }
             }
         }
     }
@@ -115,16 +120,25 @@ impl Raft {
         let holds_entry = self.durable.min(following.agreed) >= following.heal;
         if is_member && holds_entry {
             following.repair_asked = true;
+            self.returning = None;
             context.journal.repaired(self.partition);
         }
     }
 
-    /// The disk has lost the promises of an earlier life. Returns whether the replica needs a
-    /// repair: not if a leader has repaired it since this life began.
-    pub(crate) fn forget<J: Journal>(&mut self, context: &mut Context<'_, J>) -> bool {
+    /// The disk has missed later lives of its node. Returns whether the replica counts as damaged:
+    /// not if a leader has repaired it since this life began.
+    pub(crate) fn forget<J: Journal>(
+        &mut self,
+        missed: Missed,
+        context: &mut Context<'_, J>,
+    ) -> bool {
         if self.healed {
             return false;
         }
+        self.returning = match missed {
+            Missed::Substitutes => self.prepare_return().map(Box::new),
+            Missed::TrustedLife => None,
+        };
         if self.role == Role::Leader {
             self.resign(StepDown::Forgot, context);
         }
@@ -142,7 +156,8 @@ impl Raft {
     pub(crate) fn repaired<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         if self.damaged && self.following.repair_asked {
             self.damaged = false;
-            self.healed = true;
+            // If it has resumed without a repair, its disk may still turn out to be an old copy.
+            self.healed = self.returning.take().is_none();
             // No leader has repaired a blank replica: it has found that the partition is new.
             if self.is_blank() {
                 context.events.push(Event::Born { partition: self.partition });

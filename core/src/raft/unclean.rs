@@ -369,6 +369,7 @@ impl Raft {
             }
             self.damaged = false;
             self.healed = true;
+            self.returning = None;
         }
         self.electing = super::election::Electing::default();
         self.lead(context);

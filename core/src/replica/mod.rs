@@ -274,6 +274,10 @@ impl Replica {
             }
             Message::DiskShare(share) => self.sparing.on_share(from, *share, context.now.mono),
             Message::Blank { ask, .. } => raft.on_blank(from, *ask, &mut context.raft()),
+            Message::AskRepairs(question) => {
+                raft.on_ask_repairs(from, *question, &mut context.raft());
+            }
+            Message::Repairs(reply) => raft.on_repairs(from, *reply, &mut context.raft()),
             other => unreachable!("the engine takes {other:?} itself"),
         }
         Ok(())

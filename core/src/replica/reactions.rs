@@ -4,6 +4,7 @@
 use crate::context::Context;
 use crate::event::StepDown;
 use crate::ids::{Index, NodeId, Term};
+use crate::peers::Missed;
 use crate::replica::{Outbox, Replica};
 use crate::wal::Durable;
 
@@ -82,10 +83,13 @@ impl Replica {
         empty && !self.base.raft.config().is_voter(node) && self.link_reset(node, context)
     }
 
-    /// Without any data here, the partition may be new: asks the other replicas, or only one node.
-    pub(crate) fn ask_if_blank(&mut self, only: Option<NodeId>, context: &mut Context<'_>) -> bool {
-        self.base.raft.ask_if_blank(only, &mut context.raft());
-        self.base.raft.is_unborn()
+    /// A damaged replica needs no repair if its partition is new, or if its disk has only returned
+    /// late. Asks the other replicas about that, or only one node.
+    pub(crate) fn ask_others(&mut self, only: Option<NodeId>, context: &mut Context<'_>) -> bool {
+        let raft = &mut self.base.raft;
+        raft.ask_if_blank(only, &mut context.raft());
+        raft.ask_for_repairs(only, &mut context.raft());
+        raft.is_unborn() || raft.is_returning()
     }
 }
 
@@ -104,7 +108,12 @@ impl Replica {
             Durable::Snapshot { index, .. } => self.snapshot_durable(index, context),
             // The snapshot continues at the end of the turn.
             Durable::Chunks { .. } => {}
-            Durable::Repaired { .. } => self.base.raft.repaired(&mut context.raft()),
+            Durable::Repaired { .. } => {
+                if self.base.raft.is_blank() {
+                    context.peers.own_lives.trust();
+                }
+                self.base.raft.repaired(&mut context.raft());
+            }
             Durable::Begun => unreachable!("a life belongs to no partition"),
         }
     }
@@ -119,8 +128,8 @@ impl Replica {
     }
 
     /// The disk lacks promises of earlier lives, so this replica may count as damaged.
-    pub(crate) fn disk_forgot(&mut self, context: &mut Context<'_>) {
-        if self.base.raft.forget(&mut context.raft()) {
+    pub(crate) fn disk_forgot(&mut self, missed: Missed, context: &mut Context<'_>) {
+        if self.base.raft.forget(missed, &mut context.raft()) {
             context.wal.mark_damaged(self.base.id);
         }
     }
@@ -179,7 +188,7 @@ impl Replica {
         let row = context.ring.row(self.base.id);
         self.base.raft.may_be_new = row.is_new();
         if self.base.raft.is_outdated_by(row) {
-            self.disk_forgot(context);
+            self.disk_forgot(Missed::TrustedLife, context);
         }
     }
 }

@@ -455,7 +455,7 @@ impl Checkers {
             if let Some(place) = partition.place(node) {
                 let replica = &mut partition.replicas[place];
                 (replica.disk_damaged, replica.damaged_at) = (true, commit);
-                replica.log_times.damaged = self.found.at;
+                repair_is_new::note_damage(replica, self.found.at);
             }
         }
         self.lives.disk_damaged(node);
@@ -472,7 +472,10 @@ impl Checkers {
     /// can tell.
     pub fn put_back(&mut self, node: NodeId) {
         self.disk_damaged(node);
-        self.cluster.on_node(node).for_each(|replica| replica.put_back = true);
+        for replica in self.cluster.on_node(node) {
+            replica.put_back = true;
+            replica.log_times.has_returned = true;
+        }
     }
 
     /// A membership machine has restarted, and its view starts empty.

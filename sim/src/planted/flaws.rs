@@ -228,6 +228,9 @@ const WITNESSES: &[Witness] = &[
     witness!(SnapshotsTakeLastByte, "expect", "snapshots_leave_a_full_node_room_to_run"),
     witness!(WriteWaitsForFullDisk, "AsDocumented", "a_write_beside_a_full_disk_gets_an_answer"),
     witness!(FullFollowerStaysReady, "MajorityGoesOn", "a_leader_with_a_full_disk_hands_over"),
+    witness!(NewerLogClearsReturn, "RepairIsNew", "a_repaired_substitute_outdates_the_real_disk"),
+    witness!(RepairsUnreported, "RepairIsNew", "a_leader_reports_the_repair_of_a_substitute"),
+    witness!(TrustedLifeIgnored, "RepairIsNew", "disk_put_back_to_an_older_copy"),
 ];
 
 thread_local! {

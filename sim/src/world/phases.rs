@@ -17,6 +17,7 @@ use crate::world::World;
 use crate::world::catch_up::check_catch_up;
 use crate::world::faults::accepted_loss::accept_loss;
 use crate::world::faults::lasting::{abandon_some, leave_links_broken, lose_datagrams};
+use crate::world::faults::late_volumes::mount_late;
 use crate::world::faults::long_split::split_for_long;
 use crate::world::faults::lost_majority::lose_majority;
 use crate::world::faults::restored_disk::restore_disk;
@@ -75,6 +76,7 @@ impl World {
         check_reads_after_wait(self);
         check_full_disk(self);
         check_memory(self);
+        mount_late(self);
         accept_loss(self);
         lose_majority(self);
         check_health(self);

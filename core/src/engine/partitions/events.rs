@@ -7,6 +7,7 @@
 use crate::context::Context;
 use crate::engine::partitions::Partition;
 use crate::ids::NodeId;
+use crate::peers::Missed;
 use crate::replica::Replica;
 use crate::wal::Durable;
 
@@ -119,12 +120,13 @@ impl Partition {
     /// The disk has forgotten a later life. `others` says whether other copies may exist.
     pub(in crate::engine) fn disk_forgot(
         &mut self,
+        missed: Missed,
         others: bool,
         context: &mut Context<'_>,
     ) -> bool {
         self.with_replica(context, |replica, context| {
             if others {
-                replica.disk_forgot(context);
+                replica.disk_forgot(missed, context);
             }
             true
         })

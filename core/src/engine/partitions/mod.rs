@@ -399,7 +399,7 @@ impl Partitions {
     pub(super) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) {
         match *news {
             Durable::Begun => {
-                self.ask_if_blank(None, context);
+                self.ask_other_replicas(None, context);
                 self.each(context, |partition, _| partition.eventual.is_some());
             }
             Durable::Entry { partition: id, .. }
@@ -418,9 +418,9 @@ impl Partitions {
         }
     }
 
-    /// Partitions without any data here may be new: asks the other replicas, or only one node.
-    pub(super) fn ask_if_blank(&mut self, only: Option<NodeId>, context: &mut Context<'_>) {
-        self.each_replica(context, |replica, context| replica.ask_if_blank(only, context));
+    /// Replicas that may need no repair ask the others, or only one node.
+    pub(super) fn ask_other_replicas(&mut self, only: Option<NodeId>, context: &mut Context<'_>) {
+        self.each_replica(context, |replica, context| replica.ask_others(only, context));
     }
 
     /// Sends again what was in flight to a node and may be lost.

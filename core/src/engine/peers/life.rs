@@ -3,11 +3,14 @@
 //! Another node may know a later life than this one. Then the disk here has forgotten it, and the
 //! engine begins a life above that one.
 
+use crate::config::Flaw;
 use crate::engine::Engine;
 use crate::engine::partitions::Partition;
 use crate::event::Event;
 use crate::ids::{Life, NodeId};
+use crate::message::Heartbeat;
 use crate::outputs::Outputs;
+use crate::peers::Missed;
 
 impl Engine {
     /// Compares this life with the one that a heartbeat from another node names. Returns false if
@@ -15,28 +18,41 @@ impl Engine {
     pub(in crate::engine) fn check_life(
         &mut self,
         from: NodeId,
-        known: Life,
+        heartbeat: &Heartbeat<'_>,
         out: &mut Outputs,
     ) -> bool {
         let own = self.shared.life;
-        let forgotten = known != own && known.number() >= own.number();
+        let known = heartbeat.knows;
+        let lives = &mut self.shared.peers.own_lives;
+        let is_old_copy = lives.lacks_trusted_life(own, known, heartbeat.lives)
+            && !Flaw::TrustedLifeIgnored.active(self.shared.flaw);
+        let is_outlived = known != own && known.number() >= own.number();
+        // After a return, this life is above those that the disk has missed.
+        let forgotten = is_outlived || is_old_copy && lives.has_returned();
         if forgotten && self.shared.begun {
-            self.forget(from, known, out);
+            let missed = if is_old_copy { Missed::TrustedLife } else { Missed::Substitutes };
+            self.forget(from, known, missed, out);
             return true;
         }
         !forgotten
     }
 
-    /// This disk was restored to an older state, or is another disk. It lacks the promises made
-    /// since, so its partitions count as damaged. Partitions that were repaired in this life do
-    /// not.
-    fn forget(&mut self, from: NodeId, known: Life, out: &mut Outputs) {
-        out.events.push(Event::Forgot { told_by: from, life: self.shared.life, known });
+    /// This disk was restored to an older state, or another disk has taken its place for a time. It
+    /// may lack promises, so its partitions count as damaged. Partitions that were repaired in this
+    /// life do not.
+    fn forget(&mut self, from: NodeId, known: Life, missed: Missed, out: &mut Outputs) {
+        let life = self.shared.life;
+        out.events.push(Event::Forgot { told_by: from, life, known });
+        match missed {
+            Missed::Substitutes => self.shared.peers.own_lives.note_return(life),
+            Missed::TrustedLife => self.shared.peers.own_lives.note_old_copy(),
+        }
         // The ring here is as old as the disk, so it may not know of other copies.
         let others = self.shared.ring.factor() > 1 || !self.shared.ring.is_fixed();
         self.rise(known, others, out);
         let context = &mut self.shared.context(out);
-        self.partitions.each(context, |partition, context| partition.disk_forgot(others, context));
+        self.partitions
+            .each(context, |partition, context| partition.disk_forgot(missed, others, context));
     }
 
     /// Partitions refuse writes of this life if they hold writes of a later one. Then the disk was

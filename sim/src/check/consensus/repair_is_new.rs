@@ -5,11 +5,15 @@
 //! It covers a partition once that has committed an entry. While voters change, those count that
 //! any leader has had since the damage.
 //!
-//! Finds: `OldEntryHeals`, `RepairOutlivesLife`.
+//! It needs no repair if it has every promise that its node has ever made in the partition, on any
+//! disk. That is so when the real disk returns after an empty one that was never repaired.
+//!
+//! Finds: `OldEntryHeals`, `RepairOutlivesLife`, `NewerLogClearsReturn`, `RepairsUnreported`,
+//! `TrustedLifeIgnored`.
 
 use driftless_core::{Index, NodeId, Role, Term};
 
-use crate::check::cluster_view::{Change, Partition, Violations};
+use crate::check::cluster_view::{Change, Partition, Replica, Violations};
 use crate::check::observe::{Moment, NodeSet, Voters};
 use crate::excuse::Excuse;
 
@@ -29,6 +33,37 @@ pub struct LogTimes {
     repairable: Option<Moment>,
     /// When it last voted in an unclean election.
     voted_uncleanly: Option<Moment>,
+    /// What its node had promised when faults damaged its disks, since its last repair.
+    owed: Promises,
+    /// Whether the last of these faults has put back an earlier disk.
+    pub(crate) has_returned: bool,
+}
+
+/// The newest promises of a replica.
+#[derive(Clone, Copy, Debug, Default)]
+struct Promises {
+    /// The term and index of the last entry that it may have acknowledged.
+    entry: (Option<Term>, Index),
+    vote: (Term, Option<NodeId>),
+}
+
+/// A fault damages the disk of a replica, which may have made promises until now.
+pub(crate) fn note_damage(replica: &mut Replica, now: Moment) {
+    replica.log_times.damaged = now;
+    replica.log_times.has_returned = false;
+    if !replica.state.damaged {
+        let index = replica.promised().min(replica.terms.last());
+        let owed = &mut replica.log_times.owed;
+        owed.entry = owed.entry.max((replica.terms.at(index), index));
+        owed.vote = owed.vote.max(replica.proven);
+    }
+}
+
+/// Whether a replica has all promises that were made on the disks of its node.
+fn has_kept_promises(replica: &Replica) -> bool {
+    let Promises { entry, vote } = replica.log_times.owed;
+    let state = &replica.state;
+    (replica.terms.at(state.last), state.last) >= entry && (state.term, state.vote) >= vote
 }
 
 /// Checks a replica after a turn.
@@ -55,7 +90,11 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
     // After the loss of all entries, a partition begins anew.
     let needs_no_entry =
         voted_uncleanly >= Some(since) || found.may_lose_writes() && new.durable.0 == 0;
-    if all > 0 && grown <= all / 2 && !Excuse::RepairAmidChanges.count_if(needs_no_entry) {
+    if all == 0 || grown > all / 2 {
+        partition.replicas[change.place].log_times.owed = Promises::default();
+    } else if !(replica.log_times.has_returned && has_kept_promises(replica))
+        && !Excuse::RepairAmidChanges.count_if(needs_no_entry)
+    {
         found.report(NAME, || {
             format!(
                 "{}: is repaired, but only {grown} of {all} others have a new entry",

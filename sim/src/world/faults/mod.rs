@@ -6,6 +6,7 @@ mod damage;
 pub(super) mod effects;
 mod engines;
 pub(super) mod lasting;
+pub(super) mod late_volumes;
 pub(super) mod long_split;
 pub(super) mod lost_majority;
 pub(super) mod restored_disk;

@@ -1,0 +1,87 @@
+//! The messages of a disk that returns after a substitute. They need the level of release 0.7.
+//!
+//! A question is `partition u32 | life u64`. A reply goes on with `term u64 | last | u8 | repair`,
+//! where both entries are `term u64 | index u64`, and the byte says whether the second one counts.
+
+use alloc::vec::Vec;
+
+use super::decode::flag;
+use super::encode::begin;
+use super::{ASK_REPAIRS, REPAIRS};
+use crate::bytes::{Malformed, Reader, put_u8, put_u32, put_u64};
+use crate::ids::{Index, Life, PartitionId, Term};
+
+/// Names an entry. Of two logs, the one with the greater last entry is the newer one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct EntryId {
+    pub(crate) term: Term,
+    pub(crate) index: Index,
+}
+
+/// Asks a voter which of its entries may have repaired another disk of the sender.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct AskRepairs {
+    pub(crate) partition: PartitionId,
+    pub(crate) life: Life,
+}
+
+/// The reply of an intact voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Repairs {
+    pub(crate) question: AskRepairs,
+    pub(crate) term: Term,
+    pub(crate) last: EntryId,
+    /// If the voter knows: no entry after this one, up to the end of the term of `last`, has
+    /// repaired the receiver.
+    pub(crate) none_after: Option<EntryId>,
+}
+
+impl EntryId {
+    fn put(self, buffer: &mut Vec<u8>) {
+        put_u64(buffer, self.term.0);
+        put_u64(buffer, self.index.0);
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Ok(Self { term: Term(reader.u64()?), index: Index(reader.u64()?) })
+    }
+}
+
+impl AskRepairs {
+    /// Returns the start of the frame.
+    pub(super) fn put(self, buffer: &mut Vec<u8>) -> usize {
+        self.put_as(ASK_REPAIRS, buffer)
+    }
+
+    fn put_as(self, kind: u8, buffer: &mut Vec<u8>) -> usize {
+        let start = begin(buffer, kind);
+        put_u32(buffer, self.partition.0);
+        put_u64(buffer, self.life.0);
+        start
+    }
+
+    pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Ok(Self { partition: PartitionId(reader.u32()?), life: Life(reader.u64()?) })
+    }
+}
+
+impl Repairs {
+    /// Returns the start of the frame.
+    pub(super) fn put(&self, buffer: &mut Vec<u8>) -> usize {
+        let start = self.question.put_as(REPAIRS, buffer);
+        put_u64(buffer, self.term.0);
+        self.last.put(buffer);
+        put_u8(buffer, u8::from(self.none_after.is_some()));
+        self.none_after.unwrap_or_default().put(buffer);
+        start
+    }
+
+    pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let question = AskRepairs::take(reader)?;
+        let term = Term(reader.u64()?);
+        let last = EntryId::take(reader)?;
+        let is_known = flag(reader.u8()?)?;
+        let none_after = is_known.then_some(EntryId::take(reader)?);
+        Ok(Self { question, term, last, none_after })
+    }
+}

@@ -1,0 +1,206 @@
+//! How a replica resumes without a repair, when its disk returns after an empty substitute.
+//!
+//! A node that starts before its volume is mounted runs on an empty disk, and takes the next life.
+//! So the real disk looks like an old copy, and counts as damaged. If that happens to most voters,
+//! no leader is left to repair them, although nothing was lost.
+//!
+//! A substitute promises nothing before its repair, and a [repair](super::repair) needs a new entry
+//! at a majority of the other voters. So the replica asks them for their last entries. It resumes
+//! once it forms a quorum with intact voters that have no such entry. A voter has none in two cases:
+//!
+//! * **Its log is not newer** than the one on the returning disk. The entry of a repair is made
+//!   after that disk has left, so it is newer than all entries there.
+//! * **It is newer only within one term, whose leader has made no repair since.** That leader says
+//!   so, or it was the returning node itself. This covers the writes that were on their way.
+//!
+//! Invariant: each quorum includes a voter that has held the entry of any repair, and an intact log
+//! never gets older. An unclean election repairs without such an entry, but it needs all votes, so
+//! the voters are in a later generation. In a pair, a substitute votes, but the other voter can
+//! also repair the real disk. Without enough replies, the replica stays damaged.
+
+use alloc::vec::Vec;
+
+use crate::config::{EngineConfig, Flaw};
+use crate::ids::{Index, NodeId, Term};
+use crate::message::{self, AskRepairs, EntryId, Message, Repairs};
+use crate::quorum::Config;
+use crate::raft::{Context, Journal, Raft};
+use crate::time::Instant;
+
+/// A replica that was intact, until it learnt of the substitutes of its disk.
+#[derive(Debug)]
+pub(super) struct Returning {
+    /// The last entry on the disk that has returned.
+    last: EntryId,
+    generation: u64,
+    /// The configuration at its commit index, and its newest. A repair may have used either.
+    configs: [Config; 2],
+    replies: Vec<(NodeId, Repairs)>,
+    asked_at: Option<Instant>,
+}
+
+/// The last leader that a replica has known.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LastLeader {
+    node: NodeId,
+    term: Term,
+    /// If this replica is that leader: the last entry by which it has repaired a follower.
+    last_repair: Option<Index>,
+}
+
+impl Returning {
+    /// Whether a node has shown that it holds no entry that has repaired a substitute.
+    fn is_cleared_by(&self, node: NodeId, flaw: Flaw) -> bool {
+        let Some((_, reply)) = self.replies.iter().find(|(from, _)| *from == node) else {
+            return false;
+        };
+        let clears_term = |(_, other): &(NodeId, Repairs)| {
+            other.last.term == reply.last.term && other.none_after.is_some_and(|it| it <= self.last)
+        };
+        reply.last <= self.last
+            || self.replies.iter().any(clears_term)
+            || Flaw::NewerLogClearsReturn.active(flaw)
+    }
+}
+
+/// The replica whose disk has returned.
+impl Raft {
+    /// What this replica has to find out once it counts as damaged. `None` if it needs a repair in
+    /// any case.
+    pub(super) fn prepare_return(&mut self) -> Option<Returning> {
+        if self.damaged {
+            let earlier = self.returning.take()?;
+            return Some(Returning { replies: Vec::new(), asked_at: None, ..*earlier });
+        }
+        let configs = [self.config_at(self.commit).clone(), self.config().clone()];
+        let needs_others = |config: &Config| config.is_voter(self.me) && config.smallest_set() >= 3;
+        configs.iter().all(needs_others).then(|| Returning {
+            last: self.last_entry_id(),
+            generation: self.term.generation(),
+            configs,
+            replies: Vec::new(),
+            asked_at: None,
+        })
+    }
+
+    /// Whether this replica still asks the other voters for repairs of its substitutes.
+    pub(crate) fn is_returning(&self) -> bool {
+        self.returning.is_some()
+    }
+
+    /// When to ask again.
+    pub(super) fn return_due(&self, config: &EngineConfig) -> Option<Instant> {
+        let asked_at = self.returning.as_ref()?.asked_at?;
+        Some(asked_at.plus(config.timing.resend_every))
+    }
+
+    /// Asks the voters that have not replied, or `only` one of them.
+    pub(crate) fn ask_for_repairs<J: Journal>(
+        &mut self,
+        only: Option<NodeId>,
+        context: &mut Context<'_, J>,
+    ) {
+        let Some(returning) = &mut self.returning else { return };
+        assert!(self.damaged, "a replica that has resumed asks no more");
+        returning.asked_at = Some(context.now);
+        let mut nodes: Vec<NodeId> = returning.configs.iter().flat_map(Config::members).collect();
+        nodes.sort_unstable();
+        nodes.dedup();
+        let question = AskRepairs { partition: self.partition, life: context.life };
+        for node in nodes {
+            let is_meant = only.is_none_or(|only| only == node);
+            let has_replied = returning.replies.iter().any(|(from, _)| *from == node);
+            if is_meant && node != self.me && !has_replied {
+                message::send(context.sends, node.0, &Message::AskRepairs(question));
+            }
+        }
+        // A new term may have dropped an earlier request to resume.
+        self.resume_if_cleared(context);
+    }
+
+    /// An intact voter replies.
+    pub(crate) fn on_repairs<J: Journal>(
+        &mut self,
+        from: NodeId,
+        reply: Repairs,
+        context: &mut Context<'_, J>,
+    ) {
+        let Some(returning) = &mut self.returning else { return };
+        // A reply to an earlier life may be older than the last substitute.
+        if reply.question.life != context.life {
+            return;
+        }
+        if reply.term.generation() > returning.generation {
+            self.returning = None;
+            return;
+        }
+        returning.replies.retain(|(node, _)| *node != from);
+        returning.replies.push((from, reply));
+        self.resume_if_cleared(context);
+    }
+
+    fn resume_if_cleared<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+        let Some(returning) = &self.returning else { return };
+        let clears = |node| node == self.me || returning.is_cleared_by(node, context.flaw);
+        let is_cleared = returning.configs.iter().all(|it| it.quorum(context.config.bug, clears));
+        // An unclean election has given up this disk.
+        let is_passed_over = self.term.generation() > returning.generation;
+        if is_cleared && !is_passed_over && !self.following.repair_asked {
+            self.following.repair_asked = true;
+            context.journal.repaired(self.partition);
+        }
+    }
+}
+
+/// The other voters.
+impl Raft {
+    /// This replica or another one leads in the current term.
+    pub(super) fn note_leader(&mut self, node: NodeId) {
+        self.last_leader = Some(LastLeader { node, term: self.term, last_repair: None });
+    }
+
+    /// This leader may repair a follower by the entry at `index`.
+    pub(super) fn note_repair(&mut self, index: Index) {
+        let leader = self.last_leader.as_mut().expect("it has noted its own election");
+        assert_eq!((leader.node, leader.term), (self.me, self.term), "only a leader repairs");
+        leader.last_repair = leader.last_repair.max(Some(index));
+    }
+
+    /// A node asks whether a substitute of its disk may have been repaired.
+    pub(crate) fn on_ask_repairs<J: Journal>(
+        &self,
+        from: NodeId,
+        question: AskRepairs,
+        context: &mut Context<'_, J>,
+    ) {
+        // Such a replica may have lost or dropped the entry of a repair.
+        if self.damaged || self.log.last_term() < self.vote_floor || self.is_blank() {
+            return;
+        }
+        let last = self.last_entry_id();
+        let knows_repairs = |leader: &LastLeader| {
+            leader.term == last.term && (leader.node == self.me || leader.node == from)
+        };
+        let none_after = self.last_leader.filter(knows_repairs).map(|leader| {
+            match leader.last_repair.filter(|_| !Flaw::RepairsUnreported.active(context.flaw)) {
+                Some(index) => EntryId { term: last.term, index },
+                None => self.entry_before_last_term(),
+            }
+        });
+        let reply = Repairs { question, term: self.term, last, none_after };
+        message::send(context.sends, from.0, &Message::Repairs(reply));
+    }
+
+    fn last_entry_id(&self) -> EntryId {
+        EntryId { term: self.log.last_term(), index: self.log.last() }
+    }
+
+    /// If memory has dropped that entry, the result lies between it and the next one.
+    fn entry_before_last_term(&self) -> EntryId {
+        let term = self.log.last_term();
+        match self.log.last_before(term) {
+            Some((index, term)) => EntryId { term, index },
+            None => EntryId { term, index: Index(0) },
+        }
+    }
+}

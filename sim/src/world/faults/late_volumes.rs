@@ -1,0 +1,101 @@
+//! Nodes start before their volumes are mounted, and run on empty disks. Then the real disks
+//! return.
+
+use driftless_core::config::Fsync;
+use driftless_core::ring::Level;
+use driftless_core::rng::{Chance, Seed};
+
+use crate::check::liveness;
+use crate::disk::Damage;
+use crate::draw::stream;
+use crate::machines::chances::Indices as _;
+use crate::queue::{MS, SECOND, Time};
+use crate::rare::Rare;
+use crate::world::World;
+use crate::world::process::Stop;
+
+/// The longest time on empty disks.
+const LATE_BY: Time = 2 * SECOND;
+
+/// Mounts volumes of a settled cluster late, in some runs. A single empty disk is repaired, so the
+/// real one is an old copy. With a majority, none is, and the real disks have to serve again.
+pub(in crate::world) fn mount_late(world: &mut World) {
+    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::LATE_VOLUMES);
+    if !chance.chance(1, 3) || !is_possible(world) {
+        return;
+    }
+    let nodes = world.machines.nodes.len();
+    let count = if chance.chance(1, 3) { 1 } else { nodes / 2 + 1 };
+    let first = chance.index(nodes);
+    let late: Vec<usize> = (first..first + count).map(|node| node % nodes).collect();
+    stop_amid_writes(world, &late, chance);
+    for &node in &late {
+        world.copy_disk(node);
+        world.damage_disk(node, Damage::Wiped);
+    }
+    // Operators try a restart, before they look at the volume.
+    for _ in 0..=chance.up_to(1) {
+        start_one_by_one(world, &late, chance);
+        world.run_until(world.machines.now + chance.up_to(LATE_BY));
+        for &node in &late {
+            world.stop(node, Stop::PowerCut);
+        }
+    }
+    for &node in &late {
+        world.damage_disk(node, Damage::PutBack);
+    }
+    start_one_by_one(world, &late, chance);
+    let most = world.machines.now + world.options.phases.settle;
+    if !world.run_while(most, |world| world.unsettled().is_none()) {
+        let what = world.unsettled().unwrap_or_default();
+        world.report_violation(liveness::LIVENESS, format!("after late volumes: {what}"));
+    }
+    context!(world).notice_repairs();
+    Rare::MostVolumesWereLate.count_if(count > 1);
+}
+
+/// Each node has to vote in every partition, and their number is odd. Otherwise the empty disks
+/// would be repaired in some partitions, and begin others anew.
+fn is_possible(world: &World) -> bool {
+    let ring = world.machines.rings.newest();
+    let nodes = world.machines.nodes.len();
+    let has_all = |(_, row): (_, driftless_core::ring::Row<'_>)| {
+        row.target.is_empty() || row.voters().len() == nodes
+    };
+    ring.level() >= Level::RELEASE_0_7
+        && nodes >= 3
+        && nodes % 2 == 1
+        && ring.rows().all(has_all)
+        && world.options.fsync == Fsync::Always
+        && !world.options.phases.accepts_loss
+        // After a loss of datagrams, `FalseSuspicion` allows no further fault.
+        && !world.options.phases.datagram_loss
+        && world.violation().is_none()
+        && world.machines.is_whole()
+        && world.machines.may_damage(&world.options, &world.checkers)
+}
+
+/// Cuts the power of the nodes one by one, so that the logs end differently.
+fn stop_amid_writes(world: &mut World, late: &[usize], chance: &mut Chance) {
+    let client = world.named_client("writer before the power cut");
+    world.connections[client].read_only = false;
+    let at = chance.index(world.machines.nodes.len());
+    for &node in late {
+        for number in 0..chance.up_to(3) {
+            if world.connect(client, at) {
+                let key = format!("late{node}.{number}");
+                clients!(world).send_untagged(client, &[b"SET", key.as_bytes(), b"1"]);
+            }
+            world.run_until(world.machines.now + chance.up_to(3 * MS));
+        }
+        world.stop(node, Stop::PowerCut);
+    }
+    clients!(world).disconnect_client(client);
+}
+
+fn start_one_by_one(world: &mut World, late: &[usize], chance: &mut Chance) {
+    for &node in late {
+        world.start(node);
+        world.run_until(world.machines.now + chance.up_to(300 * MS));
+    }
+}
