@@ -34,6 +34,8 @@ pub struct WalRecovery {
     pub(crate) synced_end: Option<SyncedEnd>,
     /// Segments on disk and their sizes, oldest first.
     segments: Vec<(u64, u64)>,
+    /// Those that the last header no longer lists. They may have been kept for a follower.
+    leftovers: Vec<FileId>,
     snapshots: BTreeSet<FileId>,
     /// The number of segments, from the oldest, that the search for the last header has not read
     /// yet.
@@ -109,6 +111,7 @@ impl WalRecovery {
             listed_holes: Vec::new(),
             ends: BTreeMap::new(),
             segments,
+            leftovers: Vec::new(),
             snapshots,
             fed: 0,
             to_read: Vec::new(),
@@ -288,7 +291,7 @@ impl WalRecovery {
         let new_damage = self.new_damage.unwrap_or_else(|| self.apply_damage());
         let may_be_lost = begin.peers && self.known.life == Life(0);
         let may_be_lost = planted!(may_be_lost, self.bug, LostDiskIsNew => false);
-        let mut unused_files = Vec::new();
+        let mut unused_files = core::mem::take(&mut self.leftovers);
         if !new_damage {
             // After new damage, snapshots without a record stay: damage may have destroyed the
             // record.
@@ -329,6 +332,7 @@ impl WalRecovery {
         let new = Life::new(number, begin.salt);
         let last = self.known.life;
         let life = planted!(new, self.bug, LifeReused => if last > Life(0) { last } else { new });
+        wal.previous_life = last;
         wal.begin_life(number, life, self.tail);
         wal.trim_due = true;
         (recovered, wal)
@@ -358,6 +362,11 @@ impl WalRecovery {
     fn use_header(&mut self, segment: u64, header: Header) {
         self.unsearched = 0;
         self.last_header = (segment, header.previous.segment);
+        // A torn tail may void the trim behind `oldest`. The list shrinks only after a durable one.
+        let listed = header.ends.iter().map(|(number, _)| *number);
+        let needed = listed.fold(header.oldest.min(header.previous.segment), u64::min);
+        let old = self.segments.extract_if(.., |(number, _)| *number < needed);
+        self.leftovers = old.map(|(number, _)| FileId::Segment(number)).collect();
         self.listed_holes = header.holes;
         self.ends = header.ends.into_iter().collect();
     }

@@ -295,6 +295,32 @@ fn each_sync_covers_a_mark_of_the_sync_before_it() {
     assert!(bench.is_damaged(1), "{:?}", bench.recovered.events);
 }
 
+#[test]
+fn a_segment_that_was_kept_for_a_follower_is_removed_unread() {
+    let mut bench = Bench::start(Disk::default(), 256, Bug::None);
+    for index in 1..=40 {
+        bench.entry(1, 1, index, &[7; 100]);
+        bench.settle();
+    }
+    let kept = FileId::Segment(1);
+    let bytes = bench.disk.read(kept).bytes.into_owned();
+    bench.snapshot(1, 40, 1, b"state", false);
+    for index in 41..=50 {
+        bench.settle();
+        bench.entry(1, 1, index, &[7; 100]);
+    }
+    bench.settle();
+    bench.disk.plant(kept, bytes);
+    let mut recovery = WalRecovery::new(IDENTITY, 256, &bench.disk.listing(), Bug::None);
+    while let Some(file) = recovery.wants() {
+        assert_ne!(file, kept);
+        recovery.feed(bench.disk.read(file)).unwrap();
+    }
+    bench.restart();
+    bench.settle();
+    assert!(bench.disk.listing().iter().all(|(file, _)| *file != kept));
+}
+
 /// Records a repair, syncs it and restarts.
 fn repair_and_restart(bench: &mut Bench) {
     bench.wal.repaired(PartitionId(1));
