@@ -190,6 +190,15 @@ impl Configs {
         self.history.last().expect("there is always one").0
     }
 
+    /// The index from which on the voters are those of now. They may have changed earlier, if that
+    /// entry is released.
+    pub(crate) fn last_change(&self) -> Index {
+        let now = self.current();
+        let is_same = |it: &Config| it.voters == now.voters && it.outgoing == now.outgoing;
+        let same = self.history.iter().rev().take_while(|(_, config)| is_same(config));
+        same.last().expect("the last one is the same").0
+    }
+
     /// The configuration in force at `index`.
     pub(crate) fn at(&self, index: Index) -> &Config {
         let found = self.history.iter().rev().find(|(at, _)| *at <= index);

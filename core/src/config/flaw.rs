@@ -338,6 +338,8 @@ pub enum Flaw {
     RepairsUnreported,
     /// An old copy of a disk takes all lives that it has missed for substitutes.
     TrustedLifeIgnored,
+    /// A disk with many segments does not notice the lives that it has missed.
+    SegmentsHideLives,
 }
 
 impl Flaw {

@@ -339,7 +339,8 @@ fn assemble(
     let mut peers =
         Peers::new(ring.nodes().filter(|node| ring.is_fixed() && *node != config.node), now.mono);
     let mut replicas = partitions.iter().filter_map(|partition| partition.replica.as_ref());
-    peers.own_lives = OwnLives::new(replicas.all(|replica| replica.base.raft().damaged()));
+    let is_substitute = replicas.all(|replica| replica.base.raft().damaged());
+    peers.own_lives = OwnLives::new(wal.previous_life(), is_substitute);
     let mut engine = Engine {
         partitions: Partitions::new(partitions),
         heartbeats: Heartbeats::new(now.wall),

@@ -18,7 +18,7 @@ use super::{
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
 use crate::ids::{ClientId, Epoch, Index, KEYSPACES, Keyspace, Life, NodeId, PartitionId, Term};
-use crate::peers::{DiskReport, KnownLives, LivesReport, SnapshotStage};
+use crate::peers::{DiskReport, LivesReport, SnapshotStage};
 use crate::resp::Proto;
 use crate::time::{Span, WallTime};
 
@@ -346,10 +346,12 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
 }
 
 fn take_lives_report(reader: &mut Reader<'_>) -> Result<LivesReport, Malformed> {
-    let is_substitute = flag(reader.u8()?)?;
-    let is_latest_trusted = flag(reader.u8()?)?;
-    let trusted_before = Life(reader.u64()?);
-    Ok(LivesReport { is_substitute, known: KnownLives { is_latest_trusted, trusted_before } })
+    Ok(LivesReport {
+        is_substitute: flag(reader.u8()?)?,
+        is_latest_trusted: flag(reader.u8()?)?,
+        before: Life(reader.u64()?),
+        trusted_before: Life(reader.u64()?),
+    })
 }
 
 fn take_disk_report(reader: &mut Reader<'_>) -> Result<DiskReport, Malformed> {

@@ -257,8 +257,9 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
     }
     if let Some(lives) = heartbeat.lives {
         put_u8(buffer, u8::from(lives.is_substitute));
-        put_u8(buffer, u8::from(lives.known.is_latest_trusted));
-        put_u64(buffer, lives.known.trusted_before.0);
+        put_u8(buffer, u8::from(lives.is_latest_trusted));
+        put_u64(buffer, lives.before.0);
+        put_u64(buffer, lives.trusted_before.0);
     }
     start
 }

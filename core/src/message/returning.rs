@@ -1,7 +1,7 @@
 //! The messages of a disk that returns after a substitute. They need the level of release 0.7.
 //!
-//! A question is `partition u32 | life u64`. A reply goes on with `term u64 | last | u8 | repair`,
-//! where both entries are `term u64 | index u64`, and the byte says whether the second one counts.
+//! A question is `partition u32 | life u64 | previous u64`. A reply goes on with
+//! `term u64 | last | is known u8 | none after`, where both entries are `term u64 | index u64`.
 
 use alloc::vec::Vec;
 
@@ -23,6 +23,8 @@ pub(crate) struct EntryId {
 pub(crate) struct AskRepairs {
     pub(crate) partition: PartitionId,
     pub(crate) life: Life,
+    /// The last life on the disk before it returned.
+    pub(crate) previous: Life,
 }
 
 /// The reply of an intact voter.
@@ -31,8 +33,8 @@ pub(crate) struct Repairs {
     pub(crate) question: AskRepairs,
     pub(crate) term: Term,
     pub(crate) last: EntryId,
-    /// If the voter knows: no entry after this one, up to the end of the term of `last`, has
-    /// repaired the receiver.
+    /// If the voter knows: no later entry up to `last` has repaired the receiver, or changed the
+    /// voters.
     pub(crate) none_after: Option<EntryId>,
 }
 
@@ -57,11 +59,16 @@ impl AskRepairs {
         let start = begin(buffer, kind);
         put_u32(buffer, self.partition.0);
         put_u64(buffer, self.life.0);
+        put_u64(buffer, self.previous.0);
         start
     }
 
     pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        Ok(Self { partition: PartitionId(reader.u32()?), life: Life(reader.u64()?) })
+        Ok(Self {
+            partition: PartitionId(reader.u32()?),
+            life: Life(reader.u64()?),
+            previous: Life(reader.u64()?),
+        })
     }
 }
 

@@ -52,7 +52,9 @@ fn messages_between_engines_come_back() {
         knows: Life(4),
         lives: Some(crate::peers::LivesReport {
             is_substitute: true,
-            known: crate::peers::KnownLives { is_latest_trusted: false, trusted_before: Life(3) },
+            is_latest_trusted: false,
+            before: Life(3),
+            trusted_before: Life(2),
         }),
         stalled: true,
         disk: Some(crate::peers::DiskReport {
@@ -96,7 +98,7 @@ fn messages_between_engines_come_back() {
     check(&Message::TimeoutNow { partition: PARTITION, term: TERM, last: Index(9) });
     check(&Message::Resigned { partition: PARTITION, term: TERM });
     check(&Message::Blank { partition: PARTITION, ask: true });
-    let question = AskRepairs { partition: PARTITION, life: Life(9) };
+    let question = AskRepairs { partition: PARTITION, life: Life(9), previous: Life(7) };
     check(&Message::AskRepairs(question));
     let last = EntryId { term: Term(3), index: Index(8) };
     for none_after in [None, Some(EntryId { term: Term(2), index: Index(5) })] {

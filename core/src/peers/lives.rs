@@ -7,6 +7,7 @@
 
 use alloc::vec::Vec;
 
+use crate::config::Flaw;
 use crate::ids::Life;
 
 /// The lives of its node that a disk has missed.
@@ -23,49 +24,89 @@ pub(crate) enum Missed {
 pub(crate) struct LivesReport {
     /// The life of the sender is a substitute.
     pub(crate) is_substitute: bool,
-    /// What the sender knows of the lives of the receiver.
-    pub(crate) known: KnownLives,
-}
-
-/// What an engine knows of the lives of another node, besides the number of the latest.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct KnownLives {
-    /// Whether the latest life is trusted.
+    /// The latest life of the receiver that the sender has heard is trusted.
     pub(crate) is_latest_trusted: bool,
-    /// The last trusted life before it, or 0.
+    /// The life that it has heard before that one, or 0.
+    pub(crate) before: Life,
+    /// The last trusted one before the latest, or 0.
     pub(crate) trusted_before: Life,
 }
 
-impl KnownLives {
-    /// The life `latest` has a successor.
-    pub(crate) fn note_restart(&mut self, latest: Life) {
-        if core::mem::take(&mut self.is_latest_trusted) {
+/// What an engine has heard of the lives of another node, besides the number of the latest.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct HeardLives {
+    is_latest_trusted: bool,
+    before: Life,
+    trusted_before: Life,
+    substitutes: Option<Substitutes>,
+}
+
+/// The last substitutes of a node, whose numbers have no gap.
+#[derive(Clone, Copy, Debug)]
+struct Substitutes {
+    first: u64,
+    /// Whether this process has also heard a life before them.
+    has_heard_earlier: bool,
+}
+
+impl HeardLives {
+    /// Takes a heartbeat of the life `heard`, which is the `latest` one or a new one.
+    pub(crate) fn note(&mut self, latest: Life, heard: Life, report: Option<LivesReport>) {
+        let is_substitute = report.is_some_and(|report| report.is_substitute);
+        if heard == latest {
+            // A late heartbeat makes no life a substitute again.
+            if !is_substitute && !self.is_latest_trusted {
+                self.is_latest_trusted = true;
+                self.substitutes = None;
+            }
+            return;
+        }
+        let continues = self.substitutes.is_some()
+            && !self.is_latest_trusted
+            && heard.number() == latest.number() + 1;
+        if is_substitute && !continues {
+            let has_heard_earlier = heard.number() == latest.number() + 1 && latest != Life(0);
+            self.substitutes = Some(Substitutes { first: heard.number(), has_heard_earlier });
+        }
+        if self.is_latest_trusted {
             self.trusted_before = latest;
         }
+        self.before = latest;
+        self.is_latest_trusted = !is_substitute;
     }
 
-    /// Takes a heartbeat of the latest life. A late one makes no life a substitute again.
-    pub(crate) fn note(&mut self, report: Option<LivesReport>) {
-        self.is_latest_trusted |= !report.is_some_and(|report| report.is_substitute);
+    /// Whether substitutes have followed the life `previous` directly. Otherwise a trusted life may
+    /// have gone unheard. `needs_earlier`: this process must have run since before they began.
+    pub(crate) fn had_substitutes_after(&self, previous: Life, needs_earlier: bool) -> bool {
+        self.substitutes.is_some_and(|substitutes| {
+            substitutes.first <= previous.number() + 1
+                && (substitutes.has_heard_earlier || !needs_earlier)
+        })
     }
 }
 
 /// The lives of this engine.
 #[derive(Debug, Default)]
 pub(crate) struct OwnLives {
+    /// The last life on the disk when this process started, or 0.
+    previous: Life,
+    /// The lives of this process that have ended.
+    ended: Vec<Life>,
+    missed: Option<Missed>,
     is_substitute: bool,
     /// Another node has sent a report. So the cluster has the level, which an empty disk does not
     /// know yet.
     has_heard_report: bool,
-    /// While the disk seems to have missed only substitutes: the lives of this process that have
-    /// ended since, the first one first.
-    since_return: Vec<Life>,
 }
 
 impl OwnLives {
     /// `is_substitute`: the engine starts without a replica that may vote.
-    pub(crate) fn new(is_substitute: bool) -> Self {
-        Self { is_substitute, ..Self::default() }
+    pub(crate) fn new(previous: Life, is_substitute: bool) -> Self {
+        Self { previous, is_substitute, ..Self::default() }
+    }
+
+    pub(crate) fn previous(&self) -> Life {
+        self.previous
     }
 
     /// A replica takes part without a repair.
@@ -74,42 +115,58 @@ impl OwnLives {
     }
 
     /// The report for a node; `None` if it may not understand one.
-    pub(crate) fn report(&self, known: KnownLives, has_level: bool) -> Option<LivesReport> {
-        let report = LivesReport { is_substitute: self.is_substitute, known };
-        (has_level || self.has_heard_report).then_some(report)
+    pub(crate) fn report(&self, heard: &HeardLives, has_level: bool) -> Option<LivesReport> {
+        (has_level || self.has_heard_report).then_some(LivesReport {
+            is_substitute: self.is_substitute,
+            is_latest_trusted: heard.is_latest_trusted,
+            before: heard.before,
+            trusted_before: heard.trusted_before,
+        })
     }
 
-    /// Takes a heartbeat that names the life `latest` of this node. Returns whether its sender
-    /// knows a trusted life that this disk lacks.
-    pub(crate) fn lacks_trusted_life(
+    /// Takes a heartbeat that names the life `latest` of this node. Returns what the disk has
+    /// missed, if the life `own` has to end for that.
+    pub(crate) fn judge(
         &mut self,
         own: Life,
         latest: Life,
         report: Option<LivesReport>,
-    ) -> bool {
+        flaw: Flaw,
+    ) -> Option<Missed> {
         self.has_heard_report |= report.is_some();
-        let first = self.since_return.first().copied().unwrap_or(own);
+        let is_outlived = latest != own && latest.number() >= own.number();
+        // The number of `own` is that of a segment, so it may lie far above the missed lives.
         let lacks = |life: Life| {
-            let is_own = life == own || self.since_return.contains(&life);
-            !is_own && life.number() >= first.number()
+            let is_own =
+                [Life(0), self.previous, own].contains(&life) || self.ended.contains(&life);
+            !is_own && life.number() >= self.previous.number()
         };
-        let Some(LivesReport { known, .. }) = report else { return lacks(latest) };
-        lacks(known.trusted_before) || known.is_latest_trusted && lacks(latest)
+        let lacks_any = report.is_some_and(|report| lacks(latest) || lacks(report.before))
+            && !Flaw::SegmentsHideLives.active(flaw);
+        let lacks_trusted = match report {
+            Some(report) => {
+                lacks(report.trusted_before) || report.is_latest_trusted && lacks(latest)
+            }
+            None => lacks(latest),
+        } && !Flaw::TrustedLifeIgnored.active(flaw);
+        let is_news = match self.missed {
+            None => lacks_any,
+            Some(Missed::Substitutes) => lacks_trusted,
+            Some(Missed::TrustedLife) => false,
+        };
+        let is_old_copy = lacks_trusted || self.missed == Some(Missed::TrustedLife);
+        let missed = if is_old_copy { Missed::TrustedLife } else { Missed::Substitutes };
+        (is_outlived || is_news).then_some(missed)
     }
 
-    /// Whether replicas may have resumed, or may still resume, without a repair.
-    pub(crate) fn has_returned(&self) -> bool {
-        !self.since_return.is_empty()
+    /// The replicas here have learnt what the disk has missed.
+    pub(crate) fn note_missed(&mut self, missed: Missed) {
+        self.missed = Some(missed);
     }
 
-    /// A life ends because other nodes know later ones, all of them substitutes.
-    pub(crate) fn note_return(&mut self, ended: Life) {
-        self.since_return.push(ended);
-    }
-
-    /// The disk lacks a trusted life after all.
-    pub(crate) fn note_old_copy(&mut self) {
-        self.since_return.clear();
+    /// This process begins another life.
+    pub(crate) fn note_end(&mut self, life: Life) {
+        self.ended.push(life);
     }
 }
 
@@ -117,62 +174,104 @@ impl OwnLives {
 mod tests {
     use super::*;
 
-    const fn life(number: u64) -> Life {
-        Life::new(number, 7)
+    /// A life that another node has heard.
+    #[derive(Clone, Copy, Debug)]
+    enum Heard {
+        /// On the disk that is judged.
+        Own(u64),
+        Trusted(u64),
+        Substitute(u64),
     }
+    use Heard::{Own, Substitute, Trusted};
 
-    /// A life of the disk that returns.
     const fn own(number: u64) -> Life {
         Life::new(number, 9)
     }
 
-    /// The report of a node that has heard these lives, each a substitute or not.
-    fn report_after(lives: &[(Life, bool)]) -> LivesReport {
-        let mut known = KnownLives::default();
+    /// The latest of these lives, and what a node knows that has heard them.
+    fn hear(lives: &[Heard]) -> (Life, HeardLives) {
+        let mut heard = HeardLives::default();
         let mut latest = Life(0);
-        for &(life, is_substitute) in lives {
-            if life != latest {
-                known.note_restart(latest);
-            }
+        for &life in lives {
+            let report = LivesReport {
+                is_substitute: matches!(life, Substitute(_)),
+                ..LivesReport::default()
+            };
+            let life = match life {
+                Own(number) => own(number),
+                Trusted(number) | Substitute(number) => Life::new(number, 7),
+            };
+            heard.note(latest, life, Some(report));
             latest = life;
-            known.note(Some(LivesReport { is_substitute, ..LivesReport::default() }));
         }
-        LivesReport { is_substitute: false, known }
+        (latest, heard)
+    }
+
+    fn judge(lives: &mut OwnLives, present: u64, heard: &[Heard]) -> Option<Missed> {
+        let (latest, heard) = hear(heard);
+        lives.judge(own(present), latest, OwnLives::default().report(&heard, true), Flaw::None)
     }
 
     #[test]
-    fn only_a_trusted_life_outdates_a_disk() {
-        let table: [(&[(Life, bool)], bool); 6] = [
-            (&[(life(5), false), (life(6), true)], false),
-            (&[(life(5), false), (life(6), true), (life(7), true)], false),
-            (&[(life(5), false), (life(6), false)], true),
-            (&[(life(6), false), (life(7), true)], true),
-            (&[(life(6), true), (life(6), false)], true),
-            (&[(life(6), false), (life(6), true)], true),
+    fn a_disk_learns_what_it_has_missed_however_many_segments_it_has() {
+        let table: [(&[Heard], Option<Missed>); 8] = [
+            (&[], None),
+            (&[Trusted(4), Own(5)], None),
+            (&[Own(5), Substitute(6)], Some(Missed::Substitutes)),
+            (&[Own(5), Substitute(6), Substitute(7)], Some(Missed::Substitutes)),
+            (&[Own(5), Trusted(6)], Some(Missed::TrustedLife)),
+            (&[Trusted(6), Substitute(7)], Some(Missed::TrustedLife)),
+            (&[Substitute(6), Trusted(6)], Some(Missed::TrustedLife)),
+            (&[Trusted(6), Substitute(6)], Some(Missed::TrustedLife)),
         ];
-        for (heard, lacks) in table {
-            let latest = heard[heard.len() - 1].0;
-            let report = Some(report_after(heard));
-            let found = OwnLives::default().lacks_trusted_life(own(6), latest, report);
-            assert_eq!(found, lacks, "{heard:?}");
+        for (heard, missed) in table {
+            for present in [6, 21] {
+                let lives = &mut OwnLives::new(own(5), false);
+                assert_eq!(judge(lives, present, heard), missed, "life {present}: {heard:?}");
+            }
         }
+        let lives = &mut OwnLives::new(own(5), false);
+        assert_eq!(judge(lives, 21, &[Own(5), Own(21)]), None);
+        assert_eq!(judge(lives, 21, &[Substitute(6), Own(21)]), Some(Missed::Substitutes));
     }
 
     #[test]
-    fn a_disk_that_has_risen_is_still_judged_by_its_first_life() {
-        let mut lives = OwnLives::default();
-        lives.note_return(own(6));
-        let mut lacks = |heard: &[(Life, bool)]| {
-            lives.lacks_trusted_life(own(8), own(8), Some(report_after(heard)))
-        };
-        assert!(!lacks(&[(life(5), false), (life(7), true), (own(8), false)]));
-        assert!(!lacks(&[(own(6), false), (own(8), false)]));
-        assert!(lacks(&[(life(6), false), (life(7), true), (own(8), false)]));
+    fn a_disk_that_has_returned_may_still_turn_out_to_be_an_old_copy() {
+        let lives = &mut OwnLives::new(own(5), false);
+        lives.note_missed(Missed::Substitutes);
+        lives.note_end(own(6));
+        assert_eq!(judge(lives, 8, &[Own(5), Substitute(7), Own(8)]), None);
+        assert_eq!(judge(lives, 8, &[Own(6), Own(8)]), None);
+        let heard = [Trusted(6), Substitute(7), Own(8)];
+        assert_eq!(judge(lives, 8, &heard), Some(Missed::TrustedLife));
+        lives.note_missed(Missed::TrustedLife);
+        assert_eq!(judge(lives, 8, &heard), None);
     }
 
     #[test]
-    fn without_a_report_every_life_is_trusted() {
-        assert!(OwnLives::default().lacks_trusted_life(own(6), life(6), None));
-        assert!(!OwnLives::default().lacks_trusted_life(own(6), life(5), None));
+    fn without_a_report_only_the_present_life_is_compared() {
+        let lives = &mut OwnLives::new(own(5), false);
+        let latest = Life::new(6, 7);
+        assert_eq!(lives.judge(own(6), latest, None, Flaw::None), Some(Missed::TrustedLife));
+        assert_eq!(lives.judge(own(7), latest, None, Flaw::None), None);
+    }
+
+    #[test]
+    fn a_gap_before_the_substitutes_may_hide_a_trusted_life() {
+        // Whether they follow life 5, and whether the process has run since then.
+        let table: [(&[Heard], [bool; 2]); 7] = [
+            (&[Own(5)], [false, false]),
+            (&[Own(5), Substitute(6), Substitute(7), Own(8)], [true, true]),
+            (&[Substitute(6), Own(7)], [true, false]),
+            (&[Own(5), Substitute(7)], [false, false]),
+            (&[Own(5), Substitute(6), Substitute(8)], [false, false]),
+            (&[Own(5), Substitute(6), Trusted(6)], [false, false]),
+            (&[Own(5), Substitute(6), Trusted(7), Substitute(8)], [false, false]),
+        ];
+        for (lives, expected) in table {
+            let (_, heard) = hear(lives);
+            let found = [false, true].map(|earlier| heard.had_substitutes_after(own(5), earlier));
+            assert_eq!(found, expected, "{lives:?}");
+        }
     }
 }

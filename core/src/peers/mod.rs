@@ -28,7 +28,7 @@ pub(crate) use disk_allowance::DiskAllowance;
 use disks::PeerDisk;
 pub(crate) use disks::{DiskReport, SnapshotStage};
 pub(crate) use large_calls::LargeCall;
-pub(crate) use lives::{KnownLives, LivesReport, Missed, OwnLives};
+pub(crate) use lives::{HeardLives, LivesReport, Missed, OwnLives};
 use order::NewestHeartbeat;
 use rooms::Rooms;
 
@@ -39,7 +39,7 @@ pub(crate) struct Peer {
     pub(crate) contact: Contact,
     /// The latest life of the node that was heard.
     pub(crate) life: Life,
-    pub(crate) lives: KnownLives,
+    pub(crate) lives: HeardLives,
     pub(crate) newest: NewestHeartbeat,
     /// The epoch of its ring.
     pub(crate) epoch: Epoch,
@@ -173,7 +173,7 @@ impl Peers {
             contact,
             epoch: Epoch(0),
             life: Life(0),
-            lives: KnownLives::default(),
+            lives: HeardLives::default(),
             newest: NewestHeartbeat::default(),
             heard: None,
             alive: false,

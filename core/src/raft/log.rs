@@ -6,6 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::ids::{Index, Term};
+use crate::message::EntryId;
 use crate::raft::term_starts::TermStarts;
 
 /// Entries share chunks of about this many bytes, so that dropping old ones moves nothing.
@@ -95,11 +96,15 @@ impl Log {
         self.starts.last_of(term)
     }
 
-    /// The last entry of the terms before `term`, with its term. `None` if memory has dropped it.
-    pub(crate) fn last_before(&self, term: Term) -> Option<(Index, Term)> {
+    pub(crate) fn last_id(&self) -> EntryId {
+        EntryId { term: self.last_term(), index: self.last() }
+    }
+
+    /// The last entry of the terms before `term`. `None` if memory has dropped it.
+    pub(crate) fn last_before(&self, term: Term) -> Option<EntryId> {
         let held = self.entries.partition_point(|entry| entry.term < term);
         let index = Index(self.before.0 + held as u64);
-        self.term(index).filter(|found| *found < term).map(|found| (index, found))
+        self.term(index).filter(|found| *found < term).map(|term| EntryId { term, index })
     }
 
     /// The record of the entry at `index`, if it is held.

@@ -78,6 +78,7 @@ use alloc::vec::Vec;
 use crate::config::{EngineConfig, Flaw, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::{Epoch, Index, Life, NodeId, PartitionId, Term};
+use crate::message::EntryId;
 use crate::outputs::Buffers;
 use crate::peers::Peers;
 use crate::rng::Chance;
@@ -199,6 +200,8 @@ pub(crate) struct Raft {
     handover: Option<handover_grace::Handover>,
     following: follow::Following,
     bootstrap: bootstrap::Bootstrap,
+    /// The last entry that recovery has found.
+    started_with: EntryId,
     returning: Option<Box<returning::Returning>>,
     last_leader: Option<returning::LastLeader>,
     electing: election::Electing,
@@ -236,6 +239,7 @@ impl Raft {
             role: Role::Follower,
             leader: None,
             durable: log.last(),
+            started_with: log.last_id(),
             // The snapshot holds only committed entries.
             commit: log.before(),
             log,

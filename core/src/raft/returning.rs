@@ -10,8 +10,12 @@
 //!
 //! * **Its log is not newer** than the one on the returning disk. The entry of a repair is made
 //!   after that disk has left, so it is newer than all entries there.
-//! * **It is newer only within one term, whose leader has made no repair since.** That leader says
-//!   so, or it was the returning node itself. This covers the writes that were on their way.
+//! * **It is newer only within one term, whose leader has made no repair since,** and has changed no
+//!   voter. That leader says so, or it was the returning node itself. This covers the writes that
+//!   were on their way.
+//!
+//! Only a voter that has heard the substitutes replies. Any other one may be an old copy itself, or
+//! may have missed a life on the real disk.
 //!
 //! Invariant: each quorum includes a voter that has held the entry of any repair, and an intact log
 //! never gets older. An unclean election repairs without such an entry, but it needs all votes, so
@@ -20,7 +24,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{EngineConfig, Flaw};
+use crate::config::{EngineConfig, Flaw, Fsync};
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, AskRepairs, EntryId, Message, Repairs};
 use crate::quorum::Config;
@@ -30,8 +34,6 @@ use crate::time::Instant;
 /// A replica that was intact, until it learnt of the substitutes of its disk.
 #[derive(Debug)]
 pub(super) struct Returning {
-    /// The last entry on the disk that has returned.
-    last: EntryId,
     generation: u64,
     /// The configuration at its commit index, and its newest. A repair may have used either.
     configs: [Config; 2],
@@ -49,15 +51,17 @@ pub(super) struct LastLeader {
 }
 
 impl Returning {
-    /// Whether a node has shown that it holds no entry that has repaired a substitute.
-    fn is_cleared_by(&self, node: NodeId, flaw: Flaw) -> bool {
+    /// Whether a node has shown that it holds no entry that has repaired a substitute. `own` is the
+    /// last entry on the disk that has returned.
+    fn is_cleared_by(&self, node: NodeId, own: EntryId, flaw: Flaw) -> bool {
         let Some((_, reply)) = self.replies.iter().find(|(from, _)| *from == node) else {
             return false;
         };
         let clears_term = |(_, other): &(NodeId, Repairs)| {
-            other.last.term == reply.last.term && other.none_after.is_some_and(|it| it <= self.last)
+            let covers_log = other.last.term == reply.last.term && other.last >= reply.last;
+            covers_log && other.none_after.is_some_and(|it| it <= own)
         };
-        reply.last <= self.last
+        reply.last <= own
             || self.replies.iter().any(clears_term)
             || Flaw::NewerLogClearsReturn.active(flaw)
     }
@@ -74,8 +78,8 @@ impl Raft {
         }
         let configs = [self.config_at(self.commit).clone(), self.config().clone()];
         let needs_others = |config: &Config| config.is_voter(self.me) && config.smallest_set() >= 3;
-        configs.iter().all(needs_others).then(|| Returning {
-            last: self.last_entry_id(),
+        let has_same_voters = self.configs.last_change() <= self.started_with.index;
+        (has_same_voters && configs.iter().all(needs_others)).then(|| Returning {
             generation: self.term.generation(),
             configs,
             replies: Vec::new(),
@@ -94,7 +98,7 @@ impl Raft {
         Some(asked_at.plus(config.timing.resend_every))
     }
 
-    /// Asks the voters that have not replied, or `only` one of them.
+    /// Asks the other voters, or `only` one of them.
     pub(crate) fn ask_for_repairs<J: Journal>(
         &mut self,
         only: Option<NodeId>,
@@ -106,16 +110,13 @@ impl Raft {
         let mut nodes: Vec<NodeId> = returning.configs.iter().flat_map(Config::members).collect();
         nodes.sort_unstable();
         nodes.dedup();
-        let question = AskRepairs { partition: self.partition, life: context.life };
+        let previous = context.peers.own_lives.previous();
+        let question = AskRepairs { partition: self.partition, life: context.life, previous };
         for node in nodes {
-            let is_meant = only.is_none_or(|only| only == node);
-            let has_replied = returning.replies.iter().any(|(from, _)| *from == node);
-            if is_meant && node != self.me && !has_replied {
+            if node != self.me && only.is_none_or(|only| only == node) {
                 message::send(context.sends, node.0, &Message::AskRepairs(question));
             }
         }
-        // A new term may have dropped an earlier request to resume.
-        self.resume_if_cleared(context);
     }
 
     /// An intact voter replies.
@@ -127,11 +128,7 @@ impl Raft {
     ) {
         let Some(returning) = &mut self.returning else { return };
         // A reply to an earlier life may be older than the last substitute.
-        if reply.question.life != context.life {
-            return;
-        }
-        if reply.term.generation() > returning.generation {
-            self.returning = None;
+        if reply.question.life != context.life || reply.term.generation() > returning.generation {
             return;
         }
         returning.replies.retain(|(node, _)| *node != from);
@@ -141,7 +138,9 @@ impl Raft {
 
     fn resume_if_cleared<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         let Some(returning) = &self.returning else { return };
-        let clears = |node| node == self.me || returning.is_cleared_by(node, context.flaw);
+        let clears = |node| {
+            node == self.me || returning.is_cleared_by(node, self.started_with, context.flaw)
+        };
         let is_cleared = returning.configs.iter().all(|it| it.quorum(context.config.bug, clears));
         // An unclean election has given up this disk.
         let is_passed_over = self.term.generation() > returning.generation;
@@ -177,30 +176,32 @@ impl Raft {
         if self.damaged || self.log.last_term() < self.vote_floor || self.is_blank() {
             return;
         }
-        let last = self.last_entry_id();
+        // So may one that skips syncs, in a power cut.
+        let needs_whole_run = context.config.fsync != Fsync::Always;
+        let lives = context.peers.peer(from).map(|peer| &peer.lives);
+        if !lives.is_some_and(|it| it.had_substitutes_after(question.previous, needs_whole_run)) {
+            return;
+        }
+        let last = self.log.last_id();
         let knows_repairs = |leader: &LastLeader| {
             leader.term == last.term && (leader.node == self.me || leader.node == from)
         };
         let none_after = self.last_leader.filter(knows_repairs).map(|leader| {
-            match leader.last_repair.filter(|_| !Flaw::RepairsUnreported.active(context.flaw)) {
-                Some(index) => EntryId { term: last.term, index },
-                None => self.entry_before_last_term(),
-            }
+            let repair =
+                leader.last_repair.filter(|_| !Flaw::RepairsUnreported.active(context.flaw));
+            self.bound_in_last_term(repair.unwrap_or_default().max(self.configs.last_change()))
         });
         let reply = Repairs { question, term: self.term, last, none_after };
         message::send(context.sends, from.0, &Message::Repairs(reply));
     }
 
-    fn last_entry_id(&self) -> EntryId {
-        EntryId { term: self.log.last_term(), index: self.log.last() }
-    }
-
-    /// If memory has dropped that entry, the result lies between it and the next one.
-    fn entry_before_last_term(&self) -> EntryId {
+    /// The entry at `index`, or the one before the last term if that is later. If memory has dropped
+    /// it, the result is not earlier.
+    fn bound_in_last_term(&self, index: Index) -> EntryId {
         let term = self.log.last_term();
         match self.log.last_before(term) {
-            Some((index, term)) => EntryId { term, index },
-            None => EntryId { term, index: Index(0) },
+            Some(before) if before.index >= index => before,
+            _ => EntryId { term, index },
         }
     }
 }

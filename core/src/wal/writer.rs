@@ -37,6 +37,8 @@ pub struct Wal {
     pub(super) fsync: Fsync,
     pub(super) sync_every: Span,
     pub(super) life: Life,
+    /// The last life that recovery has found on the disk, or 0.
+    pub(super) previous_life: Life,
     /// Whether the next segment is the first one of this life.
     pub(super) life_due: bool,
     pub(super) partitions: BTreeMap<PartitionId, PartitionLog>,
@@ -138,6 +140,10 @@ impl Wal {
     /// carry it after [`Durable::Begun`].
     pub fn life(&self) -> Life {
         self.life
+    }
+
+    pub(crate) fn previous_life(&self) -> Life {
+        self.previous_life
     }
 
     /// Begins a life above `above`. Other nodes know later lives of this node than its disk, so the
@@ -297,6 +303,7 @@ impl Wal {
             fsync: Fsync::Always,
             sync_every: Span(0),
             life: Life(0),
+            previous_life: Life(0),
             life_due: false,
             partitions: BTreeMap::new(),
             damaged: false,

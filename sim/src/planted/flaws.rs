@@ -231,6 +231,11 @@ const WITNESSES: &[Witness] = &[
     witness!(NewerLogClearsReturn, "RepairIsNew", "a_repaired_substitute_outdates_the_real_disk"),
     witness!(RepairsUnreported, "RepairIsNew", "a_leader_reports_the_repair_of_a_substitute"),
     witness!(TrustedLifeIgnored, "RepairIsNew", "disk_put_back_to_an_older_copy"),
+    witness!(
+        SegmentsHideLives,
+        "LeaderCompleteness",
+        "a_repaired_substitute_outdates_the_real_disk"
+    ),
 ];
 
 thread_local! {

@@ -163,7 +163,7 @@ impl Heartbeats {
         let heartbeat = Heartbeat {
             life: context.life,
             knows: peer.life,
-            lives: peers.own_lives.report(peer.lives, context.ring.level() >= Level::RELEASE_0_7),
+            lives: peers.own_lives.report(&peer.lives, context.ring.level() >= Level::RELEASE_0_7),
             stalled: peers.stalled,
             disk: (context.ring.level() >= Level::RELEASE_0_5).then_some(peers.disk),
             hears: peer.alive,
@@ -284,10 +284,7 @@ impl Heartbeats {
         }
         let lost = peer.note_published(heartbeat.life, heartbeat.published)
             || restarted && Flaw::RestartClosesSubscribers.active(context.flaw);
-        if restarted {
-            peer.lives.note_restart(known);
-        }
-        peer.lives.note(heartbeat.lives);
+        peer.lives.note(known, heartbeat.life, heartbeat.lives);
         peer.life = heartbeat.life;
         let newly_stalled = heartbeat.stalled && !peer.stalled;
         peer.stalled = heartbeat.stalled;

@@ -3,9 +3,8 @@
 //! Another node may know a later life than this one. Then the disk here has forgotten it, and the
 //! engine begins a life above that one.
 
-use crate::config::Flaw;
-use crate::engine::Engine;
 use crate::engine::partitions::Partition;
+use crate::engine::{Engine, Shared};
 use crate::event::Event;
 use crate::ids::{Life, NodeId};
 use crate::message::Heartbeat;
@@ -21,20 +20,16 @@ impl Engine {
         heartbeat: &Heartbeat<'_>,
         out: &mut Outputs,
     ) -> bool {
-        let own = self.shared.life;
+        let Shared { peers, life, flaw, begun, .. } = &mut self.shared;
         let known = heartbeat.knows;
-        let lives = &mut self.shared.peers.own_lives;
-        let is_old_copy = lives.lacks_trusted_life(own, known, heartbeat.lives)
-            && !Flaw::TrustedLifeIgnored.active(self.shared.flaw);
-        let is_outlived = known != own && known.number() >= own.number();
-        // After a return, this life is above those that the disk has missed.
-        let forgotten = is_outlived || is_old_copy && lives.has_returned();
-        if forgotten && self.shared.begun {
-            let missed = if is_old_copy { Missed::TrustedLife } else { Missed::Substitutes };
-            self.forget(from, known, missed, out);
+        let Some(missed) = peers.own_lives.judge(*life, known, heartbeat.lives, *flaw) else {
             return true;
+        };
+        let has_begun = *begun;
+        if has_begun {
+            self.forget(from, known, missed, out);
         }
-        !forgotten
+        has_begun
     }
 
     /// This disk was restored to an older state, or another disk has taken its place for a time. It
@@ -43,10 +38,7 @@ impl Engine {
     fn forget(&mut self, from: NodeId, known: Life, missed: Missed, out: &mut Outputs) {
         let life = self.shared.life;
         out.events.push(Event::Forgot { told_by: from, life, known });
-        match missed {
-            Missed::Substitutes => self.shared.peers.own_lives.note_return(life),
-            Missed::TrustedLife => self.shared.peers.own_lives.note_old_copy(),
-        }
+        self.shared.peers.own_lives.note_missed(missed);
         // The ring here is as old as the disk, so it may not know of other copies.
         let others = self.shared.ring.factor() > 1 || !self.shared.ring.is_fixed();
         self.rise(known, others, out);
@@ -72,6 +64,7 @@ impl Engine {
     fn rise(&mut self, above: Life, damaged: bool, out: &mut Outputs) {
         let shared = &mut self.shared;
         let salt = shared.chance.bits() as u32;
+        shared.peers.own_lives.note_end(shared.life);
         shared.wal.raise_life(above, salt, damaged);
         shared.life = shared.wal.life();
         shared.begun = false;

@@ -59,11 +59,16 @@ pub(crate) fn note_damage(replica: &mut Replica, now: Moment) {
     }
 }
 
-/// Whether a replica has all promises that were made on the disks of its node.
-fn has_kept_promises(replica: &Replica) -> bool {
-    let Promises { entry, vote } = replica.log_times.owed;
-    let state = &replica.state;
-    (replica.terms.at(state.last), state.last) >= entry && (state.term, state.vote) >= vote
+impl Promises {
+    fn has_entry(&self, replica: &Replica) -> bool {
+        (replica.terms.at(replica.state.last), replica.state.last) >= self.entry
+    }
+
+    fn has_vote(&self, replica: &Replica) -> bool {
+        let (term, vote) = self.vote;
+        let state = &replica.state;
+        state.term > term || state.term == term && (vote.is_none() || state.vote == vote)
+    }
 }
 
 /// Checks a replica after a turn.
@@ -90,16 +95,19 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
     // After the loss of all entries, a partition begins anew.
     let needs_no_entry =
         voted_uncleanly >= Some(since) || found.may_lose_writes() && new.durable.0 == 0;
-    if all == 0 || grown > all / 2 {
+    let LogTimes { owed, has_returned, .. } = replica.log_times;
+    let has_entries = owed.has_entry(replica) || found.may_lose_writes();
+    let is_new = all == 0 || grown > all / 2;
+    let needs_none = has_returned && has_entries && owed.has_vote(replica);
+    if is_new && (has_entries || !has_returned) {
         partition.replicas[change.place].log_times.owed = Promises::default();
-    } else if !(replica.log_times.has_returned && has_kept_promises(replica))
-        && !Excuse::RepairAmidChanges.count_if(needs_no_entry)
-    {
+    } else if !needs_none && !Excuse::RepairAmidChanges.count_if(needs_no_entry) {
         found.report(NAME, || {
-            format!(
-                "{}: is repaired, but only {grown} of {all} others have a new entry",
-                change.who()
-            )
+            let who = change.who();
+            if is_new {
+                return format!("{who}: takes part again without an entry that it has promised");
+            }
+            format!("{who}: is repaired, but only {grown} of {all} others have a new entry")
         });
     }
 }

@@ -1,7 +1,6 @@
 //! Nodes start before their volumes are mounted, and run on empty disks. Then the real disks
 //! return.
 
-use driftless_core::config::Fsync;
 use driftless_core::ring::Level;
 use driftless_core::rng::{Chance, Seed};
 
@@ -66,7 +65,6 @@ fn is_possible(world: &World) -> bool {
         && nodes >= 3
         && nodes % 2 == 1
         && ring.rows().all(has_all)
-        && world.options.fsync == Fsync::Always
         && !world.options.phases.accepts_loss
         // After a loss of datagrams, `FalseSuspicion` allows no further fault.
         && !world.options.phases.datagram_loss

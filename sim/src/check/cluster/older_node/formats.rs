@@ -97,13 +97,20 @@ const MESSAGES: &[Variant] = &[
     ([46, 46], 15, &[Fixed(4)]),          // NeedsDisks
     ([47, 47], 15, &[Fixed(18)]),         // Permit
     ([48, 48], 16, &[Fixed(33), Bytes]),  // Clients
+    ([49, 49], 16, &[Fixed(20)]),         // AskRepairs
+    ([50, 50], 16, &[Fixed(61)]),         // Repairs
 ];
 
 const POLICY: Field = OneOf("policy", &[([0, 7], 5, &[])]);
 
 const VERSION: Field = OneOf("version", &[([1, 1], 0, &[])]);
 
-const HEARTBEAT_FLAGS: &[Variant] = &[([1, 1], 12, &[]), ([2, 3], 14, &[Fixed(9)])];
+const HEARTBEAT_FLAGS: &[Variant] = &[
+    ([1, 1], 12, &[]),
+    ([2, 3], 14, &[Fixed(9)]),
+    ([4, 5], 16, &[Fixed(18)]),
+    ([6, 7], 16, &[Fixed(27)]),
+];
 
 const FATES: &[Variant] = &[([0, 6], 0, &[]), ([7, 7], 13, &[])];
 
