@@ -16,6 +16,8 @@ pub(crate) struct Receiver {
     refused: bool,
     /// The last write, if all unsettled ones before it came in this attempt.
     unbroken: Option<u64>,
+    /// The highest number of a write that was taken from this life, in any attempt.
+    highest: u64,
 }
 
 /// How a command fits into its attempt.
@@ -36,7 +38,8 @@ impl Receiver {
             return Arrival::Late;
         }
         if attempt > (self.life, self.attempt) {
-            *self = Self { life: attempt.0, attempt: attempt.1, ..Self::default() };
+            let highest = if attempt.0 == self.life { self.highest } else { 0 };
+            *self = Self { life: attempt.0, attempt: attempt.1, highest, ..Self::default() };
         }
         if planted!(RefusalForgotten, bug) && place >= self.next {
             self.next = place;
@@ -67,8 +70,14 @@ impl Receiver {
         self.taken = id + 1;
     }
 
+    /// Whether this write, or a later one, was taken before.
+    pub(crate) fn has_taken(&self, write: Sequence) -> bool {
+        write.life == self.life && write.number <= self.highest
+    }
+
     /// Takes a write. Returns whether it will be applied if its entry is committed.
     pub(crate) fn is_unbroken(&mut self, write: Sequence) -> bool {
+        self.highest = self.highest.max(write.number);
         let before = write.number.saturating_sub(1);
         let follows = before == write.settled || Some(before) == self.unbroken;
         self.unbroken = follows.then_some(write.number);

@@ -362,8 +362,8 @@ impl Replica {
         }
     }
 
-    /// A write is applied next. Answers the earlier reads of its client that have lost their
-    /// leader, because no other one could repeat them afterwards.
+    /// A write is applied next. Answers the earlier reads of its client that are still open. If
+    /// their leader is lost, no other one can repeat them afterwards.
     #[inline(always)]
     fn answer_earlier_reads(
         &mut self,
@@ -373,10 +373,9 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         match forwarded {
-            Some(write)
-                if waiter.term < self.base.raft.term() || outbox.commands().is_rewound() =>
-            {
-                outbox.answer_reads_before(write, self, context);
+            Some(write) if outbox.commands().len() > 1 => {
+                let is_in_doubt = waiter.term < self.base.raft.term();
+                outbox.answer_reads_before(write, is_in_doubt, self, context);
             }
             None if !self.recalled.is_empty() => step_down::committed(self, waiter.origin, context),
             Some(_) | None => {}

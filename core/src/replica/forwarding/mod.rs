@@ -50,7 +50,7 @@ use crate::bytes::Malformed;
 use crate::command::{self, Spec};
 use crate::config::{Flaw, planted};
 use crate::context::read_queue::is_swamped;
-use crate::context::{Arrival, Context, Origin, Request, writes};
+use crate::context::{Arrival, Context, Origin, Receiver, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{self, Answer, Fate, Forward, Message};
@@ -151,7 +151,16 @@ pub(crate) fn receive(
         context.not_taken(partition, origin, Fate::NotLeader, Term(0), None);
         return Ok(false);
     };
-    let fate = fate_if_next(from, forward, command.as_ref(), replica, context);
+    let waits_for_disk = command.as_ref().is_some_and(|(spec, args)| {
+        // A write in doubt cannot be refused, and would hold up all commands behind it.
+        let is_repeated = |it: &Receiver| forward.write.is_some_and(|write| it.has_taken(write));
+        replica.waits_for_disk(spec, keyspace, args, context)
+            && !(writes(spec) && replica.receivers.get(&from).is_some_and(is_repeated))
+    });
+    let fate = match fate_if_next(from, forward.term, command.as_ref(), replica, context) {
+        Fate::Done if waits_for_disk => Fate::Busy,
+        fate => fate,
+    };
     let term = replica.base.raft.term();
     let leader = replica.base.raft.leader();
     let receiver = replica.receivers.entry(from).or_default();
@@ -160,7 +169,8 @@ pub(crate) fn receive(
         // A refusal ends the attempt, so that no later command of it overtakes this one.
         Arrival::Next if fate == Fate::Busy => {
             receiver.refuse();
-            say_busy(origin, replica, context);
+            let gives_up = waits_for_disk && replica.has_given_up_on_disk(context);
+            say_busy(origin, gives_up, replica, context);
             return Ok(false);
         }
         Arrival::Next => {
@@ -203,27 +213,33 @@ pub(crate) fn receive(
 #[inline]
 fn fate_if_next(
     from: NodeId,
-    forward: &Forward<'_>,
+    term: Term,
     command: Option<&(&'static Spec, Args<'_>)>,
     replica: &Replica,
     context: &Context<'_>,
 ) -> Fate {
     // An attempt is for the leader of one term. Another term may lack its earlier commands.
-    if !replica.base.accepts() || replica.base.raft.term() != forward.term {
+    if !replica.base.accepts() || replica.base.raft.term() != term {
         return Fate::NotLeader;
     }
     // The engine had no room for the arguments.
     let Some((spec, args)) = command else { return Fate::Busy };
-    let waits = is_busy(from, spec, args, replica, context)
-        || replica.waits_for_disk(spec, forward.keyspace, args, context);
-    if waits { Fate::Busy } else { Fate::Done }
+    if is_busy(from, spec, args, replica, context) { Fate::Busy } else { Fate::Done }
 }
 
 /// Returns a command to its node, with those of that node that are held before it.
 #[cold]
-fn say_busy(origin: Origin, replica: &mut Replica, context: &mut Context<'_>) {
-    let Origin::Peer { node, life, attempt, id } = replica.held.return_before(origin) else {
+fn say_busy(refused: Origin, gives_up: bool, replica: &mut Replica, context: &mut Context<'_>) {
+    let first = replica.held.return_before(refused);
+    let Origin::Peer { node, life, attempt, id } = first else {
         unreachable!("the commands come from another node");
+    };
+    let bytes = if gives_up && first == refused {
+        no_leader::GIVE_UP
+    } else if large_write::advances(replica, context) {
+        large_write::AT_WORK
+    } else {
+        &[]
     };
     let answer = Answer {
         partition: replica.base.id,
@@ -233,7 +249,7 @@ fn say_busy(origin: Origin, replica: &mut Replica, context: &mut Context<'_>) {
         fate: Fate::Busy,
         term: replica.base.raft.term(),
         leader: replica.base.raft.leader(),
-        bytes: if large_write::advances(replica, context) { large_write::AT_WORK } else { &[] },
+        bytes,
     };
     message::send(&mut context.out.sends, node.0, &Message::Answer(answer));
 }

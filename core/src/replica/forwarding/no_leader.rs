@@ -5,8 +5,12 @@ use crate::ids::PartitionId;
 use crate::raft::Raft;
 
 pub(crate) const NO_LEADER: &str = "CLUSTERDOWN The partition has no leader; nothing was done";
-const NEEDS_FULL_DISK: &str = "CLUSTERDOWN The partition has no majority without a node whose disk \
+pub(super) const NEEDS_FULL_DISK: &str = "CLUSTERDOWN The partition has no majority without a node whose disk \
     is full; nothing was done. Add space there, or bring another replica back";
+
+/// The bytes of [`Fate::Busy`](crate::message::Fate::Busy) if the command should get that error at
+/// once. Earlier releases ignore them.
+pub(super) const GIVE_UP: &[u8] = &[2];
 
 /// Explains why no leader has taken a command, and what the user can do. `raft` is that of the
 /// replica here.

@@ -26,7 +26,7 @@ use crate::message::{Answer, Fate, Forward, Sequence};
 use crate::replica::Replica;
 use crate::replica::forwarding::early::EarlyReplies;
 use crate::replica::forwarding::large_write;
-use crate::replica::forwarding::no_leader::why_no_leader;
+use crate::replica::forwarding::no_leader::{GIVE_UP, NEEDS_FULL_DISK, why_no_leader};
 use crate::replica::forwarding::queue::{Queue, Resend};
 use crate::replica::pubsub::channels::repeat_latest_change;
 use crate::replica::transactions::submissions::patience_with;
@@ -331,7 +331,11 @@ impl Outbox {
         let may_answer =
             receiver.is_some_and(|it| it.alive && is_recent(it.changed_at.max(self.quiet_since)));
         let lags = replica.is_some_and(|it| it.base.raft.log.term(it.base.applied) < Some(term));
-        let may_answer_here = lags && is_recent(self.aimed_at);
+        // It has that rest, and only a slow commit or slow commands come before its replies.
+        let has_rest = replica.is_some_and(|it| it.base.raft.log.last_term() == term);
+        let next_try = context.now.mono.plus(timing.usual_silence());
+        let has_time = self.queue.deadline().is_some_and(|at| next_try < at);
+        let may_answer_here = lags && (is_recent(self.aimed_at) || has_rest && has_time);
         let may_come = may_answer || may_answer_here;
         let may_come = planted!(may_come, *bug, OldLeaderNotAwaited => false);
         let resend = Resend {
@@ -527,7 +531,7 @@ impl Outbox {
     }
 
     /// An attempt has ended before the command that the answer names. The next one begins there.
-    fn on_refusal(&mut self, answer: &Answer<'_>, context: &Context<'_>) {
+    fn on_refusal(&mut self, answer: &Answer<'_>, context: &mut Context<'_>) {
         let Answer { id, attempt, fate, .. } = *answer;
         if fate == Fate::Busy && answer.bytes == large_write::AT_WORK {
             self.stay_patient(context);
@@ -540,6 +544,12 @@ impl Outbox {
         }
         // The end of an earlier attempt says nothing about the present receiver.
         if !is_current {
+            return;
+        }
+        if fate == Fate::Busy
+            && answer.bytes == GIVE_UP
+            && self.give_up_next(answer.partition, Some(id), context)
+        {
             return;
         }
         if fate == Fate::Busy && self.reorder(context) {
@@ -673,6 +683,23 @@ impl Outbox {
         if unanswered && self.queue.flying() == 0 {
             self.restart();
         }
+    }
+
+    /// Refuses the next command for a full disk, unless a leader may have taken it, or it is not the
+    /// `named` one. Returns whether it is gone.
+    #[cold]
+    fn give_up_next(
+        &mut self,
+        id: PartitionId,
+        named: Option<u64>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let next =
+            self.queue.next_refusable().filter(|(next, _)| named.is_none_or(|it| it == *next));
+        let Some((next, proto)) = next else { return false };
+        let origin = self.queue.give_up(next).expect("it is not done");
+        context.answer(id, origin, proto, |reply| reply.error(NEEDS_FULL_DISK));
+        true
     }
 
     /// When the outbox needs a turn even if nothing arrives.

@@ -125,6 +125,8 @@ pub(crate) struct Queue {
     numbered: u64,
     /// All writes with smaller ids are done.
     unsettled: u64,
+    /// The replica here has applied all writes with smaller ids.
+    applied: u64,
     /// All items with smaller ids were checked after their deadlines.
     overdue: u64,
     /// The latest attempt that has brought an answer.
@@ -314,6 +316,22 @@ impl Queue {
         (item.number == Some(number) && !item.done).then_some(self.unsettled + at as u64)
     }
 
+    /// The write that the replica here applies next, even if it is done. `None` if no open command
+    /// is before it.
+    pub(super) fn seek_applied(&mut self, number: u64) -> Option<u64> {
+        self.applied = self.applied.max(self.first);
+        while self.applied < self.reached && self.item(self.applied)?.number < Some(number) {
+            self.applied += 1;
+        }
+        let is_found = self.item(self.applied)?.number == Some(number);
+        (is_found && self.applied > self.first).then_some(self.applied)
+    }
+
+    /// Whether the leader holds the reply to one of these commands back, until it has room.
+    pub(super) fn is_any_paced(&self, ids: &[u64]) -> bool {
+        ids.iter().any(|id| self.paced.contains(id))
+    }
+
     /// The origin of a command that is not done.
     pub(super) fn origin(&self, id: u64) -> Option<Origin> {
         self.item(id).filter(|item| !item.done).map(|item| item.origin)
@@ -501,6 +519,7 @@ impl Queue {
             item.before = None;
             item.precedes_write = false;
             self.reached -= 1;
+            self.applied = self.applied.min(self.reached);
         }
     }
 
@@ -515,6 +534,13 @@ impl Queue {
             self.overdue += 1;
         }
         None
+    }
+
+    /// The next command to send, if it is a client's read, or a write that no leader can have taken.
+    pub(super) fn next_refusable(&self) -> Option<(u64, Proto)> {
+        let mut unsent = (self.next..).zip(self.items.range((self.next - self.first) as usize..));
+        let (id, item) = unsent.find(|(_, item)| !item.done)?;
+        (item.number.is_none() && item.origin.client().is_some()).then_some((id, item.proto))
     }
 
     /// Finishes an overdue command. Its place may stay for long behind a write in doubt, and the

@@ -90,6 +90,11 @@ fn send_again(
     let Some(Undone { form, is_behind }) = context.sessions.undone(asked.ticket) else {
         return false;
     };
+    if asked.spec.id == WATCH {
+        // The switch has outdated its transaction, so the versions of its keys do not matter.
+        context.answer(old, Origin::Client(asked.ticket), asked.proto, |reply| reply.array(0));
+        return true;
+    }
     let home = new_home(asked, context.partitioning).filter(|_| !is_behind);
     let is_split = matches!(asked.spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
     match (form, home) {
@@ -111,7 +116,7 @@ fn send_again(
 fn new_home(asked: &Asked<'_>, partitioning: &Partitioning) -> Option<PartitionId> {
     let Asked { spec, ref args, keyspace, .. } = *asked;
     match spec.scope {
-        _ if spec.runs_script() || spec.id == WATCH => None,
+        _ if spec.runs_script() => None,
         Scope::Publish => Some(partitioning.partition_of(args.at(1))),
         Scope::Read | Scope::Write | Scope::SplitRead(_) | Scope::SplitWrite(_) => {
             partition_of(spec, args, keyspace, partitioning).ok()?

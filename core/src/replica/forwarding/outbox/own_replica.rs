@@ -80,7 +80,12 @@ impl Outbox {
             }
             if replica.sparing.has_full_follower() {
                 let Request { spec, keyspace, args, .. } = next.request(&mut buffer);
-                if replica.waits_for_disk(spec, keyspace, &args, context) {
+                // A write in doubt cannot be refused, and would hold up all commands behind it.
+                if next.number.is_none() && replica.waits_for_disk(spec, keyspace, &args, context) {
+                    let gives_up = replica.has_given_up_on_disk(context);
+                    if gives_up && self.give_up_next(replica.base.id, None, context) {
+                        continue;
+                    }
                     return;
                 }
             }
@@ -196,22 +201,28 @@ impl Outbox {
         self.queue.withdraw_unsent(take);
     }
 
-    /// The replica here applies a forwarded write next, whose leader may be lost. It answers the
-    /// reads before that write in its place: all of them, or none.
-    #[cold]
+    /// The replica here applies a forwarded write next. It answers the open reads before that write
+    /// in place of the leader: all of them, or none. `is_in_doubt`: that leader's term is over.
     pub(crate) fn answer_reads_before(
         &mut self,
         write: Forwarded,
+        is_in_doubt: bool,
         replica: &mut Replica,
         context: &mut Context<'_>,
     ) {
         let is_own = write.is_of(context.config.node, context.life);
-        let Some(id) = is_own.then(|| self.queue.find(write.sequence.number)).flatten() else {
+        let Some(id) = is_own.then(|| self.queue.seek_applied(write.sequence.number)).flatten()
+        else {
             return;
         };
-        let client = self.queue.origin(id).and_then(Origin::client);
+        let client = self.queue.item(id).and_then(|item| item.origin.client());
         let reader = client.filter(|client| self.early.follows_read(*client, id, &self.queue));
         let Some((attempt, ids)) = reader.and_then(|_| self.queue.reads_before(id)) else { return };
+        // Large replies wait for room, as long as their leader can still send them.
+        let is_lost = is_in_doubt || self.queue.is_rewound();
+        if !is_lost && (replica.base.raft.leads() || self.queue.is_any_paced(&ids)) {
+            return;
+        }
         let mut buffer = ArgsBuffer::default();
         let read = |id| {
             let reply =
