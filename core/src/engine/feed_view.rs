@@ -6,6 +6,7 @@ use crate::engine::{Engine, ReplicaView};
 use crate::ids::{NodeId, PartitionId};
 use crate::raft::{Progress, State};
 use crate::replica::feed;
+use crate::replica::sparing::awaited_disk;
 
 /// A replica that is behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +79,7 @@ impl ReplicaView<'_> {
 
     /// Leader: a [spared](Self::spared) voter, if nothing can be committed without those.
     pub fn awaited_disk(&self) -> Option<NodeId> {
-        self.replica.awaited_disk(&self.engine.shared.peers)
+        awaited_disk(self.replica.base.raft(), &self.engine.shared.peers)
     }
 
     fn feed_of(&self, follower: &Progress) -> Option<Feed> {

@@ -1,5 +1,6 @@
 //! Nodes that run short of memory or disk while faults go on.
 
+use driftless_core::Engine;
 use driftless_core::ids::KEYSPACES;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::room::{Capacity, Policy, Usage};
@@ -54,7 +55,11 @@ impl Nemesis {
         let policy = policy.or(limits_disks.then_some(Policy::NoEviction))?;
         let others =
             machines.nodes[node].threads.iter().enumerate().filter(|(at, _)| *at != thread);
-        let usages = others.filter_map(|(_, other)| Some(other.engine.as_ref()?.usage()));
+        // As in the node, the files of an engine count before it has measured them.
+        let usages = others.map(|(_, other)| {
+            let measured = other.engine.as_ref().map(Engine::usage).filter(|it| it.log > 0);
+            measured.unwrap_or(Usage { log: other.disk.recorded_bytes(), ..Usage::default() })
+        });
         let elsewhere = usages.fold(Usage::default(), Usage::plus);
         let memory = stated.filter(|it| it.node == node).map_or(u64::MAX, |it| it.memory);
         let disk = self.own_disks.get(&node).copied().or(self.disk).unwrap_or(u64::MAX);

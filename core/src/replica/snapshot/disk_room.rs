@@ -10,7 +10,7 @@
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::ids::PartitionId;
-use crate::room::{BESIDE_KEYS, Occupancy};
+use crate::room::BESIDE_KEYS;
 
 /// The bytes that snapshots leave to the log of each engine: for its zeros, restarts and deletes.
 const LOG_MARGIN: u64 = 4 << 20;
@@ -44,12 +44,16 @@ pub(crate) fn has_room_on_disk(id: PartitionId, data: u64, context: &Context<'_>
     if is_no_larger && data < free / engines {
         return true;
     }
-    data + of_other_engines(room, other_data, engines) + margin < free
+    data + other_data.min(rivals(context) * room.used.largest) + margin < free
 }
 
-/// The most bytes of the snapshots that other engines may begin at the same moment.
-fn of_other_engines(room: &Occupancy, other_data: u64, engines: u64) -> u64 {
-    other_data.min((engines - 1) * room.used.largest)
+/// The number of other engines whose next snapshot has to fit beside the one here.
+fn rivals(context: &Context<'_>) -> u64 {
+    let engines = context.config.engines;
+    // With one partition each, a snapshot frees its log. So they may go in order, or none might.
+    let have_one_each = context.ring.rows().filter(|(id, _)| *id != PartitionId::RING).count()
+        <= usize::from(engines);
+    u64::from(if have_one_each { context.config.engine.0 } else { engines - 1 })
 }
 
 /// Whether this node is out of disk, and some partition goes on without it.

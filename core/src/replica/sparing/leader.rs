@@ -11,6 +11,7 @@ use crate::replica::base::Base;
 use crate::replica::feed::{self, Feeds};
 use crate::replica::read::queries::Queries;
 use crate::replica::sparing::Sparing;
+use crate::replica::sparing::majority::{awaited_disk, is_sound};
 use crate::room::{Occupancy, Resource};
 use crate::time::{Instant, Span};
 
@@ -101,6 +102,8 @@ impl Sparing {
             base.raft.note_disk(follower.node, disk);
             has_changed |= disk != follower.disk;
         }
+        let since = self.awaits_disk_since.unwrap_or(context.now.mono);
+        self.awaits_disk_since = awaited_disk(&base.raft, context.peers).map(|_| since);
         Decision { needs_all, has_changed }
     }
 
@@ -109,11 +112,7 @@ impl Sparing {
     fn needs_full_disks(&mut self, base: &Base, context: &Context<'_>) -> bool {
         let raft = &base.raft;
         let is_fed = |follower: &Progress| matches!(follower.state, State::Files | State::Snapshot);
-        let is_sound = |follower: &Progress| {
-            context.peers.connected(follower.node)
-                && context.peers.fit(follower.node)
-                && !follower.damaged
-        };
+        let is_sound = |follower: &Progress| is_sound(follower, context.peers);
         let has_majority = |counts: &dyn Fn(&Progress) -> bool| {
             let helps =
                 |node| !context.is_out_of_disk(node) && raft.follower(node).is_none_or(counts);

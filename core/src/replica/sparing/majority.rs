@@ -1,37 +1,38 @@
 //! A leader whose majority needs a spared follower commits nothing, for as long as that disk is
 //! full. It still hears a majority, so it stays, and serves the reads that need no commit.
 //!
-//! **Invariant: such a leader takes no command that would wait for a commit.** The command stays in
-//! its outbox, and is refused there once its patience is over.
+//! **Invariant: such a leader takes no new command that would wait for a commit.** The command stays
+//! in its outbox, since the majority may be back soon. Once the outage has lasted for a whole
+//! patience, it is refused at once, so that it holds up no reads of other clients.
 
 use crate::command::spec::flag;
-use crate::command::{Queued, Spec};
+use crate::command::{self, Queued, Spec};
 use crate::config::{Bug, Flaw};
 use crate::context::{Context, writes};
-use crate::ids::{Key, Keyspace, NodeId};
+use crate::ids::{Keyspace, NodeId};
 use crate::peers::Peers;
-use crate::raft::Progress;
+use crate::raft::{Progress, Raft};
 use crate::replica::Replica;
 use crate::replica::read::reads::Position;
 use crate::resp::Args;
 use crate::store::{Kind, Value};
 
-/// Whether a follower can acknowledge a new entry, now or after a feed.
-fn can_acknowledge(follower: &Progress, peers: &Peers) -> bool {
-    peers.connected(follower.node) && !follower.damaged && !follower.is_spared()
+/// Whether a follower could acknowledge a new entry if its disk had room, now or after a feed.
+pub(super) fn is_sound(follower: &Progress, peers: &Peers) -> bool {
+    peers.connected(follower.node) && peers.fit(follower.node) && !follower.damaged
+}
+
+/// A spared voter, if this leader has no majority without those.
+pub(crate) fn awaited_disk(raft: &Raft, peers: &Peers) -> Option<NodeId> {
+    let config = raft.config();
+    let mut followers = raft.leading()?.progress.iter();
+    let spared = followers.find(|it| it.is_spared() && config.is_voter(it.node))?;
+    let can_acknowledge = |it: &Progress| is_sound(it, peers) && !it.is_spared();
+    let counts = |node| raft.follower(node).is_none_or(can_acknowledge);
+    (!config.quorum(Bug::None, counts)).then_some(spared.node)
 }
 
 impl Replica {
-    /// A spared voter, if this leader has no majority without those.
-    pub(crate) fn awaited_disk(&self, peers: &Peers) -> Option<NodeId> {
-        let raft = &self.base.raft;
-        let config = raft.config();
-        let mut followers = raft.leading()?.progress.iter();
-        let spared = followers.find(|it| it.is_spared() && config.is_voter(it.node))?;
-        let counts = |node| raft.follower(node).is_none_or(|it| can_acknowledge(it, peers));
-        (!config.quorum(Bug::None, counts)).then_some(spared.node)
-    }
-
     /// Whether a command has to stay outside, because it would wait for a full disk here.
     #[inline]
     pub(in crate::replica) fn waits_for_disk(
@@ -45,9 +46,15 @@ impl Replica {
             && self.needs_full_disk(&Queued { spec, keyspace, args: *args }, context)
     }
 
+    /// Whether such commands are refused at once.
+    pub(in crate::replica) fn has_given_up_on_disk(&self, context: &Context<'_>) -> bool {
+        let lasts = |since| context.now.mono.since(since) >= context.config.timing.patience;
+        self.sparing.awaits_disk_since.is_some_and(lasts)
+    }
+
     #[cold]
     fn needs_full_disk(&self, command: &Queued<'_>, context: &Context<'_>) -> bool {
-        self.awaited_disk(context.peers).is_some()
+        awaited_disk(&self.base.raft, context.peers).is_some()
             && (writes(command.spec) || self.read_needs_commit(command, context))
             && !Flaw::WriteWaitsForFullDisk.active(context.flaw)
     }
@@ -63,13 +70,14 @@ impl Replica {
         }
         let store = &self.base.store;
         let clock = self.base.clock(context);
-        if !spec.is_plain {
+        let mut keys = command::keys_of(spec, args, keyspace).peekable();
+        if keys.peek().is_none() || spec.runs_script() || spec.name.starts_with("sort") {
             return store.next_deadline().is_some_and(|at| at <= clock);
         }
         let has_ended = |value: Value<'_>| {
             value.ends_at().is_some_and(|at| at <= clock)
                 || value.items(Kind::Hash).is_ok_and(|fields| fields.len_ended(clock) > 0)
         };
-        store.get(Key { keyspace, name: args.at(1) }).is_some_and(has_ended)
+        keys.any(|key| store.get(key).is_some_and(has_ended))
     }
 }

@@ -13,6 +13,7 @@ use crate::ring::Level;
 use crate::time::Instant;
 
 pub(super) use follower::takes;
+pub(crate) use majority::awaited_disk;
 
 use leader::Shares;
 
@@ -25,6 +26,8 @@ pub(crate) struct Sparing {
     is_behind: bool,
     /// Since when the voters with disk that keep up have been no majority for this leader.
     lacks_majority_since: Option<Instant>,
+    /// Since when this leader has had an [`awaited_disk`].
+    awaits_disk_since: Option<Instant>,
     /// When it may send its next `DiskShare` or `NeedsDisks`.
     tells_at: Instant,
 }
@@ -62,6 +65,7 @@ impl Sparing {
     ) {
         if context.peers.rooms.is_tight() && context.ring.level() >= Level::RELEASE_0_6 {
             self.lacks_majority_since = None;
+            self.awaits_disk_since = None;
             self.spare_followers(base, feeds, queries, context);
         }
     }
@@ -77,6 +81,7 @@ pub(crate) fn review(replica: &mut Replica, replicas: u64, context: &mut Context
         return sparing.review_as_leader(base, feeds, queries, context);
     }
     sparing.lacks_majority_since = None;
+    sparing.awaits_disk_since = None;
     if is_needed {
         sparing.review_as_follower(base, snapshot, lag, replicas, context);
     }

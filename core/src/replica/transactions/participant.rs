@@ -23,6 +23,7 @@ use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
 use crate::message::{Fate, Finding, Order, Query, Question, Report};
 use crate::replica::base::Base;
 use crate::replica::snapshot::backup::Holds;
+use crate::replica::sparing::awaited_disk;
 use crate::replica::transactions::drafting::Drafting;
 use crate::replica::transactions::submissions::Submissions;
 use crate::replica::{Outbox, Replica};
@@ -192,7 +193,8 @@ impl Participant {
         order: Order<'_>,
         context: &mut Context<'_>,
     ) {
-        let may_lock = base.serves() && !holds.is_active();
+        let can_commit = awaited_disk(&base.raft, context.peers).is_none();
+        let may_lock = base.serves() && !holds.is_active() && can_commit;
         match order {
             Order::Round { batch, number, locks, calls } if base.id != PartitionId::RING => {
                 // The coordinator has repeated an order, or an old one has come late.
@@ -333,7 +335,8 @@ pub(in crate::replica) fn lock(
     // Locks take effect only if the partition has seen no later batch, and a batch locks it once.
     let is_new = batch > replica.base.store.last_batch().max(*proposed);
     let is_closed = replica.base.store.is_sealed() || replica.holds.is_active();
-    if !is_first || !is_new || is_closed {
+    let can_commit = awaited_disk(&replica.base.raft, context.peers).is_none();
+    if !is_first || !is_new || is_closed || !can_commit {
         return replica.participant.refuse(&replica.base, context);
     }
     if !may_propose(&replica.base) {

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use crate::command::access::MOST_BYTES;
 use crate::command::connection::Login;
+use crate::command::connection::is_password;
 use crate::context::Context;
 use crate::engine::clients::multi::connection;
 use crate::engine::clients::parked::password_rules::{
@@ -194,10 +195,10 @@ impl Logins {
                 return held.set_user(words, users, context);
             }
             Stage::Checking { hashes, refreshed } => {
-                let found = match outcomes {
-                    [SecretOutcome::Match(Some(at))] => hashes.get(*at).cloned(),
+                let found = outcomes.iter().find_map(|outcome| match outcome {
+                    SecretOutcome::Match(Some(at)) => hashes.get(*at).cloned(),
                     _ => None,
-                };
+                });
                 if found.is_none() && !*refreshed {
                     let tried = hashes.clone();
                     let since = context.now.mono;
@@ -242,9 +243,19 @@ impl Logins {
             Looked::Refreshed(_) => true,
             Looked::Right(_) | Looked::Wrong => unreachable!("the result is known"),
         };
-        let given = Given::Password(password);
-        let against = hashes.clone();
-        let secrets = alloc::vec![Secret { given, against, make: false }];
+        // A pin has the password of the settings in one form, but the other one stays valid.
+        let of_settings = context.config.server.password.as_deref();
+        let pinned = of_settings.filter(|it| is_password(&password, it) && *it != password);
+        let secret = |password| Secret {
+            given: Given::Password(password),
+            against: hashes.clone(),
+            make: false,
+        };
+        let secrets = [Some(password), pinned.map(<[u8]>::to_vec)]
+            .into_iter()
+            .flatten()
+            .map(secret)
+            .collect();
         self.hand_out(asked, Stage::Checking { hashes, refreshed }, secrets, context);
         None
     }
