@@ -79,6 +79,7 @@ pub struct NodeStatus {
     pub(crate) recent_errors: recent_errors::RecentErrors,
     pub(crate) machine_zone: machine_zone::MachineZone,
     pub(crate) start: start::Start,
+    pub(crate) early_writes: crate::doors::EarlyWrites,
     /// As in INFO. It is set when the engines start.
     pub(crate) run_id: OnceLock<String>,
     /// By engine.
@@ -230,6 +231,7 @@ impl NodeStatus {
             recent_errors: recent_errors::RecentErrors::default(),
             machine_zone: machine_zone::MachineZone::default(),
             start: start::Start::default(),
+            early_writes: crate::doors::EarlyWrites::default(),
             run_id: OnceLock::new(),
             spare_cores: (0..engines).map(|_| AtomicU64::new(0)).collect(),
             log_ends: (0..engines).map(|_| Arc::default()).collect(),

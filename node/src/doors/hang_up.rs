@@ -9,16 +9,32 @@ use std::task::{Context, Poll, ready};
 use axum::body::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::EarlyWrites;
 use crate::local_client::CommandError;
 use crate::net::Stream;
 
 /// Whether a client has hung up. An endless reply has to ask, because its writes never fail.
 #[derive(Clone, Debug, Default)]
-pub(super) struct HangUp(Arc<AtomicBool>);
+pub(super) struct HangUp(Arc<Signs>);
+
+#[derive(Debug, Default)]
+struct Signs {
+    has_failed_write: AtomicBool,
+    /// It has stopped sending while its writes were [held](super::early_writes).
+    has_given_up: AtomicBool,
+}
 
 impl HangUp {
     pub(super) fn has_happened(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+        self.0.has_failed_write.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn has_given_up(&self) -> bool {
+        self.0.has_given_up.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn give_up(&self) {
+        self.0.has_given_up.store(true, Ordering::Relaxed);
     }
 
     /// Refuses a read whose reply would be dropped. A few kilobytes of requests can ask for
@@ -44,6 +60,12 @@ impl Draining {
         Self { stream, unread: unread.into(), hang_up: HangUp::default() }
     }
 
+    /// Lets `early` learn whether this client closes while its writes are held.
+    pub(super) fn watched_by(self, early: &EarlyWrites) -> Self {
+        early.watch(&self.stream, &self.hang_up);
+        self
+    }
+
     pub(super) fn hang_up(&self) -> HangUp {
         self.hang_up.clone()
     }
@@ -59,7 +81,7 @@ impl Draining {
         {
             return Poll::Ready(Ok(written));
         }
-        self.hang_up.0.store(true, Ordering::Relaxed);
+        self.hang_up.0.has_failed_write.store(true, Ordering::Relaxed);
         Poll::Ready(Ok(dropped))
     }
 }

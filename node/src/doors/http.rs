@@ -41,7 +41,6 @@ mod status;
 pub(super) mod tools;
 mod undo;
 
-use std::future::ready;
 use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
@@ -49,7 +48,6 @@ use axum::http::request::Parts;
 use axum::response::IntoResponse as _;
 use axum::routing::{delete, get, post};
 use axum::{Router, middleware};
-use futures_util::future::Either;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -137,17 +135,29 @@ impl<S: Sync> FromRequestParts<S> for Authenticated {
 /// Serves a connection until the client closes it.
 pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Connection) {
     let Connection { stream, unread, peer, local, place } = connection;
+    let mut stream = Draining::new(stream, unread).watched_by(&context.status.early_writes);
     let sessions = Arc::new(Sessions::new(context, peer, local));
-    let (mut stream, meter) = (Draining::new(stream, unread), sessions.meter.clone());
+    let meter = sessions.meter.clone();
     // A layer would copy all routes for each connection.
     let (routes, hang_up) = (TowerToHyperService::new(router), stream.hang_up());
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(sessions.clone());
         request.extensions_mut().insert(hang_up.clone());
-        let checked = if request.method().is_safe() { hang_up.check_read() } else { Ok(()) };
-        match checked {
-            Ok(()) => Either::Left(routes.call(request)),
-            Err(why) => Either::Right(ready(Ok(Problem::from(why).into_response()))),
+        let is_read = request.method().is_safe();
+        let status = sessions.status().clone();
+        let hang_up = hang_up.clone();
+        // No handler runs before this is polled.
+        let response = routes.call(request);
+        async move {
+            let checked = if is_read {
+                hang_up.check_read()
+            } else {
+                status.early_writes.admit(&hang_up).await
+            };
+            match checked {
+                Ok(()) => response.await,
+                Err(why) => Ok(Problem::from(why).into_response()),
+            }
         }
     });
     let metered = TokioIo::new(Metered::new(&mut stream, meter.clone()));

@@ -65,7 +65,7 @@ impl From<String> for Reply {
 pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
     let Connection { stream, unread, peer, local, place } = connection;
     let session = context.local_clients.open(peer.to_string(), local.to_string());
-    let mut stream = Draining::new(stream, unread);
+    let mut stream = Draining::new(stream, unread).watched_by(&context.status.early_writes);
     let meter = Meter::new(&context.runtime_settings.memory, peer);
     let client =
         Client { context, session, peer, hang_up: stream.hang_up(), reads_replicas: false };
@@ -168,10 +168,12 @@ impl Client {
     /// Fails with the name of the leader if this node neither leads a key nor forwards commands.
     /// Every node takes eventual keys, and reads after READONLY. None reads for a client that has
     /// hung up.
-    fn check_serves(&self, key: &[u8], access: Access) -> Result<(), String> {
-        if access == Access::Read {
-            self.hang_up.check_read().map_err(|why| explain(&why))?;
-        }
+    async fn check_serves(&self, key: &[u8], access: Access) -> Result<(), String> {
+        let checked = match access {
+            Access::Read => self.hang_up.check_read(),
+            Access::Write => self.context.status.early_writes.admit(&self.hang_up).await,
+        };
+        checked.map_err(|why| explain(&why))?;
         let server = self.context.status.server_of(key);
         let own = &self.context.settings.own;
         // A primary that has just started is about to lead, so it sends no client away.

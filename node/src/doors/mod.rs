@@ -6,6 +6,7 @@
 
 mod command;
 mod context;
+mod early_writes;
 mod entrance;
 mod grpc;
 mod hang_up;
@@ -27,6 +28,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 pub use context::Context;
+pub(crate) use early_writes::EarlyWrites;
 pub(crate) use lobby::{Cause, Door, Lobby};
 
 pub use crate::compat::doors::*;
@@ -59,6 +61,7 @@ pub struct Doors {
 
 /// Opens the doors. Their tasks run on the calling thread.
 pub fn open(context: &Arc<Context>, doors: Doors, engines: &[Arc<Inbox>]) -> io::Result<()> {
+    net::spawn(early_writes::release(context.clone()));
     net::spawn(record_history(context.clone()));
     net::spawn(http::watch_drift(context.clone()));
     let settings = context.runtime_settings.clone();

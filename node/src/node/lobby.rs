@@ -109,6 +109,7 @@ impl Node {
             seeds: tokio::sync::Mutex::new(seeds),
             history: Mutex::default(),
         });
+        self.status.early_writes.hold(&self.settings);
         lobby.admit(context.clone(), &self.inboxes);
         self.status.loading.end();
         let (open, closed) = oneshot::channel();

@@ -78,7 +78,7 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
 
 async fn on_key(client: &mut Client, command: &str, key: &str, request: &Request) -> String {
     let access = if command == "GET" { Access::Read } else { Access::Write };
-    if let Err(refusal) = client.check_serves(key.as_bytes(), access) {
+    if let Err(refusal) = client.check_serves(key.as_bytes(), access).await {
         return error(client.context.node, Some(key), &refusal);
     }
     let done = run(&mut client.session, command, key, request).await;

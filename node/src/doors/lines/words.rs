@@ -65,7 +65,7 @@ enum KeyCommand<'a> {
 
 async fn on_key(client: &mut Client, key: &str, asked: KeyCommand<'_>) -> String {
     let access = if matches!(asked, KeyCommand::Get) { Access::Read } else { Access::Write };
-    if let Err(refusal) = client.check_serves(key.as_bytes(), access) {
+    if let Err(refusal) = client.check_serves(key.as_bytes(), access).await {
         return error(&refusal);
     }
     let session = &mut client.session;

@@ -214,9 +214,18 @@ fn a_write_that_waits_for_the_users_does_not_outlast_its_client() {
     assert_eq!(client.ask("PING"), "PONG");
     client.send_bytes(&[encode("SET closed 1"), encode("EXISTS closed")].concat());
     client.socket().shutdown(Shutdown::Write).unwrap();
+    let line = sent(cluster.lines_address(0), b"SET line 1\n");
+    let http = sent(cluster.http_address(0), &put("http"));
+    let open = sent(cluster.http_address(0), &put("open"));
+    line.shutdown(Shutdown::Write).unwrap();
+    http.shutdown(Shutdown::Write).unwrap();
     cluster.restart(1);
     assert!(client.read().starts_with("LOADING"));
     assert_eq!(client.read(), "0");
+    assert!(first_line(&line).contains("LOADING"));
+    assert!(first_line(&http).contains(" 503 "));
+    assert!(first_line(&open).contains(" 200 "));
+    assert_eq!(Client::connect(cluster.address(0)).ask("EXISTS line http open"), "1");
 }
 
 #[test]

@@ -48,7 +48,7 @@ pub(super) async fn run(client: &mut Client, line: &str) -> Result<String, Strin
 
     let Target { first_key, access } = Target::of(&words)?;
     check_fits(&words).map_err(|why| explain(&why))?;
-    client.check_serves(first_key.unwrap_or_default(), access)?;
+    client.check_serves(first_key.unwrap_or_default(), access).await?;
     let answer = client.session.run_typed(&words).await.map_err(|why| explain(&why))?;
     let result = JsonAnswer::within(client.session.bounds(), &words, &answer);
     let result = result.map_err(|why| explain(&why))?;
