@@ -3,7 +3,7 @@
 //! * All acknowledged keys are served.
 //! * Or each node that has slipped refuses, with the cause and the next step.
 //!
-//! Either way, all keys must be there once the slip is undone and all nodes have restarted.
+//! Either way, all keys must be there once the slip is undone and the nodes have restarted.
 
 mod files;
 mod harm;
@@ -11,6 +11,7 @@ mod machine;
 mod site;
 
 use std::fmt;
+use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -103,6 +104,10 @@ pub enum Column {
     Two,
     /// All three.
     All,
+    /// One of three, and the others keep running while the slip is undone.
+    OneLive,
+    /// Two of three, and the third keeps running while the slip is undone.
+    TwoLive,
 }
 
 impl Column {
@@ -111,12 +116,24 @@ impl Column {
     }
 
     /// The places of the nodes that slip. The first one leads.
-    fn slipping(self) -> std::ops::Range<usize> {
+    fn slipping(self) -> Range<usize> {
         match self {
-            Self::Lone | Self::One => 0..1,
-            Self::Two => 0..2,
+            Self::Lone | Self::One | Self::OneLive => 0..1,
+            Self::Two | Self::TwoLive => 0..2,
             Self::All => 0..3,
         }
+    }
+
+    /// The places of the nodes that are stopped while the slip is undone.
+    fn restarting(self) -> Range<usize> {
+        match self {
+            Self::Lone | Self::One | Self::Two | Self::All => 0..self.nodes(),
+            Self::OneLive | Self::TwoLive => self.slipping(),
+        }
+    }
+
+    fn spares_majority(self) -> bool {
+        matches!(self, Self::One | Self::OneLive)
     }
 }
 
@@ -184,17 +201,18 @@ impl Cell {
             // A node that still serves must warn as well: it stops at its next file.
             slipping.clone().try_for_each(|at| site.await_explanation(at, harm, when))?;
         }
-        if self.column == Column::One {
+        if self.column.spares_majority() {
             site.await_keys(2)?;
             site.await_write(2)?;
         }
-        site.stop_all(when == When::Running);
+        site.stop(self.column.restarting(), when == When::Running);
         // Files that other nodes have replaced stay lost.
         let stays = harm.loses_files() && outcome == Outcome::Serves;
         if !stays {
             done.iter().try_for_each(|done| done.undo(site, when))?;
         }
-        site.restart_all().map_err(|error| format!("after the slip was undone, {error}"))?;
+        site.restart(self.column.restarting())
+            .map_err(|error| format!("after the slip was undone, {error}"))?;
         Ok(outcome)
     }
 
@@ -224,7 +242,8 @@ impl Cell {
     fn judge(&self, site: &mut Site) -> Result<Outcome, String> {
         let Slip { harm, when, .. } = self.slip;
         // Two running nodes repair the third one.
-        let must_serve = self.column == Column::One && when == When::Stopped && harm.loses_files();
+        let must_serve =
+            self.column.spares_majority() && when == When::Stopped && harm.loses_files();
         let begun = Instant::now();
         let mut refuses_since = vec![None; self.column.nodes()];
         let mut open: Vec<usize> = self.column.slipping().collect();

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::TcpStream;
+use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -109,11 +110,11 @@ impl Site {
         wait(&format!("node {} does not warn", at + 1), is_explained)
     }
 
-    /// Ends all nodes, as a service manager does or else at once.
-    pub(super) fn stop_all(&mut self, is_gentle: bool) {
-        let running: Vec<_> = self.places().filter(|at| !self.cluster.has_ended(*at)).collect();
+    /// Ends some nodes, as a service manager does or else at once.
+    pub(super) fn stop(&mut self, places: Range<usize>, is_gentle: bool) {
+        let running: Vec<_> = places.clone().filter(|at| !self.cluster.has_ended(*at)).collect();
         running.iter().filter(|_| is_gentle).for_each(|at| self.cluster.begin_stop(*at));
-        for at in self.places() {
+        for at in places {
             if is_gentle && running.contains(&at) {
                 self.cluster.stop(at);
             } else {
@@ -122,9 +123,9 @@ impl Site {
         }
     }
 
-    /// Starts all nodes. Each must come to have all keys, and take writes.
-    pub(super) fn restart_all(&mut self) -> Result<(), String> {
-        self.places().for_each(|at| self.cluster.spawn(at));
+    /// Starts some nodes. Then all must come to have all keys, and take writes.
+    pub(super) fn restart(&mut self, places: Range<usize>) -> Result<(), String> {
+        places.for_each(|at| self.cluster.spawn(at));
         for at in self.places() {
             wait(&format!("node {} serves no keys", at + 1), || {
                 let ended = self.places().find(|at| self.cluster.has_ended(*at));
@@ -194,7 +195,7 @@ impl Site {
         Kept::over(stream, address).ask("GET", path, &[], &[])
     }
 
-    fn places(&self) -> std::ops::Range<usize> {
+    fn places(&self) -> Range<usize> {
         0..self.cluster.len()
     }
 }

@@ -69,7 +69,7 @@ impl Slips {
         let cells: Vec<Cell> = slips.iter().flat_map(row).collect();
 
         let mut headings = vec![format!("{:>28}", "slip")];
-        headings.extend(columns.iter().map(|column| format!("{:>7}", column.to_string())));
+        headings.extend(columns.iter().map(|column| format!("{:>8}", column.to_string())));
         let table =
             Table::new(&headings.iter().map(|it| &**it).collect::<Vec<_>>(), cells.len() as u64);
         let results = self.play_all(&cells, &program, &table);
