@@ -38,6 +38,18 @@ struct Partition {
     free: Moment,
     /// When it has last been held up by the same locks for a whole patience.
     stuck: Moment,
+    /// Since when its leader has spared a full disk.
+    spares_since: Option<Moment>,
+    long_sparing: Option<LongSparing>,
+}
+
+/// A leader that has spared full disks for a whole patience.
+#[derive(Debug)]
+pub(crate) struct LongSparing {
+    pub(crate) leader: NodeId,
+    pub(crate) spared: Vec<NodeId>,
+    /// When it was last seen to do so.
+    pub(crate) until: Moment,
 }
 
 #[derive(Debug, Default)]
@@ -104,6 +116,11 @@ impl Incidents {
         self.partitions.get(&id).map(|it| it.stuck)
     }
 
+    /// The latest such leader of a partition.
+    pub(crate) fn long_sparing(&self, id: PartitionId) -> Option<&LongSparing> {
+        self.partitions.get(&id)?.long_sparing.as_ref()
+    }
+
     /// When a replica of a partition was last known to be corrupt.
     pub(crate) fn corrupt(&self, id: PartitionId) -> Option<Moment> {
         self.partitions.get(&id).map(|it| it.corrupt)
@@ -156,6 +173,7 @@ impl Partition {
         }
         if view.role == Role::Leader {
             (self.term, self.applied) = (view.term, view.applied);
+            self.follow_sparing(at, view, patience);
         }
         if let Some((_, since)) = self.locks.take_if(|(version, _)| Some(*version) != locks) {
             self.free = since;
@@ -164,6 +182,15 @@ impl Partition {
         if locks.is_none() && self.end.is_none_or(|(index, _)| index <= view.applied) {
             self.free = self.end.map_or(at, |(_, since)| since);
             self.end = (view.applied < view.last).then_some((view.last, at));
+        }
+    }
+
+    fn follow_sparing(&mut self, at: Moment, view: &ReplicaView<'_>, patience: Span) {
+        self.spares_since = view.spared().next().map(|_| self.spares_since.unwrap_or(at));
+        let is_long = self.spares_since.is_some_and(|since| at.0 - since.0 >= patience.0 * 2 / 3);
+        if let Some(leader) = view.leader.filter(|_| is_long) {
+            let spared = view.spared().collect();
+            self.long_sparing = Some(LongSparing { leader, spared, until: at });
         }
     }
 

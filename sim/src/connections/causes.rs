@@ -124,6 +124,7 @@ impl Clients<'_> {
             }
             Seen::ClientsCrowded => self.has_met_crowd(node, pending, route),
             Seen::NodeFull => self.has_met_full_node(node, pending, route, sent.0),
+            Seen::DiskAwaited => consensus.any(|id| self.has_awaited_disk(*id, sent.0)),
             Seen::FullQueue => self.may_have_met_full_queue(pending, route),
             Seen::Unrepeatable => state.listens || state.has(role::CACHES | role::MODELLED),
             Seen::TrackingGap => {

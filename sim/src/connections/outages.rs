@@ -21,6 +21,26 @@ impl Clients<'_> {
         is_out(id) || lacks_ring && machines.all_partitions(self.options).any(is_out)
     }
 
+    /// Whether a leader has long spared a full disk, until then at least, and its other voters have
+    /// been no majority.
+    pub(super) fn has_awaited_disk(&self, id: PartitionId, sent: Time) -> bool {
+        let machines = &*self.machines;
+        let recently = sent.saturating_sub(self.time_to_notice());
+        let sparing = self.connections.incidents.long_sparing(id);
+        let Some(sparing) = sparing.filter(|it| it.until >= Moment(recently)) else { return false };
+        let thread = machines.engine_of(id);
+        let is_sound = |node: usize| {
+            let times = self.connections.readiness.of((node, thread), machines);
+            self.are_near(node, sparing.leader.0 as usize - 1, recently)
+                && times.is_some_and(|it| it.started < recently)
+                && machines.nodes[node].threads[thread].worker.slow_until < recently
+                && machines.view(node, id).is_some_and(|view| !view.damaged)
+        };
+        let voters = machines.rings.newest().row(id).voters();
+        let others = voters.iter().filter(|voter| !sparing.spared.contains(voter));
+        others.filter(|voter| is_sound(voter.0 as usize - 1)).count() <= voters.len() / 2
+    }
+
     /// Whether no replica of an eventual partition has been able to serve a node all along.
     pub(super) fn has_lacked_replicas(&self, node: usize, id: PartitionId, since: Time) -> bool {
         !self.replicas_of(id).any(|replica| self.has_served((replica, node), id, since))

@@ -293,7 +293,7 @@ impl Trial<'_> {
     }
 
     /// Each segment begins with a checkpoint. Tiny ones make a log several times as large as its
-    /// leader expects, and it fills the disk: see "Catching up" in the known issues.
+    /// leader expects, and it fills the disk.
     fn has_usual_segments(&self) -> bool {
         let config = self.world.machines.engine_config(self.node, 0, &self.world.options);
         config.limits.segment_bytes >= LEAST_SEGMENT

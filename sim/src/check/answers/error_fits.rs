@@ -12,6 +12,8 @@ use crate::excuse::Excuse;
 pub const NAME: &str = "ErrorFits";
 /// The name in reports of a reply that a client cannot parse or follow.
 pub(crate) const PROTOCOL: &str = "Protocol";
+/// The refusal that comes at once, when earlier commands have waited for the patience.
+const NEEDS_FULL_DISK: &str = "CLUSTERDOWN The partition has no majority without a node whose disk";
 
 /// What the simulator knows about a command that has failed.
 #[derive(Clone, Copy, Debug, Default)]
@@ -88,6 +90,9 @@ pub(crate) enum Seen {
     ClientsCrowded,
     /// A node of its partitions has had little room left for keys.
     NodeFull,
+    /// The leader of one of its partitions has spared a full disk for the whole patience, and had no
+    /// majority of other voters.
+    DiskAwaited,
     /// It is of a kind that is never repeated: a message, or a command of a subscriber.
     Unrepeatable,
     /// A command of its transaction has got an error.
@@ -100,12 +105,13 @@ pub(crate) enum Seen {
 
 /// The errors that say nothing about the command itself: a part of the text, and the sets of causes
 /// of which one must be complete. The first row that matches counts.
-const TRANSIENT: [(&str, &[&[Seen]]); 23] = {
+const TRANSIENT: [(&str, &[&[Seen]]); 24] = {
     use Seen::{
-        AnyOutage, ClientsCrowded, EarlierOutage, ForwardLost, FullQueue, Idle, KindChange,
-        LaterCommandLost, LaterWrite, LongWait, NewLife, NoReplica, NodeFull, NodeMissed, Outage,
-        QueueError, RecordLost, ReplicaBehind, ReplicaLost, RingOutage, RingUnsaved, Seal,
-        StuckCutover, StuckLocks, Switch, TrackingGap, Unrepeatable, UsersOutOfReach, Write,
+        AnyOutage, ClientsCrowded, DiskAwaited, EarlierOutage, ForwardLost, FullQueue, Idle,
+        KindChange, LaterCommandLost, LaterWrite, LongWait, NewLife, NoReplica, NodeFull,
+        NodeMissed, Outage, QueueError, RecordLost, ReplicaBehind, ReplicaLost, RingOutage,
+        RingUnsaved, Seal, StuckCutover, StuckLocks, Switch, TrackingGap, Unrepeatable,
+        UsersOutOfReach, Write,
     };
     [
         ("has not asked for the next page", &[&[Idle]]),
@@ -138,6 +144,16 @@ const TRANSIENT: [(&str, &[&[Seen]]); 23] = {
             "CLUSTERDOWN A partition of the transaction",
             &[
                 &[LongWait, AnyOutage],
+                &[LongWait, ClientsCrowded],
+                &[LongWait, NodeFull],
+                &[LongWait, FullQueue],
+            ],
+        ),
+        (
+            NEEDS_FULL_DISK,
+            &[
+                &[DiskAwaited],
+                &[LongWait, Outage],
                 &[LongWait, ClientsCrowded],
                 &[LongWait, NodeFull],
                 &[LongWait, FullQueue],
@@ -198,6 +214,7 @@ pub fn judge(error: &[u8], causes: Causes) -> Option<String> {
         },
         // An eventual partition has no leader to wait for.
         "CLUSTERDOWN" if error.contains("is reachable") => return None,
+        "CLUSTERDOWN" if error.starts_with(NEEDS_FULL_DISK) => return None,
         "CLUSTERDOWN" => (causes.has_waited, "it has not waited for a leader"),
         "NOREPLICAS" => (causes.wants_all, "its level is not `all`"),
         "OOM" => (causes.may_be_full, "no node has a limit"),
@@ -225,6 +242,14 @@ mod tests {
         assert!(judge_transient(error, |it| it != Seen::LongWait).is_some());
         assert!(judge_transient(error, |it| it != Seen::Outage).is_some());
         assert_eq!(judge_transient(error, |_| true), None);
+    }
+
+    #[test]
+    fn only_an_awaited_disk_explains_a_refusal_without_a_wait() {
+        let error = format!("-{NEEDS_FULL_DISK} is full");
+        let is_seen = |it| it != Seen::LongWait && it != Seen::DiskAwaited;
+        assert!(judge_transient(error.as_bytes(), is_seen).is_some());
+        assert_eq!(judge_transient(error.as_bytes(), |it| it == Seen::DiskAwaited), None);
     }
 
     #[test]
