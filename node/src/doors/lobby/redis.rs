@@ -10,9 +10,9 @@ use driftless_core::command::connection::{VERSION, selected};
 use driftless_core::command::spec::flag::{ADMIN, BLOCKING, READONLY};
 use driftless_core::command::{Counting, Scope, resolve};
 use driftless_core::resp::{Args, ArgsBuffer, Parsed, Proto, Reply, STRANGER_BULK, parse};
-use ring::digest::{SHA256, digest};
 
 use super::{Cause, Conversation, Dialect, Door, Guest, Lobby, Replied, Urgency};
+use crate::doors::session::is_password;
 use crate::net::Prelude;
 use crate::status::Reading;
 
@@ -186,11 +186,10 @@ impl Client<'_> {
         Some(if is_admitted { Action::Hello(proto) } else { Action::DemandLogin })
     }
 
-    /// Whether that is the login of the settings. Digests keep the time from telling the password.
+    /// Whether that is the login of the settings.
     fn knows(&self, user: &[u8], password: &[u8]) -> bool {
         let Some(own) = &self.lobby.settings.own.password else { return false };
-        let [own, given] = [own.as_bytes(), password].map(|it| digest(&SHA256, it));
-        user == b"default" && own.as_ref() == given.as_ref()
+        user == b"default" && is_password(password, own)
     }
 
     fn hello(&mut self, proto: Proto, reply: &mut Reply<'_>) {

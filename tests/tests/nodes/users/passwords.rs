@@ -33,6 +33,12 @@ fn the_password_of_the_settings_counts_with_and_without_a_carriage_return() {
         until("the node knows the users", || login("swordfish").then_some(()));
         until("it takes the other form", || login("swordfish\r").then_some(()));
         assert!(!login("swordfish\n") && !login("swordfish\r\r") && !login("\r"));
+        // Another password makes the cluster store this one, in one form.
+        assert!(login("swordfish"));
+        assert_eq!(send(&mut client, "ACL SETUSER default >new"), OK);
+        for password in ["swordfish", "swordfish\r"] {
+            assert!(redis::cmd("AUTH").arg(password).exec(&mut client).is_ok(), "{password:?}");
+        }
     }
 }
 
