@@ -23,8 +23,6 @@ use super::{Event, Launch, Nodes, Pace, Program, Run};
 use crate::Failure;
 use crate::table::pause;
 
-/// The memory of a node.
-const CAP: u64 = 256 << 20;
 const NODES: usize = 3;
 /// Written behaviours in one wave.
 const MIXED: usize = 4;
@@ -60,6 +58,12 @@ pub(crate) struct Greedy {
     /// Number of engines [default: 1 in eight seeds, then 4 in the next eight]
     #[arg(long)]
     engines: Option<u8>,
+    /// The memory of a node, in MB.
+    #[arg(long, default_value_t = 256)]
+    memory: u64,
+    /// The result limit of the nodes, in MB [default: by their memory]
+    #[arg(long)]
+    result_limit: Option<u64>,
 }
 
 /// The kind of limit decides which allocator a node uses.
@@ -79,7 +83,7 @@ impl Greedy {
         for seed in (self.seed..).take(self.seeds as usize) {
             let usual = [Allocator::System, Allocator::Shipped][seed as usize / 4 % 2];
             let allocator = self.allocator.unwrap_or(usual);
-            let program = capped(self.program.path(), allocator)?;
+            let program = capped(self.program.path(), allocator, self.cap())?;
             println!("seed {seed}, with the {} allocator", names(&[allocator]));
             let begun = Instant::now();
             match catch(|| self.play(seed, &Program { given: Some(program.clone()) })) {
@@ -116,7 +120,14 @@ impl Greedy {
         words.extend(self.allocator.map(|it| format!("--allocator {}", names(&[it]))));
         words.extend(self.io_threads.map(|count| format!("--io-threads {count}")));
         words.extend(self.engines.map(|count| format!("--engines {count}")));
+        words.push(format!("--memory {}", self.memory));
+        words.extend(self.result_limit.map(|limit| format!("--result-limit {limit}")));
         words.join(" ")
+    }
+
+    /// The memory of a node, in bytes.
+    fn cap(&self) -> u64 {
+        self.memory << 20
     }
 
     /// Three generated waves and those at the limits, between two written ones. Behaviours that
@@ -143,10 +154,11 @@ impl Greedy {
         let engines = self.engines.unwrap_or([1, 4][seed as usize / 8 % 2]);
         let flags = format!(
             "--engines {engines} --partitions {} --whole-keyspaces 1,3-15 --eventual {} \
-             --maxmemory-policy {}",
+             --maxmemory-policy {} --max-result-bytes {}",
             [1, 16][seed as usize % 2].max(engines),
             ["3", "0,3"][seed as usize / 2 % 2],
             pick(&["noeviction", "volatile-lru"], chance),
+            self.result_limit.unwrap_or(0) << 20,
         );
         let io_threads = self.io_threads.unwrap_or([0, 0, 2][seed as usize % 3]);
         println!("  {flags} --io-threads {io_threads}");
@@ -191,7 +203,7 @@ impl Greedy {
                 switch.store(true, Ordering::SeqCst);
                 let worked = self.let_work(nodes, is_missed);
                 switch.store(false, Ordering::SeqCst);
-                worked.and_then(|()| peaks(nodes)).map(|peaks| format!("  {peaks}"))
+                worked.and_then(|()| peaks(nodes, self.cap())).map(|peaks| format!("  {peaks}"))
             });
             // The first workload is the greedy one.
             let greedy = &mut outcome.tallies[0];
@@ -208,9 +220,9 @@ impl Greedy {
                 reported => reported?,
             }
         }
-        peaks(&run.nodes)?;
+        peaks(&run.nodes, self.cap())?;
         run.play(Event::KillAll).report()?;
-        println!("    {}, and no write is lost", peaks(&run.nodes)?);
+        println!("    {}, and no write is lost", peaks(&run.nodes, self.cap())?);
         if harms.is_empty() {
             Ok(longest)
         } else {
@@ -221,7 +233,7 @@ impl Greedy {
     fn let_work(&self, nodes: &mut Nodes, is_missed: bool) -> Result<(), Failure> {
         let half = Duration::from_secs(self.seconds.into()) / 2;
         if is_missed {
-            peaks(nodes)?;
+            peaks(nodes, self.cap())?;
             nodes.kill(&[NODES - 1]);
         }
         spend(half, nodes)?;
@@ -276,12 +288,12 @@ fn name_of(greed: &Greed) -> String {
     }
 }
 
-/// Writes a script that runs a program within [`CAP`].
-fn capped(program: &Path, allocator: Allocator) -> Result<PathBuf, Failure> {
+/// Writes a script that runs a program within `cap` bytes.
+fn capped(program: &Path, allocator: Allocator, cap: u64) -> Result<PathBuf, Failure> {
     let program = program.canonicalize().map_err(|it| format!("{}: {it}", program.display()))?;
     let path = std::env::temp_dir().join(format!("driftless-capped-{}", std::process::id()));
     let flag = if matches!(allocator, Allocator::System) { "-d" } else { "-m" };
-    write_script(&program, &format!("{flag} {}", CAP >> 10), &path)?;
+    write_script(&program, &format!("{flag} {}", cap >> 10), &path)?;
     Ok(path)
 }
 
@@ -298,10 +310,10 @@ fn spend(time: Duration, nodes: &mut Nodes) -> Result<(), Failure> {
 }
 
 /// Describes the peak resident memory of the nodes. Fails if one has passed its limit.
-fn peaks(nodes: &Nodes) -> Result<String, Failure> {
+fn peaks(nodes: &Nodes, cap: u64) -> Result<String, Failure> {
     let peaks: Vec<_> = (0..NODES).map(|at| nodes.most_memory(at)).collect();
     let text = format!("peak memory {:?} MB", peaks.iter().map(|it| it >> 20).collect::<Vec<_>>());
-    if peaks.iter().all(|peak| *peak <= CAP) {
+    if peaks.iter().all(|peak| *peak <= cap) {
         Ok(text)
     } else {
         Err(format!("a node has passed its limit: {text}").into())
