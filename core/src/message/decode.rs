@@ -348,6 +348,7 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
 fn take_lives_report(reader: &mut Reader<'_>) -> Result<LivesReport, Malformed> {
     Ok(LivesReport {
         is_substitute: flag(reader.u8()?)?,
+        follows: Life(reader.u64()?),
         is_latest_trusted: flag(reader.u8()?)?,
         before: Life(reader.u64()?),
         trusted_before: Life(reader.u64()?),

@@ -257,6 +257,7 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
     }
     if let Some(lives) = heartbeat.lives {
         put_u8(buffer, u8::from(lives.is_substitute));
+        put_u64(buffer, lives.follows.0);
         put_u8(buffer, u8::from(lives.is_latest_trusted));
         put_u64(buffer, lives.before.0);
         put_u64(buffer, lives.trusted_before.0);

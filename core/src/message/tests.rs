@@ -54,6 +54,7 @@ fn messages_between_engines_come_back() {
             is_substitute: true,
             is_latest_trusted: false,
             before: Life(3),
+            follows: Life(4),
             trusted_before: Life(2),
         }),
         stalled: true,

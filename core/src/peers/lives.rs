@@ -24,6 +24,8 @@ pub(crate) enum Missed {
 pub(crate) struct LivesReport {
     /// The life of the sender is a substitute.
     pub(crate) is_substitute: bool,
+    /// The life that this one follows: the last one on its disk, or the one that it has risen above.
+    pub(crate) follows: Life,
     /// The latest life of the receiver that the sender has heard is trusted.
     pub(crate) is_latest_trusted: bool,
     /// The life that it has heard before that one, or 0.
@@ -41,11 +43,12 @@ pub(crate) struct HeardLives {
     substitutes: Option<Substitutes>,
 }
 
-/// The last substitutes of a node, whose numbers have no gap.
+/// The last substitutes of a node. Each has followed the one before.
 #[derive(Clone, Copy, Debug)]
 struct Substitutes {
-    first: u64,
-    /// Whether this process has also heard a life before them.
+    /// The life that the first one has followed.
+    after: Life,
+    /// Whether this process has heard that life.
     has_heard_earlier: bool,
 }
 
@@ -61,12 +64,12 @@ impl HeardLives {
             }
             return;
         }
-        let continues = self.substitutes.is_some()
-            && !self.is_latest_trusted
-            && heard.number() == latest.number() + 1;
-        if is_substitute && !continues {
-            let has_heard_earlier = heard.number() == latest.number() + 1 && latest != Life(0);
-            self.substitutes = Some(Substitutes { first: heard.number(), has_heard_earlier });
+        if let Some(LivesReport { follows, .. }) = report.filter(|_| is_substitute) {
+            let has_heard_earlier = follows == latest && latest != Life(0);
+            let continues = self.substitutes.is_some() && !self.is_latest_trusted;
+            if !(continues && has_heard_earlier) {
+                self.substitutes = Some(Substitutes { after: follows, has_heard_earlier });
+            }
         }
         if self.is_latest_trusted {
             self.trusted_before = latest;
@@ -79,7 +82,7 @@ impl HeardLives {
     /// have gone unheard. `needs_earlier`: this process must have run since before they began.
     pub(crate) fn had_substitutes_after(&self, previous: Life, needs_earlier: bool) -> bool {
         self.substitutes.is_some_and(|substitutes| {
-            substitutes.first <= previous.number() + 1
+            (substitutes.after == previous || substitutes.after.number() < previous.number())
                 && (substitutes.has_heard_earlier || !needs_earlier)
         })
     }
@@ -90,6 +93,8 @@ impl HeardLives {
 pub(crate) struct OwnLives {
     /// The last life on the disk when this process started, or 0.
     previous: Life,
+    /// As in [`LivesReport`].
+    follows: Life,
     /// The lives of this process that have ended.
     ended: Vec<Life>,
     missed: Option<Missed>,
@@ -102,7 +107,7 @@ pub(crate) struct OwnLives {
 impl OwnLives {
     /// `is_substitute`: the engine starts without a replica that may vote.
     pub(crate) fn new(previous: Life, is_substitute: bool) -> Self {
-        Self { previous, is_substitute, ..Self::default() }
+        Self { previous, follows: previous, is_substitute, ..Self::default() }
     }
 
     pub(crate) fn previous(&self) -> Life {
@@ -118,6 +123,7 @@ impl OwnLives {
     pub(crate) fn report(&self, heard: &HeardLives, has_level: bool) -> Option<LivesReport> {
         (has_level || self.has_heard_report).then_some(LivesReport {
             is_substitute: self.is_substitute,
+            follows: self.follows,
             is_latest_trusted: heard.is_latest_trusted,
             before: heard.before,
             trusted_before: heard.trusted_before,
@@ -164,9 +170,10 @@ impl OwnLives {
         self.missed = Some(missed);
     }
 
-    /// This process begins another life.
-    pub(crate) fn note_end(&mut self, life: Life) {
+    /// This process ends a life, and begins one `above` that of another disk.
+    pub(crate) fn note_end(&mut self, life: Life, above: Life) {
         self.ended.push(life);
+        self.follows = above;
     }
 }
 
@@ -181,8 +188,13 @@ mod tests {
         Own(u64),
         Trusted(u64),
         Substitute(u64),
+        /// A substitute that follows this life on the judged disk, whichever was heard before.
+        Following {
+            number: u64,
+            own: u64,
+        },
     }
-    use Heard::{Own, Substitute, Trusted};
+    use Heard::{Following, Own, Substitute, Trusted};
 
     const fn own(number: u64) -> Life {
         Life::new(number, 9)
@@ -194,12 +206,15 @@ mod tests {
         let mut latest = Life(0);
         for &life in lives {
             let report = LivesReport {
-                is_substitute: matches!(life, Substitute(_)),
+                is_substitute: matches!(life, Substitute(_) | Following { .. }),
+                follows: if let Following { own: it, .. } = life { own(it) } else { latest },
                 ..LivesReport::default()
             };
             let life = match life {
                 Own(number) => own(number),
-                Trusted(number) | Substitute(number) => Life::new(number, 7),
+                Trusted(number) | Substitute(number) | Following { number, .. } => {
+                    Life::new(number, 7)
+                }
             };
             heard.note(latest, life, Some(report));
             latest = life;
@@ -239,7 +254,7 @@ mod tests {
     fn a_disk_that_has_returned_may_still_turn_out_to_be_an_old_copy() {
         let lives = &mut OwnLives::new(own(5), false);
         lives.note_missed(Missed::Substitutes);
-        lives.note_end(own(6));
+        lives.note_end(own(6), Life::new(7, 7));
         assert_eq!(judge(lives, 8, &[Own(5), Substitute(7), Own(8)]), None);
         assert_eq!(judge(lives, 8, &[Own(6), Own(8)]), None);
         let heard = [Trusted(6), Substitute(7), Own(8)];
@@ -259,12 +274,14 @@ mod tests {
     #[test]
     fn a_gap_before_the_substitutes_may_hide_a_trusted_life() {
         // Whether they follow life 5, and whether the process has run since then.
-        let table: [(&[Heard], [bool; 2]); 7] = [
+        let table: [(&[Heard], [bool; 2]); 8] = [
             (&[Own(5)], [false, false]),
             (&[Own(5), Substitute(6), Substitute(7), Own(8)], [true, true]),
-            (&[Substitute(6), Own(7)], [true, false]),
-            (&[Own(5), Substitute(7)], [false, false]),
-            (&[Own(5), Substitute(6), Substitute(8)], [false, false]),
+            // Segments of the log use up numbers.
+            (&[Own(5), Substitute(6), Substitute(9), Own(21)], [true, true]),
+            (&[Following { number: 6, own: 5 }, Own(7)], [true, false]),
+            (&[Own(5), Following { number: 7, own: 6 }], [false, false]),
+            (&[Own(5), Substitute(6), Following { number: 7, own: 6 }], [false, false]),
             (&[Own(5), Substitute(6), Trusted(6)], [false, false]),
             (&[Own(5), Substitute(6), Trusted(7), Substitute(8)], [false, false]),
         ];

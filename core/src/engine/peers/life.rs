@@ -64,7 +64,7 @@ impl Engine {
     fn rise(&mut self, above: Life, damaged: bool, out: &mut Outputs) {
         let shared = &mut self.shared;
         let salt = shared.chance.bits() as u32;
-        shared.peers.own_lives.note_end(shared.life);
+        shared.peers.own_lives.note_end(shared.life, above);
         shared.wal.raise_life(above, salt, damaged);
         shared.life = shared.wal.life();
         shared.begun = false;

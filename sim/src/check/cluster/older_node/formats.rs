@@ -108,8 +108,8 @@ const VERSION: Field = OneOf("version", &[([1, 1], 0, &[])]);
 const HEARTBEAT_FLAGS: &[Variant] = &[
     ([1, 1], 12, &[]),
     ([2, 3], 14, &[Fixed(9)]),
-    ([4, 5], 16, &[Fixed(18)]),
-    ([6, 7], 16, &[Fixed(27)]),
+    ([4, 5], 16, &[Fixed(26)]),
+    ([6, 7], 16, &[Fixed(35)]),
 ];
 
 const FATES: &[Variant] = &[([0, 6], 0, &[]), ([7, 7], 13, &[])];
