@@ -396,6 +396,9 @@ impl Replica {
         self.return_quota(context);
         self.resume_script_read(context);
         self.answer_local_writes(context);
+        if self.sparing.has_full_follower() {
+            self.give_up_waiting(context);
+        }
         self.serve_reads(outbox, context);
         let Self { channels, base, reads, long_commands, .. } = self;
         if let Some(returned) = channels.serve(base, reads, long_commands, context) {

@@ -63,7 +63,7 @@ use crate::session::Sender;
 pub(crate) use applied_once::{Answers, LARGE_ANSWER, Verdict};
 pub(super) use fair_turns::WriteOrder;
 pub(crate) use former::FormerReceivers;
-pub(super) use no_leader::NO_LEADER;
+pub(super) use no_leader::{NEEDS_FULL_DISK, NO_LEADER};
 pub(crate) use outbox::Outbox;
 pub(crate) use queue::OVERTAKEN;
 pub(crate) use stranded::Stranded;

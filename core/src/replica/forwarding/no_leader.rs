@@ -5,7 +5,7 @@ use crate::ids::PartitionId;
 use crate::raft::Raft;
 
 pub(crate) const NO_LEADER: &str = "CLUSTERDOWN The partition has no leader; nothing was done";
-pub(super) const NEEDS_FULL_DISK: &str = "CLUSTERDOWN The partition has no majority without a node whose disk \
+pub(crate) const NEEDS_FULL_DISK: &str = "CLUSTERDOWN The partition has no majority without a node whose disk \
     is full; nothing was done. Add space there, or bring another replica back";
 
 /// The bytes of [`Fate::Busy`](crate::message::Fate::Busy) if the command should get that error at

@@ -34,7 +34,7 @@ use crate::replica::forwarding::{OVERTAKEN, Outbox};
 use crate::replica::read::changes::anyone_tells;
 use crate::replica::read::read_order::{LatestReads, PASSED};
 use crate::replica::write::step_down;
-use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::session::Holding;
 use crate::time::WallTime;
 
@@ -247,6 +247,24 @@ impl Reads {
         self.found_bytes += bytes.len();
         context.sessions.room.take(bytes.len());
         State::Found(bytes, found)
+    }
+
+    /// Makes an error the answer of the reads that wait for a position after `reachable`.
+    pub(in crate::replica) fn fail_beyond(
+        &mut self,
+        reachable: Position,
+        error: &str,
+        context: &mut Context<'_>,
+    ) {
+        let mut reads = core::mem::take(&mut self.waiting);
+        for read in &mut reads {
+            if matches!(read.state, State::Waits) && read.position > reachable {
+                let mut bytes = Vec::new();
+                Reply::new(&mut bytes, read.proto).error(error);
+                read.state = self.keep(bytes, command::Found::default(), context);
+            }
+        }
+        self.waiting = reads;
     }
 
     /// Whether any read still needs this replica to lead.

@@ -3,7 +3,8 @@
 //!
 //! **Invariant: such a leader takes no new command that would wait for a commit.** The command stays
 //! in its outbox, since the majority may be back soon. Once the outage has lasted for a whole
-//! patience, it is refused at once, so that it holds up no reads of other clients.
+//! patience, it is refused at once, so that it holds up no reads of other clients. So are the reads
+//! and the commands on channels that it has taken already.
 
 use crate::command::spec::flag;
 use crate::command::{self, Queued, Spec};
@@ -13,7 +14,8 @@ use crate::ids::{Keyspace, NodeId};
 use crate::peers::Peers;
 use crate::raft::{Progress, Raft};
 use crate::replica::Replica;
-use crate::replica::read::reads::Position;
+use crate::replica::forwarding::NEEDS_FULL_DISK;
+use crate::replica::read::reads::{Position, WaitingRead};
 use crate::resp::Args;
 use crate::store::{Kind, Value};
 
@@ -50,6 +52,23 @@ impl Replica {
     pub(in crate::replica) fn has_given_up_on_disk(&self, context: &Context<'_>) -> bool {
         let lasts = |since| context.now.mono.since(since) >= context.config.timing.patience;
         self.sparing.awaits_disk_since.is_some_and(lasts)
+    }
+
+    /// Refuses the waiting commands that are in no entry, and need a commit.
+    #[cold]
+    pub(in crate::replica) fn give_up_waiting(&mut self, context: &mut Context<'_>) {
+        let raft = &self.base.raft;
+        if !self.has_given_up_on_disk(context) || awaited_disk(raft, context.peers).is_none() {
+            return;
+        }
+        self.reads.fail_beyond(Position::after(raft.commit()), NEEDS_FULL_DISK, context);
+        // Channels work from the first commit of a term on. Until then, no subscriber is counted.
+        if raft.lease_age(context.now.mono).is_none() {
+            for command in self.channels.take_waiting() {
+                let WaitingRead { origin, proto, .. } = command;
+                context.answer(self.base.id, origin, proto, |reply| reply.error(NEEDS_FULL_DISK));
+            }
+        }
     }
 
     #[cold]
