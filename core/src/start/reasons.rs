@@ -178,7 +178,8 @@ impl fmt::Display for Refusal {
             Self::ForeignPeers(peer) => write!(
                 out,
                 "the node at {peer} belongs to another cluster than this data directory: name \
-                 other peers, or choose another data-dir"
+                 other peers, or choose another data-dir. If that node has started without its \
+                 volume, stop it and mount that first"
             ),
             Self::Removed => write!(out, "it was removed from its cluster"),
             Self::Orphaned => write!(
