@@ -340,6 +340,8 @@ pub enum Flaw {
     TrustedLifeIgnored,
     /// A disk with many segments does not notice the lives that it has missed.
     SegmentsHideLives,
+    /// A voter lets a returning disk resume before it has heard the new life of that disk.
+    UnheardLifeResumes,
 }
 
 impl Flaw {

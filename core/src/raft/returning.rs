@@ -14,8 +14,8 @@
 //!   voter. That leader says so, or it was the returning node itself. This covers the writes that
 //!   were on their way.
 //!
-//! Only a voter that has heard the substitutes replies. Any other one may be an old copy itself, or
-//! may have missed a life on the real disk.
+//! Only a voter that has heard the substitutes and the asking life replies. Any other one may be an
+//! old copy itself, or may miss a life on the real disk.
 //!
 //! Invariant: each quorum includes a voter that has held the entry of any repair, and an intact log
 //! never gets older. An unclean election repairs without such an entry, but it needs all votes, so
@@ -178,8 +178,13 @@ impl Raft {
         }
         // So may one that skips syncs, in a power cut.
         let needs_whole_run = context.config.fsync != Fsync::Always;
-        let lives = context.peers.peer(from).map(|peer| &peer.lives);
-        if !lives.is_some_and(|it| it.had_substitutes_after(question.previous, needs_whole_run)) {
+        let Some(peer) = context.peers.peer(from) else { return };
+        if !peer.lives.had_substitutes_after(question.previous, needs_whole_run) {
+            return;
+        }
+        // The asking life is about to make promises. If it went unheard, a copy of its disk could
+        // resume in the same way.
+        if peer.life != question.life && !Flaw::UnheardLifeResumes.active(context.flaw) {
             return;
         }
         let last = self.log.last_id();

@@ -455,7 +455,7 @@ impl Checkers {
             if let Some(place) = partition.place(node) {
                 let replica = &mut partition.replicas[place];
                 (replica.disk_damaged, replica.damaged_at) = (true, commit);
-                repair_is_new::note_damage(replica, self.found.at);
+                repair_is_new::note_damage(partition, place, self.found.at);
             }
         }
         self.lives.disk_damaged(node);

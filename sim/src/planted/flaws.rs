@@ -230,12 +230,13 @@ const WITNESSES: &[Witness] = &[
     witness!(FullFollowerStaysReady, "MajorityGoesOn", "a_leader_with_a_full_disk_hands_over"),
     witness!(NewerLogClearsReturn, "RepairIsNew", "a_repaired_substitute_outdates_the_real_disk"),
     witness!(RepairsUnreported, "RepairIsNew", "a_leader_reports_the_repair_of_a_substitute"),
-    witness!(TrustedLifeIgnored, "RepairIsNew", "disk_put_back_to_an_older_copy"),
+    witness!(TrustedLifeIgnored, "RepairIsNew", "a_disk_that_has_returned_outdates_its_copy"),
     witness!(
         SegmentsHideLives,
         "LeaderCompleteness",
         "a_repaired_substitute_outdates_the_real_disk"
     ),
+    witness!(UnheardLifeResumes, "RepairIsNew", "a_disk_resumes_only_before_a_witness"),
 ];
 
 thread_local! {

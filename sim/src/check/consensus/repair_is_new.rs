@@ -48,22 +48,26 @@ struct Promises {
 }
 
 /// A fault damages the disk of a replica, which may have made promises until now.
-pub(crate) fn note_damage(replica: &mut Replica, now: Moment) {
+pub(crate) fn note_damage(partition: &mut Partition, place: usize, now: Moment) {
+    let replica = &partition.replicas[place];
+    let promised = entry_at(partition, replica, replica.promised().min(replica.terms.last()));
+    let replica = &mut partition.replicas[place];
     replica.log_times.damaged = now;
     replica.log_times.has_returned = false;
     if !replica.state.damaged {
-        let index = replica.promised().min(replica.terms.last());
         let owed = &mut replica.log_times.owed;
-        owed.entry = owed.entry.max((replica.terms.at(index), index));
+        owed.entry = owed.entry.max(promised);
         owed.vote = owed.vote.max(replica.proven);
     }
 }
 
-impl Promises {
-    fn has_entry(&self, replica: &Replica) -> bool {
-        (replica.terms.at(replica.state.last), replica.state.last) >= self.entry
-    }
+/// The term and index of an entry of a replica. One that its snapshot covers is committed.
+fn entry_at(partition: &Partition, replica: &Replica, index: Index) -> (Option<Term>, Index) {
+    let committed = || partition.committed(index).map(|entry| entry.term);
+    (replica.terms.at(index).or_else(committed), index)
+}
 
+impl Promises {
     fn has_vote(&self, replica: &Replica) -> bool {
         let (term, vote) = self.vote;
         let state = &replica.state;
@@ -96,7 +100,8 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
     let needs_no_entry =
         voted_uncleanly >= Some(since) || found.may_lose_writes() && new.durable.0 == 0;
     let LogTimes { owed, has_returned, .. } = replica.log_times;
-    let has_entries = owed.has_entry(replica) || found.may_lose_writes();
+    let has_entries =
+        entry_at(partition, replica, new.last) >= owed.entry || found.may_lose_writes();
     let is_new = all == 0 || grown > all / 2;
     let needs_none = has_returned && has_entries && owed.has_vote(replica);
     if is_new && (has_entries || !has_returned) {
