@@ -34,6 +34,8 @@ pub mod runtime_settings;
 mod s3;
 pub mod saves;
 pub mod settings;
+#[doc(hidden)]
+pub mod standalone;
 pub mod status;
 #[doc(hidden)]
 pub mod system;

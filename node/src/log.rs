@@ -7,8 +7,10 @@ mod queue;
 mod repeats;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
+use std::fs::File;
 use std::io::{self, IsTerminal as _, Write, stderr, stdout};
 use std::panic::PanicHookInfo;
+use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::thread;
 use std::time::Duration;
@@ -26,6 +28,8 @@ use queue::{Queue, Sink, Wakeup};
 const LAST_LINES: Duration = Duration::from_secs(1);
 
 static QUEUE: Queue = Queue::new();
+/// See [`send_to`].
+static DESTINATION: OnceLock<Option<PathBuf>> = OnceLock::new();
 
 /// Format of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,13 +40,20 @@ pub enum LogFormat {
     Json,
 }
 
+/// Sends all lines to a file, or without one to the standard output, as Redis does. The file is
+/// opened for each line, so it can be rotated. Call this before [`start`].
+#[doc(hidden)]
+pub fn send_to(file: Option<PathBuf>) {
+    DESTINATION.get_or_init(|| file);
+}
+
 /// Starts the log of this process, once.
 pub fn start(format: LogFormat, level: &str) -> Result<(), NodeError> {
     let filter = filter(level)?;
     let log = tracing_subscriber::fmt().with_writer(|| Lines).with_target(false);
     let started = match format {
         LogFormat::Text => {
-            let is_colored = stderr().is_terminal();
+            let is_colored = DESTINATION.get().is_none() && stderr().is_terminal();
             let log = log.with_ansi(is_colored);
             let log =
                 log.map_event_format(|it| Limited { inner: it.with_ansi(is_colored), format });
@@ -113,11 +124,15 @@ fn write_lines() {
     let mut write = |sink, line: &[u8]| {
         let line = [if is_torn { &b"\n"[..] } else { b"" }, line].concat();
         let mut rest = line.as_slice();
+        let path = DESTINATION.get().and_then(Option::as_ref);
+        let file = path.map(|it| File::options().append(true).create(true).open(it)).transpose()?;
+        let sink = if DESTINATION.get().is_some() { Sink::Output } else { sink };
         while !rest.is_empty() {
             // This thread may wait for ever, so it must not hold the locks of the two streams.
-            let count = rustix::io::retry_on_intr(|| match sink {
-                Sink::Output => rustix::io::write(stdout(), rest),
-                Sink::Error => rustix::io::write(stderr(), rest),
+            let count = rustix::io::retry_on_intr(|| match (&file, sink) {
+                (Some(file), _) => rustix::io::write(file, rest),
+                (None, Sink::Output) => rustix::io::write(stdout(), rest),
+                (None, Sink::Error) => rustix::io::write(stderr(), rest),
             })?;
             is_torn = *rest[..count].last().ok_or(io::ErrorKind::WriteZero)? != b'\n';
             rest = &rest[count..];

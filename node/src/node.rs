@@ -8,6 +8,9 @@ mod own_address;
 mod ports;
 mod secrets;
 mod settle;
+#[cfg(not(madsim))]
+#[doc(hidden)]
+pub mod standalone;
 mod start;
 
 use std::convert::Infallible;
@@ -25,7 +28,7 @@ use driftless_recording::{Entry, MembershipStart, Recorder};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
-use crate::disk::{Disks, Found, Keeping};
+use crate::disk::{Disks, Found, Keeping, note_on_files_of_redis};
 use crate::error::NodeError;
 use crate::gossip::Gossip;
 use crate::inbox::{Inbox, Note};
@@ -354,6 +357,9 @@ impl Node {
         );
         self.runtime_settings.capacities.log();
         self.tls.warn_of_shared_authority(settings);
+        if let Some(note) = note_on_files_of_redis(&settings.own.data_dir) {
+            tracing::warn!("{note}");
+        }
     }
 
     /// Starts gossip and the connections to other nodes.

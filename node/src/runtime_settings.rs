@@ -14,6 +14,7 @@ use crate::capacity::Capacities;
 use crate::disk::Retention;
 use crate::memory::{Memory, Messages};
 use crate::settings::Settings;
+use crate::standalone::Host;
 use crate::{log, net};
 
 /// Limits on the clients of one engine.
@@ -38,6 +39,8 @@ pub struct RuntimeSettings {
     /// Set once the data directory is claimed.
     pub(crate) retention: OnceLock<Arc<Retention>>,
     pub(crate) accepted_metrics_token: OnceLock<String>,
+    /// Set if the node is standalone.
+    pub(crate) host: OnceLock<Arc<dyn Host>>,
     engines: usize,
     bounds: Bounds,
     most_clients: AtomicUsize,
@@ -68,6 +71,7 @@ impl RuntimeSettings {
             messages: Messages::default(),
             retention: OnceLock::new(),
             accepted_metrics_token: OnceLock::new(),
+            host: OnceLock::new(),
             capacities,
             engines,
             bounds,
@@ -107,6 +111,7 @@ impl RuntimeSettings {
             | "ordered-pipelines"
             | "slowlog-log-slower-than"
             | "slowlog-max-len" => {}
+            _ if self.host.get().is_some_and(|host| host.change(name, value)) => {}
             _ => tracing::error!(setting = name, "CONFIG SET changed a setting that has no effect"),
         }
     }

@@ -20,6 +20,11 @@ pub use event::{ExtraEvent, Flush, Rise};
 pub use read::{DiskRead, ReadToken};
 pub use synced_end::SyncedEnd;
 
+/// The name of an entry of [`Server::settings`](crate::config::Server::settings) by which a driver
+/// says that it runs in the place of `redis-server`. CONFIG SET then passes `appendonly`,
+/// `protected-mode`, `save` and `stop-writes-on-bgsave-error` on to it.
+pub const STANDALONE: &str = "driftless-standalone";
+
 /// The outputs of a turn that [`Outputs`](crate::Outputs) has no field for. The engine keeps them
 /// until its next turn: see [`Engine::extra_outputs`](crate::Engine::extra_outputs).
 #[derive(Debug, Default)]
@@ -35,6 +40,8 @@ pub struct ExtraOutputs {
     /// The latest flush that a consensus replica has applied. No disk work of an earlier turn has
     /// removed a file that it takes to undo it.
     pub flush: Option<AppliedFlush>,
+    /// Whether the client behind [`Outputs::shutdown`](crate::Outputs::shutdown) has said SAVE.
+    pub saves_at_shutdown: bool,
 }
 
 /// A FLUSHALL or FLUSHDB that a replica has applied, perhaps again after a restart.
@@ -66,5 +73,6 @@ impl ExtraOutputs {
         self.rdb_files.clear();
         self.read = None;
         self.flush = None;
+        self.saves_at_shutdown = false;
     }
 }

@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::CommandExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{env, process};
 
 use clap::builder::ValueParser;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command, Parser};
 use driftless::settings::{self, Value as _};
+
+use super::redis_server::is_directive;
 
 const PREFIX: &str = "DRIFTLESS_";
 /// The variable of the prompt, which has no flag.
@@ -26,7 +28,7 @@ pub(super) fn parse<T: Parser>() -> T {
     }
     let mut command = prepare(T::command());
     let words = with_host_name(with_subcommand(env::args_os().collect()));
-    let matches = command.try_get_matches_from_mut(words);
+    let matches = command.try_get_matches_from_mut(&words);
     let parsed = matches.and_then(|matches| T::from_arg_matches(&matches));
     parsed.unwrap_or_else(|error| match not_utf8(&command) {
         Some(text) if error.kind() == ErrorKind::InvalidUtf8 => {
@@ -36,8 +38,30 @@ pub(super) fn parse<T: Parser>() -> T {
             let text = "a URL is not expected here: name a cluster with -u URL";
             command.error(error.kind(), text).exit()
         }
-        _ => error.exit(),
+        _ => match meant_for_redis(&words, &error) {
+            Some(text) => command.error(error.kind(), text).exit(),
+            None => error.exit(),
+        },
     })
+}
+
+/// The error for `serve` with a directive or a file of Redis.
+fn meant_for_redis(words: &[OsString], error: &clap::Error) -> Option<String> {
+    words.get(1).filter(|word| *word == "serve")?;
+    let shown = |kind| error.get(kind).map(ToString::to_string);
+    let (word, kind) = if error.kind() == ErrorKind::UnknownArgument {
+        let is_directive = |flag: &String| flag.strip_prefix("--").is_some_and(is_directive);
+        (shown(ContextKind::InvalidArg).filter(is_directive)?, "a directive")
+    } else {
+        let is_file = |word: &String| Path::new(word).extension().is_some_and(|it| it == "conf");
+        (shown(ContextKind::InvalidValue).filter(is_file)?, "a file")
+    };
+    let own = word.strip_prefix("--").and_then(settings::in_place_of);
+    let own = own.map(|name| format!("; the setting of `serve` is --{name}")).unwrap_or_default();
+    Some(format!(
+        "unexpected argument '{word}' found: it is {kind} of Redis, and `driftless redis-server` \
+         takes the command line of Redis{own}"
+    ))
 }
 
 /// Whether an error would show a URL that has a login.

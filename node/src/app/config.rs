@@ -1,6 +1,6 @@
 //! `driftless config`: settings without a node.
 
-mod redis;
+pub(super) mod redis;
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::ops::RangeInclusive;

@@ -38,8 +38,10 @@ mod outage;
 mod output;
 mod overview;
 mod own_node;
+mod program_name;
 mod prompt;
 mod reader;
+mod redis_server;
 mod removed;
 mod replay;
 mod resp;
@@ -53,6 +55,7 @@ mod signals;
 mod status;
 mod uri;
 
+use std::ffi::OsString;
 use std::io::{self, IsTerminal as _, stdin, stdout};
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
@@ -101,6 +104,13 @@ enum Command {
         /// Go on with the best copy that is left if most copies are damaged or lost
         #[arg(long, env = "DRIFTLESS_ACCEPT_LOSS", value_parser = clap::builder::BoolishValueParser::new())]
         accept_loss: bool,
+    },
+    /// Run one node with the command line, the redis.conf and the data files of Redis
+    #[command(after_help = redis_server::USAGE)]
+    RedisServer {
+        /// A file, directives as flags, and `-` for the standard input
+        #[arg(allow_hyphen_values = true, value_name = "ARGUMENT")]
+        words: Vec<OsString>,
     },
     /// Write the settings, secrets and certificates for a cluster on several machines
     Init(Box<init::Init>),
@@ -206,6 +216,12 @@ type Failure = Box<dyn std::error::Error>;
 
 /// Runs the command of the command line.
 pub(crate) fn main() -> ExitCode {
+    // Redis has rules of its own for arguments, and reads no variables.
+    if let [_, subcommand, words @ ..] = &program_name::arguments()[..]
+        && subcommand == "redis-server"
+    {
+        return redis_server::run(words);
+    }
     let App { command } = arguments::parse();
     // A node puts its warnings into its log.
     if !matches!(command, Command::Serve { check: false, .. }) {
@@ -220,6 +236,7 @@ pub(crate) fn main() -> ExitCode {
                 Flags { recipe, node_num: shard, lines_port: shard_port, ..Flags::default() };
             serve(flags.or(short), extra, check, interactive, accept_loss).map_err(Failure::from)
         }
+        Command::RedisServer { words } => return redis_server::run(&words),
         Command::Config { command: ConfigCommand::Check { file } } => {
             config::check(&file).map_err(Failure::from)
         }
@@ -270,6 +287,7 @@ fn serve(
     let answered_node = flags.node_num.filter(|node| Some(*node) != given_node);
     let mut flags = flags.with_first_port(&extras)?;
     refuse_beside_cluster(&flags)?;
+    redis_server::refuse_incomplete(&flags.data_dir())?;
     let unnamed = flags.asks_for_number() && flags.data_dir.is_none();
     let (number, lock) = unnamed.then(|| disk::vacant_directory(&flags)).flatten().unzip();
     flags.node_num = flags.node_num.or(number);

@@ -52,9 +52,13 @@ impl Connection {
         port: u16,
         patience: Duration,
     ) -> io::Result<Self> {
-        let stream = secure.connect(host, port, patience)?;
+        secure.connect(host, port, patience).map(Self::over)
+    }
+
+    /// Takes a link that is connected already.
+    pub(crate) fn over(stream: Link) -> Self {
         let answers = Answers { stream, arrived: Vec::new(), unparsed: 0..0 };
-        Ok(Self { buffer: Vec::new(), answers, counting: Counting::Counted })
+        Self { buffer: Vec::new(), answers, counting: Counting::Counted }
     }
 
     /// Keeps its calls out of the node's statistics. A node allows that for a few commands only.

@@ -11,6 +11,7 @@ mod keeping;
 pub mod live;
 mod log_folder;
 mod names;
+mod of_redis;
 mod past;
 mod private;
 mod reader;
@@ -43,6 +44,9 @@ pub use guard::Guard;
 pub use keeping::Keeping;
 pub(crate) use log_folder::LogFolder;
 pub use names::{file_name, parse_name};
+#[doc(hidden)]
+pub use of_redis::RECORD_FILE;
+pub(crate) use of_redis::note_on_files_of_redis;
 pub(crate) use past::is_orphaned;
 pub use private::{create_directory, private_draft, private_file};
 pub(crate) use reader::FileReader;

@@ -11,7 +11,7 @@ use crate::clock;
 use crate::history::{History, SPAN, Sample};
 use crate::link::Links;
 use crate::local_client::LocalClients;
-use crate::net::Stream;
+use crate::net::{self, Stream};
 use crate::runtime_settings::RuntimeSettings;
 use crate::settings::Settings;
 use crate::status::{Health, NodeStatus};
@@ -80,7 +80,10 @@ impl Connection {
     pub(super) fn new(stream: Stream, place: OwnedSemaphorePermit) -> io::Result<Self> {
         // A connection that was reset has no peer any more, but its requests are still there.
         let peer = stream.peer_addr().unwrap_or_else(|_| SocketAddr::from(([0; 4], 0)));
-        let local = stream.local_addr()?;
+        let local = match stream.local_addr() {
+            Err(_) if net::unix_path(stream.socket()).is_some() => peer,
+            local => local?,
+        };
         Ok(Self { stream, unread: Vec::new(), peer, local, place })
     }
 }

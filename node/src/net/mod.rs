@@ -35,7 +35,7 @@ pub use real::{
 #[cfg(not(madsim))]
 use real::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(not(madsim))]
-pub(crate) use real::{buffered, limit_received, run_on_small_thread, watch_disconnect};
+pub(crate) use real::{buffered, limit_received, run_on_small_thread, unix_path, watch_disconnect};
 #[cfg(madsim)]
 pub use sim::{
     BoundPort, Datagrams, Hangups, Listener, bind_ports, first_bytes, run_on_thread, set_up_client,
@@ -48,7 +48,7 @@ pub use sim::{bind_door, dial, may_connect, may_keep, refused_connections, reser
 #[cfg(madsim)]
 pub(crate) use sim::{
     buffered, has_file, lacks_files, limit_received, run_on_thread as run_on_small_thread,
-    watch_disconnect,
+    unix_path, watch_disconnect,
 };
 
 pub use crate::compat::net::*;

@@ -63,7 +63,7 @@ pub(super) struct DetachedSocket(StdStream);
 
 /// A UDP socket.
 #[derive(Debug)]
-pub struct Datagrams(UdpSocket);
+pub struct Datagrams(Option<UdpSocket>);
 
 /// Binds an address `count` times, for as many threads. The system distributes connections over
 /// them. If it cannot, the threads share one socket, and the first to be ready gets a connection.
@@ -164,6 +164,11 @@ pub fn set_up_client(stream: &TcpStream, keepalive: Option<Duration>) -> io::Res
     SockRef::from(stream).set_tcp_keepalive(&probes)
 }
 
+/// The path, if a connection is really that of a Unix socket.
+pub(crate) fn unix_path(stream: &TcpStream) -> Option<String> {
+    Some(SockRef::from(stream).local_addr().ok()?.as_pathname()?.display().to_string())
+}
+
 /// The memory of the system's buffers for a connection, as far as it tells.
 pub(crate) fn buffered(stream: &TcpStream) -> Buffered {
     system::buffered(stream.as_fd()).unwrap_or_default()
@@ -207,18 +212,26 @@ pub(super) fn attach_socket(stream: DetachedSocket) -> io::Result<TcpStream> {
 impl Datagrams {
     /// Binds a UDP port.
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
-        UdpSocket::bind(address).await.map(Self)
+        UdpSocket::bind(address).await.map(Some).map(Self)
+    }
+
+    /// No port: nothing is sent, and nothing arrives.
+    pub(crate) fn closed() -> Self {
+        Self(None)
     }
 
     /// Sends a datagram if the system takes it now. The protocol repeats lost ones.
     #[expect(clippy::unused_async, reason = "sending takes time in a simulated network")]
     pub async fn send(&self, to: SocketAddr, bytes: &[u8]) {
-        let _ = self.0.try_send_to(bytes, to);
+        if let Some(socket) = &self.0 {
+            let _ = socket.try_send_to(bytes, to);
+        }
     }
 
     /// Receives a datagram.
     pub async fn receive(&self, bytes: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        self.0.recv_from(bytes).await.map(|(length, from)| (length, super::stream::canonical(from)))
+        let Some(socket) = &self.0 else { return std::future::pending().await };
+        socket.recv_from(bytes).await.map(|(length, from)| (length, super::stream::canonical(from)))
     }
 }
 

@@ -104,6 +104,11 @@ pub fn set_up_client(stream: &TcpStream, _keepalive: Option<Duration>) -> io::Re
     stream.set_nodelay(true)
 }
 
+/// A simulation has no Unix sockets.
+pub(crate) fn unix_path(_stream: &TcpStream) -> Option<String> {
+    None
+}
+
 /// A simulated connection has no buffers of the system.
 pub(crate) fn buffered(_stream: &TcpStream) -> super::Buffered {
     super::Buffered::default()

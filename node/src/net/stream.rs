@@ -137,7 +137,14 @@ impl Stream {
     /// Both as text, which is empty if the connection is broken.
     pub(crate) fn addresses(&self) -> (String, String) {
         let text = |it: io::Result<SocketAddr>| it.map(|it| it.to_string()).unwrap_or_default();
-        (text(self.peer_addr()), text(self.local_addr()))
+        let local = self.local_addr();
+        if local.is_err()
+            && let Some(path) = super::unix_path(self.socket())
+        {
+            // This is how Redis shows both ends of a Unix socket.
+            return (format!("{path}:0"), format!("{path}:0"));
+        }
+        (text(self.peer_addr()), text(local))
     }
 
     /// The protocol that the TLS handshake has chosen, if any.

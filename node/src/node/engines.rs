@@ -60,7 +60,12 @@ impl Node {
         let long_commands =
             LongCommands::start().map_err(NodeError::system("starting a thread"))?;
         let placement = Arc::new(config::placement(&self.settings.shared));
-        let server = config::server(&self.settings, &self.extras, seed);
+        let mut server = config::server(&self.settings, &self.extras, seed);
+        if let Some(host) = self.runtime_settings.host.get() {
+            let shown = host.shown();
+            server.settings.retain(|(name, _)| shown.iter().all(|(other, _)| other != name));
+            server.settings.extend(shown);
+        }
         self.status.run_id.get_or_init(|| server.run_id.clone());
         self.links.allow_rejoin(self.extras.rejoin);
         let (mut io_threads, mut threads) = (IoThreads::default(), Vec::new());

@@ -97,7 +97,19 @@ impl Node {
         sentinel: Option<BoundPort>,
         seeds: mpsc::Sender<SocketAddr>,
     ) -> oneshot::Sender<()> {
-        let context = Arc::new(Context {
+        let context = self.context(seeds);
+        self.status.early_writes.hold(&self.settings);
+        lobby.admit(context.clone(), &self.inboxes);
+        self.status.loading.end();
+        let (open, closed) = oneshot::channel();
+        // The thread ends earlier only by a panic, which is in the log.
+        let _ = opens.send(Opening { context, doors, sentinel, closed });
+        open
+    }
+
+    /// The parts of this node that its doors use.
+    pub(super) fn context(&self, seeds: mpsc::Sender<SocketAddr>) -> Arc<Context> {
+        Arc::new(Context {
             node: self.settings.node,
             local_clients: LocalClients::new(self.inboxes.clone())
                 .within(self.runtime_settings.bounds()),
@@ -108,14 +120,7 @@ impl Node {
             runtime_settings: self.runtime_settings.clone(),
             seeds: tokio::sync::Mutex::new(seeds),
             history: Mutex::default(),
-        });
-        self.status.early_writes.hold(&self.settings);
-        lobby.admit(context.clone(), &self.inboxes);
-        self.status.loading.end();
-        let (open, closed) = oneshot::channel();
-        // The thread ends earlier only by a panic, which is in the log.
-        let _ = opens.send(Opening { context, doors, sentinel, closed });
-        open
+        })
     }
 }
 

@@ -14,6 +14,12 @@ const OF_REDIS: [(&str, &str); 8] = [
     ("tls-key-file", "tls-key"),
 ];
 
+/// The setting that takes the place of a directive of Redis, if it has another name.
+pub fn in_place_of(directive: &str) -> Option<&'static str> {
+    let of_rows = all_rows().filter_map(|row| Some((row.redis?, row.name)));
+    of_rows.chain(OF_REDIS).find(|(known, _)| *known == directive).map(|(_, name)| name)
+}
+
 /// The setting that a wrong name most likely stands for, if any is like it.
 pub fn nearest(wrong: &str) -> Option<&'static str> {
     let wrong = wrong.to_ascii_lowercase().replace('_', "-");

@@ -25,7 +25,7 @@ use driftless_core::time::Span;
 use driftless_core::{ClusterId, Keyspace, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
-pub use hints::nearest;
+pub use hints::{in_place_of, nearest};
 pub use host::is_host_name;
 pub use layout::PortLayout;
 pub use membership::{Membership, RingSummary};

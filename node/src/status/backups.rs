@@ -1,6 +1,7 @@
 //! The backups that this node writes.
 
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use driftless_core::command::connection::Saves;
 use tokio::sync::Notify;
@@ -16,6 +17,7 @@ pub struct Backups {
     state: Mutex<Option<(Saves, Option<BackupFile>)>>,
     /// Notified when a client asks for a backup.
     pub wanted: Notify,
+    is_wanted_at_shutdown: AtomicBool,
 }
 
 /// A complete backup in the folder.
@@ -33,6 +35,17 @@ impl Backups {
     /// Notes the attempts so far, and the newest file.
     pub fn note(&self, saves: Saves, last: Option<BackupFile>) {
         *lock(&self.state) = Some((saves, last));
+    }
+
+    /// Notes that a client has sent SHUTDOWN SAVE.
+    pub(crate) fn wish_at_shutdown(&self) {
+        self.is_wanted_at_shutdown.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether one has, since the last call.
+    #[cfg(not(madsim))]
+    pub(crate) fn take_wish_at_shutdown(&self) -> bool {
+        self.is_wanted_at_shutdown.swap(false, Ordering::Relaxed)
     }
 
     /// The facts for operators, if the node has a folder for backups.

@@ -58,7 +58,16 @@ const NODE_LAYERS: [(&str, &[&str]); 9] = [
     (
         "leaf",
         &[
-            "answer", "calendar", "clock", "error", "log_end", "net", "overview", "ports", "proto",
+            "answer",
+            "calendar",
+            "clock",
+            "error",
+            "log_end",
+            "net",
+            "overview",
+            "ports",
+            "proto",
+            "standalone",
             "unicode",
         ],
     ),

@@ -7,7 +7,7 @@ use crate::command::connection::{Caller, Effect, OPERATOR, container, help};
 use crate::command::glob;
 use crate::command::run::Run;
 use crate::command::spec::{Argument, Spec};
-use crate::extra::ClientSettings;
+use crate::extra::{ClientSettings, STANDALONE};
 use crate::resp::{Args, Reply};
 use crate::room::{Policy, parse_bytes};
 use crate::store::EVENTS;
@@ -41,6 +41,8 @@ enum Kind {
     /// A number that tunes a part of Redis which a node does not have. Setup scripts set it, and
     /// read it back.
     Ignored,
+    /// The rules of `save`: pairs of seconds and changes.
+    SaveRules,
 }
 
 const fn row(name: &'static str, value: &'static str, kind: Kind) -> Parameter {
@@ -73,7 +75,7 @@ static PARAMETERS: &[Parameter] = &[
     row("min-replicas-max-lag", "0", Kind::Without),
     row("min-replicas-to-write", "0", Kind::Without),
     row(EVENTS, "", Kind::Shared),
-    row("ordered-pipelines", "no", Kind::Choice(&["yes", "no"])),
+    row("ordered-pipelines", "no", YES_OR_NO),
     row("port", "", Kind::Fixed),
     row("protected-mode", "no", Kind::Without),
     row("proto-max-bulk-len", "536870912", Kind::Fixed),
@@ -90,6 +92,16 @@ static PARAMETERS: &[Parameter] = &[
     row("zset-max-listpack-entries", "128", Kind::Ignored),
     row("zset-max-listpack-value", "64", Kind::Ignored),
 ];
+
+/// The settings that take other values in a node that runs in the place of `redis-server`. Its
+/// driver acts on them.
+const IN_PLACE_OF_REDIS: &[(&str, Kind)] = &[
+    ("appendonly", YES_OR_NO),
+    ("protected-mode", YES_OR_NO),
+    ("save", Kind::SaveRules),
+    ("stop-writes-on-bgsave-error", YES_OR_NO),
+];
+const YES_OR_NO: Kind = Kind::Choice(&["yes", "no"]);
 
 /// Older names of settings, each with the present one.
 const ALIASES: &[(&str, &str)] = &[
@@ -183,6 +195,13 @@ impl Settings {
             Some((_, old)) => *old = value,
             None => self.changed.push((at, value)),
         }
+    }
+
+    /// The values that a setting takes at this node.
+    fn kind(&self, at: usize) -> Kind {
+        let Parameter { name, kind, .. } = PARAMETERS[at];
+        let other = IN_PLACE_OF_REDIS.iter().find(|row| row.0 == name);
+        other.filter(|_| self.further(STANDALONE).is_some()).map_or(kind, |row| row.1)
     }
 
     fn at(&self, at: usize) -> &str {
@@ -288,13 +307,13 @@ fn set(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> E
         let is_repeated = changes.iter().any(|(there, _)| *there == at);
         let checked = if is_repeated && !matches!(PARAMETERS[at].kind, Kind::Ignored) {
             Err("duplicate parameter".to_string())
-        } else if matches!(PARAMETERS[at].kind, Kind::Without | Kind::Fixed)
+        } else if matches!(settings.kind(at), Kind::Without | Kind::Fixed)
             && settings.at(at).as_bytes().eq_ignore_ascii_case(value)
         {
             // The value stays the same: that is no error.
             continue;
         } else {
-            check_value(PARAMETERS[at].kind, value)
+            check_value(settings.kind(at), value)
         };
         match checked {
             Ok(value) => changes.push((at, value)),
@@ -340,6 +359,14 @@ fn check_value(kind: Kind, value: &[u8]) -> Result<String, String> {
             }
             bytes => bytes.to_string(),
         },
+        Kind::SaveRules => {
+            let words: Vec<&str> = text.split_ascii_whitespace().collect();
+            let is_number = |word: &&str| word.parse::<u64>().is_ok();
+            if words.len() % 2 == 1 || !words.iter().all(is_number) {
+                return Err("Invalid save parameters".to_string());
+            }
+            words.join(" ")
+        }
         Kind::Choice(words) => {
             let Some(&word) = words.iter().find(|word| word.eq_ignore_ascii_case(text)) else {
                 let words = words.join(", ");

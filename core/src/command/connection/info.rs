@@ -226,7 +226,7 @@ fn persistence(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
     backups(facts.saves.unwrap_or(&Saves::default()), out)?;
     fields!(out,
         "loading": u8::from(facts.loading),
-        "aof_enabled": 1,
+        "aof_enabled": u8::from(facts.settings.value("appendonly") != Some("no")),
         "aof_current_size": facts.log_bytes,
     )
 }

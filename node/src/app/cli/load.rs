@@ -4,10 +4,10 @@
 //! One thread reads the file and sends commands, the other receives answers. So a slow server or a
 //! slow file causes no deadlock. At most a few megabytes of commands wait for their answers.
 
-mod admission;
+pub(crate) mod admission;
 pub(crate) mod large;
 mod ring;
-mod rules;
+pub(crate) mod rules;
 mod sender;
 mod tally;
 mod users;

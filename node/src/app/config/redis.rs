@@ -9,7 +9,7 @@ use driftless::{NodeError, unicode};
 use glob::{MatchOptions, Pattern, glob_with};
 
 /// Files that include each other end at this depth.
-const MOST_DEPTH: usize = 8;
+pub(in crate::app) const MOST_DEPTH: usize = 8;
 
 /// Directives whose value a setting takes as it is.
 const SAME: [(&str, &str); 17] = [
@@ -206,7 +206,7 @@ impl Translation {
 }
 
 /// The files that an `include` in the file `path` names, in the order in which Redis reads them.
-fn included(path: &Path, name: &str) -> Result<Vec<PathBuf>, String> {
+pub(in crate::app) fn included(path: &Path, name: &str) -> Result<Vec<PathBuf>, String> {
     if !name.contains(['*', '?', '[']) {
         return Ok(vec![path.with_file_name(name)]);
     }

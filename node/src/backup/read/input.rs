@@ -69,6 +69,12 @@ impl Input {
         Ok(Self { parts: vec![Part::new(file, None)?], is_aof: false })
     }
 
+    /// The same input as an AOF, whatever its name is.
+    #[must_use]
+    pub fn into_aof(self) -> Self {
+        Self { is_aof: true, ..self }
+    }
+
     /// The number of bytes; `None` for an input that can be read only once.
     pub fn bytes(&self) -> Option<u64> {
         self.parts.iter().map(|part| part.source.bytes()).sum()

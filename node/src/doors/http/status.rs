@@ -102,6 +102,8 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     notes.extend(members.iter().filter_map(|(node, member)| unchecked(*node, member)));
     notes.extend(stats.iter().filter_map(|(node, stats)| saturated(*node, stats.as_ref()?)));
     notes.extend(drift_notes);
+    let of_redis = crate::disk::note_on_files_of_redis(&context.settings.own.data_dir);
+    notes.extend(of_redis.map(|note| format!("node {} {note}", context.node.0)));
     // The other members that are cut off have a problem that says so.
     let unlisted = cut_off.into_iter().filter(|(node, _)| !members.contains_key(node));
     notes.extend(unlisted.map(|(_, diagnosis)| diagnosis));

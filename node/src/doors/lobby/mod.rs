@@ -171,7 +171,10 @@ impl Lobby {
     fn time_left(&self, urgency: Urgency, arrived_at: Instant) -> Option<Duration> {
         let Cause::Loading(status) = &self.cause else { return None };
         let takes_long = || status.loading.reading().is_some_and(|it| it.all_bytes > MOMENT_BYTES);
-        let left = match urgency {
+        // Like Redis, a standalone node says soon that it is loading.
+        let has_files = || status.loading.reading().is_some_and(|it| it.all_bytes > 0);
+        let is_prompt = self.runtime_settings.host.get().is_some() && has_files();
+        let left = match if is_prompt { Urgency::AtOnce } else { urgency } {
             Urgency::AtOnce if takes_long() => Duration::ZERO,
             Urgency::AtOnce => MOMENT.saturating_sub(self.opened_at.elapsed()).min(LOOK_EVERY),
             Urgency::Patient => {
@@ -271,6 +274,16 @@ impl Lobby {
             Some(Incoming::Node(stream)) => _ = self.nodes.send(stream).await,
             None => (),
         }
+    }
+
+    /// Serves a Redis client that was accepted elsewhere, also after the node has loaded.
+    #[cfg(not(madsim))]
+    pub(crate) async fn receive_redis(
+        self: Arc<Self>,
+        stream: Stream,
+        place: OwnedSemaphorePermit,
+    ) {
+        self.receive(Door::Redis, stream, place).await;
     }
 
     /// Serves a client in the protocol of its door. The real doors have large futures.

@@ -21,7 +21,8 @@ const MOST_GREETINGS: usize = 16;
 
 /// Serves a guest until an engine takes it.
 pub(super) async fn serve_guest(lobby: &Lobby, door: Door, guest: Guest) {
-    let is_admitted = lobby.settings.own.password.is_none();
+    let is_closed = lobby.runtime_settings.host.get().is_some_and(|host| host.has_password());
+    let is_admitted = lobby.settings.own.password.is_none() && !is_closed;
     let mut client =
         Client { lobby, door, proto: Proto::Resp2, is_admitted, prelude: Prelude::default() };
     let Some((inside, connection)) = guest.converse(&mut client).await else { return };

@@ -71,6 +71,10 @@ impl Clients {
         if self.is_observed || effect == Effect::Monitor {
             self.review_observer(ticket.client, context);
         }
+        if matches!(effect, Effect::Shutdown { .. }) {
+            let is_save = |word: &[u8]| word.eq_ignore_ascii_case(b"save");
+            context.extra.saves_at_shutdown |= asked.args.iter().any(is_save);
+        }
         let all_nodes = covers_all_nodes && effect.connections().is_some();
         let merge = if all_nodes {
             Some(cluster_wide::merge_of(&effect, context))

@@ -10,7 +10,7 @@ use driftless_core::resp::ArgsBuffer;
 use crate::app::replay::{self, Postponed, Words};
 
 #[derive(Clone, Debug)]
-pub(super) struct Admission {
+pub(in crate::app) struct Admission {
     /// The keyspace of `-n`.
     keyspace: u8,
     /// The request limit, if the server is a Driftless node.
@@ -19,11 +19,11 @@ pub(super) struct Admission {
     replaced: Option<u64>,
     has_begun: bool,
     /// The expiry times, if the file is an AOF.
-    pub(super) postponed: Option<Postponed>,
+    pub(in crate::app) postponed: Option<Postponed>,
 }
 
 impl Admission {
-    pub(super) fn new(keyspace: u8, request_bytes: Option<usize>) -> Self {
+    pub(in crate::app) fn new(keyspace: u8, request_bytes: Option<usize>) -> Self {
         Self { keyspace, request_bytes, replaced: None, has_begun: false, postponed: None }
     }
 
@@ -33,7 +33,11 @@ impl Admission {
     }
 
     /// The command to send instead of this one, if it needs a change. Without words, none is sent.
-    pub(super) fn admit(&mut self, place: Place, words: &[&[u8]]) -> io::Result<Option<Words>> {
+    pub(in crate::app) fn admit(
+        &mut self,
+        place: Place,
+        words: &[&[u8]],
+    ) -> io::Result<Option<Words>> {
         self.adapt(place, words).map_err(|why| {
             let name = words[0][..words[0].len().min(40)].escape_ascii();
             io::Error::other(format!("{place}: {name}: {why}"))

@@ -30,7 +30,7 @@ pub(super) fn check(contents: &Contents) -> io::Result<()> {
     Ok(())
 }
 
-fn check_user(user: &User) -> Result<(), String> {
+pub(crate) fn check_user(user: &User) -> Result<(), String> {
     let Some(command) = command(user) else { return Ok(()) };
     let words = &command[3..];
     if !is_name(&user.name) {

@@ -1,0 +1,330 @@
+//! The node's own folder within `dir`, and its record of the files of Redis that it has seen.
+//!
+//! **Invariant: a folder holds all keys of the files of Redis, or counts as empty.** Its record exists
+//! before any other file, says `complete` only once all keys are synced, and is removed last.
+
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use driftless::NodeError;
+use driftless::disk::{RECORD_FILE, create_directory, private_draft};
+use serde::{Deserialize, Serialize};
+
+use super::dump;
+use super::redis_files::{Names, RedisFiles, at};
+
+/// The name of the folder for the usual names of files, and the beginning of all others.
+const USUAL: &str = "driftless";
+
+/// A folder that this process has locked. Dropping an incomplete one removes it.
+#[derive(Debug)]
+pub(super) struct Folder {
+    path: PathBuf,
+    record: Record,
+    _lock: File,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Record {
+    complete: bool,
+    /// The name of the folder. One that has another by now was moved away.
+    folder: String,
+    #[serde(flatten)]
+    names: Names,
+    #[serde(flatten)]
+    known: Known,
+}
+
+/// The digests of the files whose keys the folder has, or has had.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct Known {
+    /// There are two while one dump replaces another.
+    dumps: Vec<String>,
+    aof: Option<String>,
+    /// A dump that was left unread because of `appendonly yes`.
+    unread_dump: Option<String>,
+}
+
+impl Known {
+    /// The files that lie there now, if the node has the keys that Redis would load.
+    pub(super) fn now(files: &RedisFiles) -> io::Result<Self> {
+        let Names { appendonly, uses_dump, .. } = files.names;
+        let dump = if uses_dump { files.digest_of_dump()? } else { None };
+        let aof = if appendonly { files.digest_of_aof()? } else { None };
+        Ok(if appendonly && aof.is_none() {
+            Self { unread_dump: dump, ..Self::default() }
+        } else {
+            Self { dumps: Vec::from_iter(dump), aof, unread_dump: None }
+        })
+    }
+
+    /// All files that lie there now. Redis would replace them with the keys in its memory.
+    pub(super) fn superseded(files: &RedisFiles) -> io::Result<Self> {
+        let dumps = Vec::from_iter(files.digest_of_dump()?);
+        Ok(Self { dumps, aof: files.digest_of_aof()?, unread_dump: None })
+    }
+}
+
+impl Folder {
+    /// Locks the folder of the server with these files, or makes one. Fails if Redis has written
+    /// files since the last run.
+    pub(super) fn take(files: &RedisFiles) -> io::Result<Self> {
+        // Two servers that start at once must not make two folders for the same files.
+        let choosing = File::open(&files.dir).map_err(at(&files.dir))?;
+        choosing.lock().map_err(at(&files.dir))?;
+        let path = match find(files)? {
+            Some((path, _)) => path,
+            None => vacant_path(files),
+        };
+        create_directory(&path).map_err(|error| {
+            let way_out = "choose another dir, or store nothing with `--save \"\"`";
+            io::Error::other(format!("cannot create {}: {error}: {way_out}", path.display()))
+        })?;
+        let lock = lock(&path)?;
+        let record = Record { folder: name_of(&path), ..Record::read(&path)?.unwrap_or_default() };
+        let mut folder = Self { path, record, _lock: lock };
+        if folder.record.complete {
+            folder.refuse_other_files(files)?;
+        } else {
+            folder.record.names = files.names.clone();
+            folder.write()?;
+            folder.empty()?;
+        }
+        Ok(folder)
+    }
+
+    /// Refuses a server that stores nothing beside the keys of an earlier run. Redis would load
+    /// them, and a later durable run would bring back old values.
+    pub(super) fn refuse_beside(files: &RedisFiles) -> io::Result<()> {
+        let Some((path, Record { complete: true, .. })) = find(files)? else { return Ok(()) };
+        Err(io::Error::other(format!(
+            "this line stores nothing, but {} holds the keys of a server that does. To use those \
+             keys, start with save rules or `appendonly yes`. To start without them, move that \
+             folder away, or choose another dir or dbfilename",
+            path.display()
+        )))
+    }
+
+    /// The folder that these names get, unless another server has it.
+    pub(super) fn usual_path(files: &RedisFiles) -> PathBuf {
+        let Names { dbfilename, appenddirname, appendfilename, .. } = &files.names;
+        let unusual = [dbfilename, appenddirname, appendfilename]
+            .into_iter()
+            .zip(["dump.rdb", "appendonlydir", "appendonly.aof"])
+            .filter(|(name, usual)| name != usual);
+        // Without a dot, it matches no pattern such as `*.rdb`.
+        let parts = unusual.map(|(name, _)| name.replace('.', "-"));
+        files.dir.join([USUAL.to_owned()].into_iter().chain(parts).collect::<Vec<_>>().join("-"))
+    }
+
+    pub(super) fn path(&self) -> PathBuf {
+        self.path.clone()
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.record.complete
+    }
+
+    /// Ends the first start: the node has acknowledged all keys of the `known` files.
+    pub(super) fn complete(&mut self, known: Known) -> io::Result<()> {
+        self.change(|record| {
+            record.complete = true;
+            record.known = known;
+        })
+    }
+
+    /// Makes all files durable, whatever `appendfsync` is.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        sync_tree(&self.path).map_err(at(&self.path))
+    }
+
+    /// Notes the names of this run.
+    pub(super) fn rename(&mut self, names: &Names) -> io::Result<()> {
+        self.change(|record| record.names = names.clone())
+    }
+
+    /// Runs `replace`, which puts the dump with this digest in the place of the present one.
+    pub(super) fn replace_dump(
+        &mut self,
+        digest: &str,
+        replace: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
+        self.change(|record| record.known.dumps.push(digest.to_owned()))?;
+        replace()?;
+        // An older dump that returns has been put there on purpose.
+        self.change(|record| record.known.dumps = vec![digest.to_owned()])
+    }
+
+    fn refuse_other_files(&self, files: &RedisFiles) -> io::Result<()> {
+        let (known, now) = (&self.record.known, Known::now(files)?);
+        let is_new = |dump: &String| {
+            let stays_unread = files.names.appendonly && known.unread_dump.as_ref() == Some(dump);
+            !known.dumps.contains(dump) && !stays_unread
+        };
+        // Redis would not load this dump, and has not written it.
+        let is_void = || io::Result::Ok(files.names.appendonly && dump::is_own(&files.dump())?);
+        let other = if now.aof.is_some() && now.aof != known.aof {
+            files.aof()?.unwrap_or_default()
+        } else if now.dumps.iter().chain(&now.unread_dump).any(is_new) && !is_void()? {
+            files.dump()
+        } else {
+            return Ok(());
+        };
+        let (other, own) = (other.display(), self.path.display());
+        Err(io::Error::other(format!(
+            "{other} is not what this server has taken over or saved, so Redis may have run here \
+             meanwhile, and both may have writes that the other lacks. To go on with the keys of \
+             Redis, move {own} away. To go on with those of Driftless, move {other} away"
+        )))
+    }
+
+    fn change(&mut self, change: impl FnOnce(&mut Record)) -> io::Result<()> {
+        let before = self.record.clone();
+        change(&mut self.record);
+        if self.record == before {
+            return Ok(());
+        }
+        self.write().inspect_err(|_| self.record = before)
+    }
+
+    fn write(&self) -> io::Result<()> {
+        let path = self.path.join(RECORD_FILE);
+        let write = || {
+            let draft = path.with_extension("new");
+            let mut file = private_draft(&draft)?;
+            file.write_all(toml::to_string(&self.record).map_err(io::Error::other)?.as_bytes())?;
+            file.sync_all()?;
+            fs::rename(draft, &path)?;
+            File::open(&self.path)?.sync_all()
+        };
+        write().map_err(at(&path))
+    }
+
+    /// Removes all but the record.
+    fn empty(&self) -> io::Result<()> {
+        assert!(!self.record.complete, "no client has written here");
+        for entry in fs::read_dir(&self.path)? {
+            let (path, kind) = entry.and_then(|it| Ok((it.path(), it.file_type()?)))?;
+            if kind.is_dir() {
+                fs::remove_dir_all(&path).map_err(at(&path))?;
+            } else if !path.ends_with(RECORD_FILE) {
+                fs::remove_file(&path).map_err(at(&path))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the folder unless it is complete. What is left of it goes at the next start.
+    pub(super) fn remove_if_incomplete(&self) {
+        if !self.record.complete && self.empty().is_ok() {
+            _ = fs::remove_dir_all(&self.path);
+        }
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        self.remove_if_incomplete();
+    }
+}
+
+impl Record {
+    /// A data directory without a record is that of `serve`, or has lost its record.
+    /// It counts as complete, and knows no file of Redis.
+    fn read(folder: &Path) -> io::Result<Option<Self>> {
+        let path = folder.join(RECORD_FILE);
+        match fs::read_to_string(&path) {
+            Ok(text) => toml::from_str(&text).map(Some).map_err(|error| {
+                io::Error::other(format!("{}: {}", path.display(), error.message()))
+            }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                let is_of_node =
+                    ["node.toml", "engine-0"].iter().any(|it| folder.join(it).exists());
+                Ok(is_of_node.then(|| Self { complete: true, ..Self::default() }))
+            }
+            Err(error) => Err(at(&path)(error)),
+        }
+    }
+}
+
+/// Keeps `serve` from a folder that has only some of the keys of Redis. The next start of
+/// `redis-server` would also empty it.
+pub(in crate::app) fn refuse_incomplete(data_dir: &Path) -> Result<(), NodeError> {
+    let Ok(Some(Record { complete: false, .. })) = Record::read(data_dir) else { return Ok(()) };
+    let problem = "`redis-server` has not loaded all files of Redis into it: start that again";
+    Err(NodeError::Directory { path: data_dir.to_owned(), problem: problem.to_owned() })
+}
+
+/// The folder of an earlier run of this server.
+fn find(files: &RedisFiles) -> io::Result<Option<(PathBuf, Record)>> {
+    let usual = Folder::usual_path(files);
+    let mut others = Vec::new();
+    for entry in fs::read_dir(&files.dir).map_err(at(&files.dir))? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with(USUAL) && entry.path() != usual {
+            others.push(entry.path());
+        }
+    }
+    others.sort_unstable();
+    // A folder that this user cannot enter is that of another server.
+    others.retain(|path| path.join(RECORD_FILE).exists());
+    for path in usual.is_dir().then(|| usual.clone()).into_iter().chain(others) {
+        let Some(record) = Record::read(&path)? else { continue };
+        if path != usual && record.folder != name_of(&path) {
+            continue;
+        }
+        if record.names == Names::default() || files.names.continues(&record.names) {
+            return Ok(Some((path, record)));
+        }
+    }
+    Ok(None)
+}
+
+fn name_of(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+fn vacant_path(files: &RedisFiles) -> PathBuf {
+    let usual = Folder::usual_path(files);
+    // A kill may have left a folder with only the draft of its record.
+    let is_vacant = |path: &Path| match fs::read_dir(path) {
+        Ok(mut entries) => {
+            let draft = path.join(RECORD_FILE).with_extension("new");
+            entries.all(|entry| entry.is_ok_and(|it| it.path() == draft))
+        }
+        Err(_) => path.symlink_metadata().is_err(),
+    };
+    let (mut path, mut number) = (usual.clone(), 1);
+    while !is_vacant(&path) {
+        number += 1;
+        path = format!("{}-{number}", usual.display()).into();
+    }
+    path
+}
+
+fn lock(path: &Path) -> io::Result<File> {
+    let folder = File::open(path).map_err(at(path))?;
+    match folder.try_lock() {
+        Ok(()) => Ok(folder),
+        Err(TryLockError::Error(error)) => Err(at(path)(error)),
+        Err(TryLockError::WouldBlock) => Err(io::Error::other(format!(
+            "another server uses {}: give this one another dir, another dbfilename and \
+             appendfilename, or stop the other one",
+            path.display()
+        ))),
+    }
+}
+
+fn sync_tree(path: &Path) -> io::Result<()> {
+    if path.is_dir() {
+        fs::read_dir(path)?.try_for_each(|entry| sync_tree(&entry?.path()))?;
+    }
+    match File::open(path) {
+        // The node removes a file only once its successor is synced.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        file => file?.sync_all(),
+    }
+}

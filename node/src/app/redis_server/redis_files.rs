@@ -1,0 +1,144 @@
+//! The files of Redis in `dir`: which of them Redis would load, and what they hold.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::Xxh3;
+
+use super::config::Config;
+
+/// The names of a server's files, and which of them it writes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct Names {
+    pub(super) dbfilename: String,
+    pub(super) appenddirname: String,
+    pub(super) appendfilename: String,
+    pub(super) appendonly: bool,
+    /// Whether Redis would load or write `dbfilename` by itself.
+    pub(super) uses_dump: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct RedisFiles {
+    pub(super) dir: PathBuf,
+    pub(super) names: Names,
+}
+
+/// What Redis would load.
+#[derive(Debug)]
+pub(super) enum Source {
+    Dump(PathBuf),
+    /// A manifest, or the single file of Redis 6.
+    Aof(PathBuf),
+}
+
+impl Names {
+    /// Whether both are of one server: Redis would find the keys of `earlier` under these names.
+    pub(super) fn continues(&self, earlier: &Self) -> bool {
+        let same_dump = self.dbfilename == earlier.dbfilename;
+        let same_aof = self.appenddirname == earlier.appenddirname
+            && self.appendfilename == earlier.appendfilename;
+        if self.appendonly {
+            same_aof && (same_dump || earlier.appendonly)
+        } else {
+            same_dump && (same_aof || earlier.uses_dump)
+        }
+    }
+}
+
+impl RedisFiles {
+    /// The process must be in `dir`.
+    pub(super) fn of(config: &Config) -> io::Result<Self> {
+        let appendonly = config.is_on("appendonly");
+        let names = Names {
+            dbfilename: config.text("dbfilename").to_owned(),
+            appenddirname: config.text("appenddirname").to_owned(),
+            appendfilename: config.text("appendfilename").to_owned(),
+            appendonly,
+            uses_dump: !appendonly || config.optional("save").is_some(),
+        };
+        Ok(Self { dir: std::env::current_dir()?, names })
+    }
+
+    pub(super) fn dump(&self) -> PathBuf {
+        self.dir.join(&self.names.dbfilename)
+    }
+
+    /// With `appendonly yes`, Redis never reads the dump, even if there is no append-only file.
+    pub(super) fn source(&self) -> io::Result<Option<Source>> {
+        if self.names.appendonly {
+            Ok(self.aof()?.map(Source::Aof))
+        } else {
+            Ok(existing(self.dump())?.map(Source::Dump))
+        }
+    }
+
+    /// The manifest, or else the single file.
+    pub(super) fn aof(&self) -> io::Result<Option<PathBuf>> {
+        let Names { appenddirname, appendfilename, .. } = &self.names;
+        let manifest = self.dir.join(appenddirname).join(format!("{appendfilename}.manifest"));
+        match existing(manifest)? {
+            Some(manifest) => Ok(Some(manifest)),
+            None => existing(self.dir.join(appendfilename)),
+        }
+    }
+
+    pub(super) fn digest_of_dump(&self) -> io::Result<Option<String>> {
+        existing(self.dump())?.map(|path| digest(&[path])).transpose()
+    }
+
+    /// One digest of all append-only files.
+    pub(super) fn digest_of_aof(&self) -> io::Result<Option<String>> {
+        let Some(first) = self.aof()? else { return Ok(None) };
+        let folder = self.dir.join(&self.names.appenddirname);
+        if !first.starts_with(&folder) {
+            return digest(&[first]).map(Some);
+        }
+        let mut paths = Vec::new();
+        for entry in fs::read_dir(&folder).map_err(at(&folder))? {
+            let entry = entry?;
+            let name = entry.file_name();
+            let rest = name.to_str().and_then(|it| it.strip_prefix(&self.names.appendfilename));
+            if rest.is_some_and(is_end_of_part) {
+                paths.push(entry.path());
+            }
+        }
+        paths.sort_unstable();
+        digest(&paths).map(Some)
+    }
+}
+
+/// Whether Redis gives a part of an AOF this end behind `appendfilename`.
+fn is_end_of_part(end: &str) -> bool {
+    let is_number = |it: &str| it.parse::<u64>().is_ok();
+    match end.split('.').collect::<Vec<_>>()[..] {
+        [""] | ["", "manifest"] => true,
+        ["", number, "base" | "incr", "aof" | "rdb"] => is_number(number),
+        _ => false,
+    }
+}
+
+/// A file that cannot be looked at is an error, because it may hold keys.
+fn existing(path: PathBuf) -> io::Result<Option<PathBuf>> {
+    Ok(path.try_exists().map_err(at(&path))?.then_some(path))
+}
+
+/// A digest of the contents alone, so a copy of a volume is recognized.
+pub(super) fn digest(paths: &[PathBuf]) -> io::Result<String> {
+    let (mut sum, mut piece) = (Box::new(Xxh3::new()), vec![0; 1 << 20]);
+    for path in paths {
+        let mut file = File::open(path).map_err(at(path))?;
+        while let count @ 1.. = file.read(&mut piece).map_err(at(path))? {
+            sum.update(&piece[..count]);
+        }
+    }
+    Ok(format!("{:032x}", sum.digest128()))
+}
+
+/// Adds a path to an error, for `map_err`.
+pub(super) fn at(path: &Path) -> impl Fn(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}

@@ -1,0 +1,81 @@
+//! Runs the work of the host on threads of its own, and connects that work to the engine.
+
+use std::io;
+use std::net::TcpStream;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::sync::Arc;
+
+use driftless_core::EngineId;
+use tokio::io::{copy_bidirectional_with_sizes, duplex};
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+
+use crate::inbox::{Inbox, Note};
+use crate::node::Node;
+use crate::standalone::{Host, Running, Stopping};
+use crate::status::NodeStatus;
+
+/// Bytes that are on their way in each direction.
+const PIPE_BYTES: usize = 256 << 10;
+
+#[derive(Clone, Debug)]
+pub(super) struct Handle {
+    pub(super) engines: Vec<Arc<Inbox>>,
+    pub(super) status: Arc<NodeStatus>,
+    host: Arc<dyn Host>,
+    derived_maxmemory: u64,
+    runtime: tokio::runtime::Handle,
+    /// The host does one thing at a time, so an older dump never replaces a newer one.
+    turn: Arc<Mutex<()>>,
+}
+
+impl Handle {
+    pub(super) fn new(node: &Node, host: Arc<dyn Host>) -> Self {
+        Self {
+            engines: node.inboxes.clone(),
+            status: node.status.clone(),
+            host,
+            derived_maxmemory: node.runtime_settings.capacities.derived(),
+            runtime: tokio::runtime::Handle::current(),
+            turn: Arc::default(),
+        }
+    }
+
+    pub(super) async fn finish(&self, stopping: Stopping) -> io::Result<()> {
+        self.run(move |host, node| host.finish(node, stopping)).await
+    }
+
+    pub(super) async fn run(
+        &self,
+        work: impl FnOnce(&dyn Host, &Self) -> io::Result<()> + Send + 'static,
+    ) -> io::Result<()> {
+        let _turn = self.turn.lock().await;
+        let this = self.clone();
+        spawn_blocking(move || work(&*this.host, &this)).await.map_err(io::Error::other)?
+    }
+}
+
+impl Running for Handle {
+    fn connect(&self) -> io::Result<TcpStream> {
+        let (theirs, ours) = UnixStream::pair()?;
+        ours.set_nonblocking(true)?;
+        let _context = self.runtime.enter();
+        let mut ours = tokio::net::UnixStream::from_std(ours)?;
+        let (mut pipe, of_engine) = duplex(PIPE_BYTES);
+        self.engines[0].push(Note::OwnClient(of_engine));
+        self.runtime.spawn(async move {
+            // The host learns of a failure when its end closes.
+            _ = copy_bidirectional_with_sizes(&mut ours, &mut pipe, PIPE_BYTES, PIPE_BYTES).await;
+        });
+        Ok(OwnedFd::from(theirs).into())
+    }
+
+    fn derived_maxmemory(&self) -> u64 {
+        self.derived_maxmemory
+    }
+
+    fn note_progress(&self, read_bytes: u64, all_bytes: u64) {
+        self.status.loading.note(EngineId(0), read_bytes, all_bytes);
+    }
+}

@@ -1,0 +1,60 @@
+//! The boundary between a standalone node and the program around it, which is `redis-server`.
+//!
+//! A standalone node has no port for other nodes, and serves only Redis clients. Its [`Host`] knows
+//! the directives and the files of Redis.
+
+use std::fmt::Debug;
+use std::io;
+use std::net::TcpStream;
+use std::sync::Arc;
+
+/// The program around a standalone node.
+pub trait Host: Debug + Send + Sync {
+    /// What CONFIG GET shows in place of the node's own settings, or besides them.
+    fn shown(&self) -> Vec<(&'static str, String)>;
+
+    /// Acts on a CONFIG SET before its client gets the reply. Returns whether it knows the setting.
+    fn change(&self, name: &str, value: &str) -> bool;
+
+    /// Whether protected mode is on.
+    fn is_protected(&self) -> bool;
+
+    /// Whether the user `default` will have a password once the node is prepared.
+    fn has_password(&self) -> bool;
+
+    /// Runs on a thread of its own before any client is admitted. An error ends the start.
+    fn prepare(&self, node: Arc<dyn Running>) -> io::Result<()>;
+
+    /// Learns that clients are admitted.
+    fn announce(&self);
+
+    /// Runs SAVE or BGSAVE, on a thread of its own.
+    fn save(&self, node: &dyn Running) -> io::Result<()>;
+
+    /// Runs on a thread of its own before the node stops. An error cancels a SHUTDOWN.
+    fn finish(&self, node: &dyn Running, stopping: Stopping) -> io::Result<()>;
+}
+
+/// Why a node stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stopping {
+    /// SIGTERM or SIGINT.
+    Signal,
+    /// SHUTDOWN.
+    Command {
+        /// Whether it has said SAVE.
+        saves: bool,
+    },
+}
+
+/// A node whose engine runs.
+pub trait Running: Debug + Send + Sync {
+    /// Opens a connection that needs no login, has all rights and is never counted.
+    fn connect(&self) -> io::Result<TcpStream>;
+
+    /// The memory that keys may take without `maxmemory`.
+    fn derived_maxmemory(&self) -> u64;
+
+    /// Notes how much of a file is loaded, for the clients that wait.
+    fn note_progress(&self, read_bytes: u64, all_bytes: u64);
+}
