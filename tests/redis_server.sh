@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Compares the program under the name `redis-server` with Redis: see tests/README.md. Arguments
 # choose rows by a part of their names. With `--fixtures`, it runs test fixtures of other projects.
-# BIN names another program than the debug build, and REDIS_SERVER another Redis.
+# BIN names another program than the debug build, and REDIS_SERVER another Redis. It needs root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -21,7 +21,7 @@ export PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1
 
 if [[ ${1:-} != --fixtures ]]; then
     # The servers have a network of their own, so they can use any address and port.
-    unshare --map-root-user --net python3 tests/redis_server/compare.py \
+    unshare --net python3 tests/redis_server/compare.py \
         "$REDIS_SERVER" "$scratch/redis-server" "$@"
     exit
 fi
@@ -31,6 +31,6 @@ python3 -m venv "$scratch/venv"
 npm install --silent --ignore-scripts --prefix "$scratch" redis-server@1.2.2 ioredis@6.2.0
 cp tests/redis_server/fixture* "$scratch"
 cd "$scratch"
-PATH=$scratch:$PATH unshare --map-root-user --net sh -ec 'ip link set lo up
+PATH=$scratch:$PATH unshare --net sh -ec 'ip link set lo up
     venv/bin/pytest --quiet -p no:cacheprovider fixture_test.py
     node fixture.cjs'

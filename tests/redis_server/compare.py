@@ -87,7 +87,7 @@ class Bench:
     def ways_in(self) -> list[str]:
         """The flags of `redis-cli` for each port: with a certificate, without, and in plain text."""
         ways = []
-        for port in sorted({name.rpartition(":")[2] for name in sockets()}):
+        for port in sorted({name.rpartition(":")[2] for name in sockets()}, key=int):
             if port == TLS_PORT:
                 tls = f"-p {port} --tls --insecure"
                 ways += [f"{tls} --cert cert.pem --key key.pem", tls]
@@ -118,7 +118,9 @@ class Bench:
             timeout=PATIENCE,
             check=False,
         )
-        return [re.sub(r"^\(error\) (\w+).*", r"\1", line) for line in done.stdout.splitlines()]
+        # Both close a connection in plain text to their TLS port, but Driftless first says why.
+        lines = [line for line in done.stdout.splitlines() if "requires TLS" not in line]
+        return [re.sub(r"^\(error\) (\w+).*", r"\1", line) for line in lines]
 
     def first_pong_ms(self, program: str, line: str) -> float:
         self.prepare(Row("", ""))

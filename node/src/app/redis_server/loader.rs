@@ -74,7 +74,8 @@ fn lift_limits<'a>(config: &'a Config, most: u64, node: &mut Connection) -> io::
 }
 
 fn restore_limits(&Limits { bytes, policy }: &Limits<'_>, node: &mut Connection) -> io::Result<()> {
-    let used = node.info("memory")?.get("used_memory").and_then(|it| it.parse::<u64>().ok());
+    let memory = node.info("memory")?;
+    let used = memory.get("driftless_memory_counted").and_then(|it| it.parse::<u64>().ok());
     if let Some(used) = used.filter(|used| bytes > 0 && *used > bytes) {
         tracing::warn!(used, maxmemory = bytes, policy, "the loaded keys exceed maxmemory");
     }

@@ -21,10 +21,10 @@ fn arrays(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<u8> {
     bytes
 }
 
-/// Append-only files with a base of nine keys in keyspace 0, and these commands behind it.
+/// Append-only files with a base of ten keys, and these commands behind it.
 fn write_aof(dir: &Dir, tail: &[u8]) {
     dir.write("appendonlydir/appendonly.aof.1.base.rdb", sample("redis-6.2.rdb"));
-    dir.write(TAIL, tail);
+    dir.write(TAIL, [&arrays(["SELECT 0"]), tail].concat());
     let manifest = "file appendonly.aof.1.base.rdb seq 1 type b\n\
                     file appendonly.aof.1.incr.aof seq 1 type i\n";
     dir.write(MANIFEST, manifest);
@@ -41,7 +41,7 @@ fn the_first_start_loads_the_files_that_redis_would_load_once() {
     for (line, answers) in [("", "v nil 1"), (AOF, "nil 3 3")] {
         let dir = Dir::new();
         dir.write("dump.rdb", sample("dump.rdb"));
-        write_aof(&dir, &arrays(["SELECT 0", "INCR visits", "INCR visits"]));
+        write_aof(&dir, &arrays(["INCR visits"; 2]));
         let server = dir.start(line);
         let said = server.ask("hget h f; select 3; get three; select 0; incr visits");
         assert_eq!(said.replace(" OK", ""), answers, "{line}");
@@ -54,12 +54,11 @@ fn the_first_start_loads_the_files_that_redis_would_load_once() {
 #[test]
 fn a_dump_loads_in_full_whatever_maxmemory_is() {
     let dir = Dir::new();
-    assert_eq!(
-        dir.start("--save \"\"").ask("setrange a 3000000 x; set b 1; save"),
-        "3000001 OK OK"
-    );
+    let fill = "eval redis.call('set','a',string.rep('x',3000000)) 0; set b 1; save";
+    assert_eq!(dir.start("--save \"\"").ask(fill), "nil OK OK");
     let server = dir.start("--maxmemory 2mb");
-    assert_eq!(server.ask("dbsize; config get maxmemory; set c 1"), "2 maxmemory 2097152 OOM");
+    assert_eq!(server.ask("dbsize; config get maxmemory"), "2 maxmemory 2097152");
+    until("the limit holds", || (server.ask("set c 1") == "OOM").then_some(()));
 }
 
 #[test]
@@ -69,7 +68,7 @@ fn what_cannot_be_loaded_ends_the_start_by_name() {
     for (name, bytes, line, cause) in [
         ("dump.rdb", &whole[..whole.len() - 20], "", "dump.rdb"),
         ("dump.rdb", b"", "", "no RDB file"),
-        ("dump.rdb", &sample("redis-8.8.rdb"), "", "module type vectorset"),
+        ("dump.rdb", &sample("redis-8.8.rdb"), "", "the key \"array\""),
         ("appendonly.aof", &arrays(["SET a 1", "JSON.SET b $ 1"]), AOF, "JSON.SET"),
         ("appendonly.aof", &arrays(["SELECT 16", "SET a 1"]), AOF, "16"),
         ("appendonly.aof", &cut, "--appendonly yes --aof-load-truncated no", "is cut"),
@@ -96,7 +95,7 @@ fn a_killed_load_leaves_no_key_and_clients_get_loading() {
     assert_eq!(server.ask("get visits; set a 1"), "LOADING LOADING");
     drop(server);
     assert_has(&serve_refusal(&dir), "has not loaded all files of Redis");
-    dir.write(TAIL, arrays(["INCR visits"]));
+    write_aof(&dir, &arrays(["INCR visits"]));
     assert_eq!(dir.start(AOF).ask("get visits; get number; exists a"), "1 -70000 0");
 }
 
@@ -132,10 +131,10 @@ fn bgsave_writes_a_current_dump_and_keeps_that_of_redis() {
 
 #[test]
 fn files_that_redis_has_written_meanwhile_are_refused_with_both_ways_on() {
-    let more = arrays(["SET number 5"]);
+    let more = arrays(["SELECT 0", "SET number 5"]);
     for (line, file, bytes, moved, number) in [
         ("", "dump.rdb", &sample("valkey-9.1.rdb"), "dump.rdb", "-70000"),
-        (AOF, TAIL, &more, "appendonlydir", "5"),
+        (AOF, TAIL, &more, MANIFEST, "5"),
     ] {
         let dir = Dir::new();
         dir.write("dump.rdb", sample("redis-6.2.rdb"));
@@ -164,6 +163,6 @@ fn serve_names_the_files_of_redis_beside_it() {
     let is_warning = |line: &str| line.contains("WARN") && line.contains("dump.rdb");
     until("it warns", || cluster.log(0).lines().any(is_warning).then_some(()));
     let mut status = Command::new(binary());
-    let status = status.args(["status", &cluster.http_address(0).to_string()]).output();
+    let status = status.args(["status", "-p", &cluster.address(0).port().to_string()]).output();
     assert_has(&String::from_utf8_lossy(&status.expect("it starts").stdout), "dump.rdb");
 }
