@@ -43,6 +43,9 @@ lint ruff check --no-cache tests/deployments
 PYTHONPATH=$tools/typing python3 -m mypy --config-file tests/deployments/mypy.ini tests/deployments
 lint shellcheck sim/coverage.sh tests/deployments.sh tests/kubernetes.sh tests/lint.sh tests/ordinary_clients.sh
 lint shellcheck tests/python_client.sh node/packaging/dist/*.sh tests/releases/scripts/*.sh
+lint shellcheck tests/redis_server.sh
+lint ruff check --no-cache tests/redis_server
+PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null tests/redis_server/{compare,times}.py
 lint ruff check --no-cache tests/guide
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null tests/guide
 lint shellcheck node/packaging/install.sh node/src/app/apply/agent.sh tests/guide.sh tests/guide/boot.sh
@@ -57,7 +60,7 @@ lint rustfmt --check --edition 2024 writers/rust/main.rs
 lint "$tools/node_modules/.bin/eslint" {bullmq,eslint.config,locks,pipelines,sentinel,writers/node}.cjs
 rules=$PWD/eslint.config.cjs
 cd ../..
-lint "$tools/node_modules/.bin/eslint" --config "$rules" tests/guide/applications/*.cjs
+lint "$tools/node_modules/.bin/eslint" --config "$rules" tests/guide/applications/*.cjs tests/redis_server/*.cjs
 for page in sim/src/trace/page node/src/doors/http/page; do
     # TypeScript knows the names that a browser defines, and checks them.
     lint "$tools/node_modules/.bin/eslint" --config "$rules" --rule 'no-undef: off' "$page"/*.js

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Compares the program under the name `redis-server` with Redis: see tests/README.md. Arguments
-# choose rows by a part of their names. With `--fixtures`, it runs test fixtures of other projects.
+# choose rows by a part of their names. `--times` measures starts and writes instead, and
+# `--fixtures` runs the test fixtures of other projects.
 # BIN names another program than the debug build, and REDIS_SERVER another Redis. It needs root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -19,8 +20,11 @@ trap 'rm -rf "$scratch"' EXIT
 ln -s "$(realpath -e "$BIN")" "$scratch/redis-server"
 export PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1
 
-if [[ ${1:-} != --fixtures ]]; then
-    # The servers have a network of their own, so they can use any address and port.
+# The servers have a network of their own, so they can use any address and port.
+if [[ ${1:-} == --times ]]; then
+    unshare --net python3 tests/redis_server/times.py "$REDIS_SERVER" "$scratch/redis-server"
+    exit
+elif [[ ${1:-} != --fixtures ]]; then
     unshare --net python3 tests/redis_server/compare.py \
         "$REDIS_SERVER" "$scratch/redis-server" "$@"
     exit

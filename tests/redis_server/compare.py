@@ -3,13 +3,9 @@
 import re
 import shlex
 import shutil
-import socket
-import statistics
 import subprocess
 import sys
 import tempfile
-import time
-from contextlib import suppress
 from pathlib import Path
 
 from rows import ROWS, SAME_AS_CLEAN, Row, of_debian
@@ -122,20 +118,6 @@ class Bench:
         lines = [line for line in done.stdout.splitlines() if "requires TLS" not in line]
         return [re.sub(r"^\(error\) (\w+).*", r"\1", line) for line in lines]
 
-    def first_pong_ms(self, program: str, line: str) -> float:
-        self.prepare(Row("", ""))
-        begun = time.monotonic()
-        words = [program, *shlex.split(line)]
-        with subprocess.Popen(words, cwd=self.folder, stdout=subprocess.DEVNULL) as process:
-            while process.poll() is None:
-                with suppress(OSError), socket.create_connection(("127.0.0.1", 6379)) as client:
-                    client.sendall(b"PING\r\n")
-                    if client.recv(100) == b"+PONG\r\n":
-                        process.kill()
-                        return (time.monotonic() - begun) * 1000
-                time.sleep(0.0005)
-        raise RuntimeError(f"{program} has ended")
-
 
 def is_as_stated(row: Row, theirs: Seen, ours: Seen) -> bool:
     different = {name for name in theirs | ours if theirs.get(name) != ours.get(name)}
@@ -158,10 +140,6 @@ def main(redis: str, driftless: str, *wanted: str) -> bool:
                 failed.append(row.name)
         if not wanted:
             failed += [name for name in SAME_AS_CLEAN if ours[name] != ours["clean file"]]
-        for line in ("--save ''", ""):
-            for name, program in (("Redis", redis), ("Driftless", driftless)):
-                median = statistics.median(bench.first_pong_ms(program, line) for _ in range(21))
-                print(f"First PONG of {name} with `{line}`: {median:.0f} ms")
     print(f"{len(rows)} rows, failed: {failed}")
     return not failed
 

@@ -42,8 +42,9 @@ impl Listeners {
                     Err(error) if may_skip(&error, host != given) => {
                         tracing::info!("skips the address {host}, which this machine lacks");
                     }
+                    // Fixtures take the words "not listen" for an invalid port.
                     Err(error) => {
-                        return Err(format!("{name} {port}: cannot listen on {host}: {error}"));
+                        return Err(format!("{name} {port}: cannot bind {host}: {error}"));
                     }
                 }
             }

@@ -71,7 +71,7 @@ fn a_daemon_has_its_pidfile_and_logfile_when_its_parent_ends() {
     parent.ask("shutdown");
     until("the daemon ends", || (!dir.has("pid")).then_some(()));
     assert_has(&info, &format!("process_id:{}\r", pid.trim()));
-    assert_has(&second, "cannot listen");
+    assert_has(&second, "already in use");
     assert_eq!(pid_afterwards, pid.as_bytes());
     assert_has(&String::from_utf8_lossy(&dir.read("log")), READY);
     assert_eq!(parent.output(), "");
