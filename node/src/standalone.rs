@@ -28,23 +28,23 @@ pub trait Host: Debug + Send + Sync {
     /// Learns that clients are admitted.
     fn announce(&self);
 
-    /// Runs SAVE or BGSAVE, on a thread of its own.
-    fn save(&self, node: &dyn Running) -> io::Result<()>;
+    /// Writes a dump, on a thread of its own.
+    fn save(&self, node: &dyn Running, occasion: Occasion) -> io::Result<()>;
 
-    /// Runs on a thread of its own before the node stops. An error cancels a SHUTDOWN.
-    fn finish(&self, node: &dyn Running, stopping: Stopping) -> io::Result<()>;
+    /// Whether SIGTERM and SIGINT act as SHUTDOWN SAVE.
+    fn saves_on_signal(&self) -> bool;
+
+    /// Learns that the node stops.
+    fn announce_stop(&self);
 }
 
-/// Why a node stops.
+/// Why a dump is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stopping {
-    /// SIGTERM or SIGINT.
-    Signal,
-    /// SHUTDOWN.
-    Command {
-        /// Whether it has said SAVE.
-        saves: bool,
-    },
+pub enum Occasion {
+    /// SAVE or BGSAVE.
+    Request,
+    /// The node stops afterwards, so it must acknowledge no later write.
+    Stop,
 }
 
 /// A node whose engine runs.

@@ -40,7 +40,9 @@ pub struct ExtraOutputs {
     /// The latest flush that a consensus replica has applied. No disk work of an earlier turn has
     /// removed a file that it takes to undo it.
     pub flush: Option<AppliedFlush>,
-    /// Whether the client behind [`Outputs::shutdown`](crate::Outputs::shutdown) has said SAVE.
+    /// Whether the client behind [`Outputs::shutdown`](crate::Outputs::shutdown) has said SAVE,
+    /// at a [`STANDALONE`] node. If the driver reports that this backup has failed, the client gets
+    /// the error.
     pub saves_at_shutdown: bool,
 }
 

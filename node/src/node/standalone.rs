@@ -21,11 +21,12 @@ use crate::local_client::LocalClients;
 use crate::net::{self, Datagrams};
 use crate::recording::Recording;
 use crate::settings::{Extras, Settings};
-use crate::standalone::{Host, Stopping};
+use crate::standalone::{Host, Occasion};
 use crate::tls::Tls;
 use entrance::Entrance;
 pub use entrance::Socket;
 use handle::Handle;
+use saves::Saver;
 
 /// The shortest and the longest time between two looks at whether the engine serves.
 const SHORTEST_LOOK: Duration = Duration::from_millis(1);
@@ -70,7 +71,7 @@ pub async fn run(
             return Ok(());
         };
         prepared?;
-        net::spawn(saves::serve(handle.clone()));
+        let saver = Saver::start(handle.clone());
         node.status.start.note_serving();
         lobby.admit(node.context(gossip.seeds.clone()), &node.inboxes);
         node.status.loading.end();
@@ -80,15 +81,17 @@ pub async fn run(
                 biased;
                 signal = &mut stop => {
                     signal.map_err(NodeError::system("waiting for a signal"))?;
-                    let finished = handle.finish(Stopping::Signal).await;
-                    return finished.map_err(NodeError::system("saving"));
+                    if host.saves_on_signal() {
+                        saver.save(Occasion::Stop).await.map_err(NodeError::system("saving"))?;
+                    }
+                    return Ok(());
                 }
                 Some(_) = requested.recv() => (),
             }
             let saves = node.status.backups.take_wish_at_shutdown();
-            match handle.finish(Stopping::Command { saves }).await {
-                Ok(()) => return Ok(()),
-                Err(error) => tracing::error!(%error, "does not stop, because it cannot save"),
+            // As in Redis, a failed save cancels the SHUTDOWN.
+            if !saves || saver.save(Occasion::Stop).await.is_ok() {
+                return Ok(());
             }
         }
     };
@@ -97,6 +100,7 @@ pub async fn run(
         Some(error) = failed.recv() => return Err(error),
         served = Box::pin(serve) => served,
     };
+    host.announce_stop();
     node.status.begin_stop();
     node.stop_engines(engines, true).await;
     gossip.leave().await;

@@ -153,6 +153,11 @@ impl Settings {
         self.further.iter().find(|(own, _)| *own == name).map(|(_, value)| value.as_str())
     }
 
+    /// Whether the node runs in the place of `redis-server`.
+    pub(crate) fn is_standalone(&self) -> bool {
+        self.further(STANDALONE).is_some()
+    }
+
     /// The value of a setting that is a number; 0 if it is none.
     pub fn number(&self, name: &str) -> u64 {
         self.value(name).and_then(|text| text.parse().ok()).unwrap_or(0)
@@ -201,7 +206,7 @@ impl Settings {
     fn kind(&self, at: usize) -> Kind {
         let Parameter { name, kind, .. } = PARAMETERS[at];
         let other = IN_PLACE_OF_REDIS.iter().find(|row| row.0 == name);
-        other.filter(|_| self.further(STANDALONE).is_some()).map_or(kind, |row| row.1)
+        other.filter(|_| self.is_standalone()).map_or(kind, |row| row.1)
     }
 
     fn at(&self, at: usize) -> &str {

@@ -7,7 +7,7 @@ use std::{io, thread};
 
 use driftless::log;
 use driftless::settings::Settings;
-use driftless::standalone::{Host, Running, Stopping};
+use driftless::standalone::{Host, Occasion, Running};
 use driftless_core::extra::STANDALONE;
 use rustix::fs::Mode;
 use rustix::process::umask;
@@ -152,10 +152,15 @@ impl RedisHost {
             .spawn(move || connect(&*node)?.ask(&["CONFIG", "SET", &name, value]).map(drop));
     }
 
-    /// The node does not tell the two signals apart.
-    fn saves_on_signal(&self) -> bool {
-        let lists = ["shutdown-on-sigterm", "shutdown-on-sigint"].map(|it| self.config.text(it));
-        lists.iter().flat_map(|it| it.split(' ')).any(|word| word.eq_ignore_ascii_case("save"))
+    fn write_dump(&self, node: &dyn Running) -> io::Result<()> {
+        let draft = Draft::write(&self.files, &mut connect(node)?)?;
+        let (digest, publish) = (draft.digest()?, || draft.publish(self.dump_mode));
+        match &mut *self.storage() {
+            Storage::Durable(folder) => folder.replace_dump(&digest, publish)?,
+            Storage::Volatile(..) => publish()?,
+        }
+        tracing::info!("DB saved on disk, in {}", self.files.dump().display());
+        Ok(())
     }
 }
 
@@ -224,32 +229,26 @@ impl Host for RedisHost {
         process::notify(&self.config, "STATUS=Ready to accept connections\nREADY=1\n");
     }
 
-    fn save(&self, node: &dyn Running) -> io::Result<()> {
-        let draft = Draft::write(&self.files, &mut connect(node)?)?;
-        let (digest, publish) = (draft.digest()?, || draft.publish(self.dump_mode));
-        match &mut *self.storage() {
-            Storage::Durable(folder) => folder.replace_dump(&digest, publish)?,
-            Storage::Volatile(..) => publish()?,
+    fn save(&self, node: &dyn Running, occasion: Occasion) -> io::Result<()> {
+        if occasion == Occasion::Request {
+            return self.write_dump(node);
         }
-        tracing::info!("DB saved on disk, in {}", self.files.dump().display());
-        Ok(())
+        let mut connection = connect(node)?;
+        connection.ask(&["CLIENT", "PAUSE", LONGEST_PAUSE, "WRITE"])?;
+        let written = self.write_dump(node);
+        if written.is_err() {
+            connection.ask(&["CLIENT", "UNPAUSE"])?;
+        }
+        written
     }
 
-    fn finish(&self, node: &dyn Running, stopping: Stopping) -> io::Result<()> {
-        let saves = match stopping {
-            Stopping::Signal => self.saves_on_signal(),
-            Stopping::Command { saves } => saves,
-        };
-        if saves {
-            // The dump must have every acknowledged write.
-            let mut connection = connect(node)?;
-            connection.ask(&["CLIENT", "PAUSE", LONGEST_PAUSE, "WRITE"])?;
-            if let Err(error) = self.save(node) {
-                connection.ask(&["CLIENT", "UNPAUSE"])?;
-                return Err(error);
-            }
-        }
+    /// The node does not tell the two signals apart.
+    fn saves_on_signal(&self) -> bool {
+        let lists = ["shutdown-on-sigterm", "shutdown-on-sigint"].map(|it| self.config.text(it));
+        lists.iter().flat_map(|it| it.split(' ')).any(|word| word.eq_ignore_ascii_case("save"))
+    }
+
+    fn announce_stop(&self) {
         process::notify(&self.config, "STOPPING=1\n");
-        Ok(())
     }
 }

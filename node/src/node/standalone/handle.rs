@@ -8,12 +8,11 @@ use std::sync::Arc;
 
 use driftless_core::EngineId;
 use tokio::io::{copy_bidirectional_with_sizes, duplex};
-use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
 use crate::inbox::{Inbox, Note};
 use crate::node::Node;
-use crate::standalone::{Host, Running, Stopping};
+use crate::standalone::{Host, Running};
 use crate::status::NodeStatus;
 
 /// Bytes that are on their way in each direction.
@@ -26,8 +25,6 @@ pub(super) struct Handle {
     host: Arc<dyn Host>,
     derived_maxmemory: u64,
     runtime: tokio::runtime::Handle,
-    /// The host does one thing at a time, so an older dump never replaces a newer one.
-    turn: Arc<Mutex<()>>,
 }
 
 impl Handle {
@@ -38,19 +35,13 @@ impl Handle {
             host,
             derived_maxmemory: node.runtime_settings.capacities.derived(),
             runtime: tokio::runtime::Handle::current(),
-            turn: Arc::default(),
         }
-    }
-
-    pub(super) async fn finish(&self, stopping: Stopping) -> io::Result<()> {
-        self.run(move |host, node| host.finish(node, stopping)).await
     }
 
     pub(super) async fn run(
         &self,
         work: impl FnOnce(&dyn Host, &Self) -> io::Result<()> + Send + 'static,
     ) -> io::Result<()> {
-        let _turn = self.turn.lock().await;
         let this = self.clone();
         spawn_blocking(move || work(&*this.host, &this)).await.map_err(io::Error::other)?
     }

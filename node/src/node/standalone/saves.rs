@@ -1,40 +1,63 @@
-//! Passes SAVE and BGSAVE on to the host, and reports their outcomes to the engine.
+//! Passes the wishes for a save on to the host, and reports their outcomes to the engine.
+
+use std::io;
+use std::sync::Arc;
 
 use driftless_core::command::connection::Saves;
+use tokio::sync::Mutex;
 
 use super::Handle;
-use crate::clock;
 use crate::inbox::Note;
+use crate::standalone::Occasion;
+use crate::{clock, net};
 
-/// Tells the engine at once that it may ask for saves. The future then carries them out.
-pub(super) fn serve(handle: Handle) -> impl Future<Output = ()> {
-    // As in Redis, LASTSAVE begins with the start.
-    let mut saves = Saves { last_at: Some(clock::wall()), ..Saves::default() };
-    report(&handle, &saves);
-    async move {
-        loop {
-            handle.status.backups.wanted.notified().await;
-            saves.begun += 1;
-            report(&handle, &saves);
-            let begun = clock::wall();
-            let outcome = handle.run(|host, node| host.save(node)).await;
-            let now = clock::wall();
-            saves.ended = saves.begun;
-            saves.took_s = Some(now.0.saturating_sub(begun.0) / 1_000);
-            saves.error = outcome.err().map(|error| error.to_string().replace(['\r', '\n'], " "));
-            if let Some(error) = &saves.error {
-                tracing::warn!(%error, "a save has failed");
-            } else {
-                saves.written += 1;
-                saves.last_at = Some(now);
-            }
-            report(&handle, &saves);
-        }
-    }
+pub(super) struct Saver {
+    handle: Handle,
+    /// It is locked during a save, so an older dump never replaces a newer one.
+    saves: Mutex<Saves>,
 }
 
-fn report(handle: &Handle, saves: &Saves) {
-    for engine in &handle.engines {
-        engine.push(Note::Saves(Box::new(saves.clone())));
+impl Saver {
+    /// Tells the engine that it may ask for saves, and carries those out from now on.
+    pub(super) fn start(handle: Handle) -> Arc<Self> {
+        // As in Redis, LASTSAVE begins with the start.
+        let saves = Saves { last_at: Some(clock::wall()), ..Saves::default() };
+        let saver = Arc::new(Self { handle, saves: Mutex::new(saves.clone()) });
+        saver.report(&saves);
+        let this = saver.clone();
+        net::spawn(async move {
+            loop {
+                this.handle.status.backups.wanted.notified().await;
+                // The engine and the log have the error.
+                _ = this.save(Occasion::Request).await;
+            }
+        });
+        saver
+    }
+
+    pub(super) async fn save(&self, occasion: Occasion) -> io::Result<()> {
+        let mut saves = self.saves.lock().await;
+        saves.begun += 1;
+        self.report(&saves);
+        let begun = clock::wall();
+        let outcome = self.handle.run(move |host, node| host.save(node, occasion)).await;
+        let now = clock::wall();
+        saves.ended = saves.begun;
+        saves.took_s = Some(now.0.saturating_sub(begun.0) / 1_000);
+        saves.error = outcome.as_ref().err().map(|it| it.to_string().replace(['\r', '\n'], " "));
+        if let Some(error) = &saves.error {
+            tracing::warn!(%error, "a save has failed");
+        } else {
+            saves.written += 1;
+            saves.last_at = Some(now);
+        }
+        self.report(&saves);
+        outcome
+    }
+
+    fn report(&self, saves: &Saves) {
+        for engine in &self.handle.engines {
+            engine.push(Note::Saves(Box::new(saves.clone())));
+        }
     }
 }

@@ -33,8 +33,19 @@ fn a_server_that_stores_nothing_starts_with_its_last_save() {
     let server = dir.start(NOTHING);
     assert_eq!(server.ask("keys *; set d 1; shutdown save"), "b OK");
     server.ends();
-    assert_eq!(dir.start(NOTHING).ask("mget b c d"), "1 nil 1");
+    let server = dir.start("--save \"\" --shutdown-on-sigterm save");
+    assert_eq!(server.ask("set e 1"), "OK");
+    server.stop();
+    assert_eq!(dir.start(NOTHING).ask("mget b c d e"), "1 nil 1 1");
     assert!(!dir.has("driftless"));
+}
+
+#[test]
+fn a_failed_save_cancels_the_shutdown() {
+    let dir = Dir::new();
+    let server = dir.start(NOTHING);
+    dir.write("dump.rdb/obstacle", "");
+    assert_eq!(server.ask("set a 1; shutdown save; incr a"), "OK ERR 2");
 }
 
 #[test]

@@ -25,6 +25,8 @@ struct Saver {
     proto: Proto,
     /// The number of its backup, once its earlier commands are answered.
     attempt: Option<u64>,
+    /// Whether it has sent SHUTDOWN SAVE instead. Only a failure has a reply then.
+    stops: bool,
 }
 
 impl Savers {
@@ -36,14 +38,15 @@ impl Savers {
         saves.begun + 1
     }
 
-    /// SAVE. Later commands of the client wait for the answer.
+    /// SAVE, or SHUTDOWN SAVE if it `stops`. Later commands of the client wait for the answer.
     pub(in crate::engine::clients) fn wait(
         &mut self,
         &Asked { ticket, proto, .. }: &Asked<'_>,
+        stops: bool,
         context: &mut Context<'_>,
     ) {
         context.sessions.park(ticket, Parked::Save);
-        self.waiting.push(Saver { ticket, proto, attempt: None });
+        self.waiting.push(Saver { ticket, proto, attempt: None, stops });
     }
 
     pub(super) fn client_gone(&mut self, client: ClientId) {
@@ -52,14 +55,25 @@ impl Savers {
 
     /// A backup would now have all earlier writes of a client.
     pub(super) fn start(&mut self, client: ClientId, context: &mut Context<'_>) {
-        let attempt = self.ask(context);
-        let saver = self.waiting.iter_mut().find(|saver| saver.ticket.client == client);
-        saver.expect("it was parked here").attempt = Some(attempt);
+        let at = self.waiting.iter().position(|saver| saver.ticket.client == client);
+        let at = at.expect("it was parked here");
+        let attempt = if self.waiting[at].stops { self.stop(context) } else { self.ask(context) };
+        self.waiting[at].attempt = Some(attempt);
+    }
+
+    /// Like [`Self::ask`], for a backup after which the driver stops.
+    fn stop(&self, context: &mut Context<'_>) -> u64 {
+        context.out.shutdown = Some(true);
+        context.extra.saves_at_shutdown = true;
+        self.saves.as_ref().map_or(0, |saves| saves.begun) + 1
     }
 
     /// Takes a report of the driver, and answers the clients whose backup has ended.
     pub(in crate::engine) fn note(&mut self, saves: &Saves, context: &mut Context<'_>) {
-        let has_ended = |saver: &mut Saver| saver.attempt.is_some_and(|it| it <= saves.ended);
+        let has_ended = |saver: &mut Saver| {
+            let has_reply = !saver.stops || saves.error.is_some();
+            has_reply && saver.attempt.is_some_and(|it| it <= saves.ended)
+        };
         for Saver { ticket, proto, .. } in self.waiting.extract_if(.., has_ended) {
             context.sessions.resume(ticket, Parked::Save);
             context.reply(ticket, proto, |reply| match &saves.error {

@@ -65,15 +65,18 @@ impl Clients {
             *context.scratch = bytes;
             return self.answer_later(effect, asked, covers_all_nodes, context);
         }
+        if matches!(effect, Effect::Shutdown { .. })
+            && self.settings.is_standalone()
+            && asked.args.iter().any(|word| word.eq_ignore_ascii_case(b"save"))
+        {
+            *context.scratch = bytes;
+            return self.parked.savers.wait(asked, true, context);
+        }
         if effect == Effect::Monitor {
             self.monitors.add(ticket);
         }
         if self.is_observed || effect == Effect::Monitor {
             self.review_observer(ticket.client, context);
-        }
-        if matches!(effect, Effect::Shutdown { .. }) {
-            let is_save = |word: &[u8]| word.eq_ignore_ascii_case(b"save");
-            context.extra.saves_at_shutdown |= asked.args.iter().any(is_save);
         }
         let all_nodes = covers_all_nodes && effect.connections().is_some();
         let merge = if all_nodes {
@@ -112,7 +115,7 @@ impl Clients {
             Effect::Backup(command) => {
                 self.backups.request(command, asked, &self.users.accounts, context);
             }
-            Effect::Save { .. } => self.parked.savers.wait(asked, context),
+            Effect::Save { .. } => self.parked.savers.wait(asked, false, context),
             other => unreachable!("{other:?} has its answer"),
         }
     }
