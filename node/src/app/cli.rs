@@ -263,7 +263,7 @@ fn by_lines(cli: &Cli) -> ExitCode {
 
 /// Answers `help`, which needs no server. Returns whether its topic exists, or `None` for another
 /// command.
-fn answer_help<A: AsRef<[u8]>>(command: &[A]) -> Option<bool> {
+pub(super) fn answer_help<A: AsRef<[u8]>>(command: &[A]) -> Option<bool> {
     let (name, topic) = command.split_first()?;
     if !matches!(name.as_ref().to_ascii_lowercase().as_slice(), b"help" | b"?") {
         return None;
@@ -389,6 +389,6 @@ fn prompt(talk: &mut Talk) -> ExitCode {
 }
 
 /// Whether a command ends the prompt.
-fn is_leave(command: &[Vec<u8>]) -> bool {
+pub(super) fn is_leave(command: &[Vec<u8>]) -> bool {
     [&b"exit"[..], b"quit"].contains(&command[0].to_ascii_lowercase().as_slice())
 }

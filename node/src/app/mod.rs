@@ -41,6 +41,7 @@ mod own_node;
 mod program_name;
 mod prompt;
 mod reader;
+mod redis_cli;
 mod redis_server;
 mod removed;
 mod replay;
@@ -143,6 +144,12 @@ enum Command {
     /// Send commands to a node: one, those of a file, or at a prompt
     #[command(disable_help_flag = true)]
     Cli(Box<cli::Cli>),
+    /// Send commands with the flags, the output and the exit codes of redis-cli
+    #[command(override_help = redis_cli::USAGE)]
+    RedisCli {
+        #[arg(allow_hyphen_values = true)]
+        words: Vec<OsString>,
+    },
     /// Write a backup from the data directories of stopped nodes, without a cluster
     Export(export::Export),
     /// Bring back the keys of an earlier time, while all nodes run
@@ -216,11 +223,11 @@ type Failure = Box<dyn std::error::Error>;
 
 /// Runs the command of the command line.
 pub(crate) fn main() -> ExitCode {
-    // Redis has rules of its own for arguments, and reads no variables.
-    if let [_, subcommand, words @ ..] = &program_name::arguments()[..]
-        && subcommand == "redis-server"
-    {
-        return redis_server::run(words);
+    // The programs of Redis have rules of their own for arguments and variables.
+    match &program_name::arguments()[..] {
+        [_, name, words @ ..] if name == "redis-server" => return redis_server::run(words),
+        [_, name, words @ ..] if name == "redis-cli" => return redis_cli::run(words),
+        _ => (),
     }
     let App { command } = arguments::parse();
     // A node puts its warnings into its log.
@@ -262,6 +269,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Health(health) => health::check(health),
         Command::Ring(ring) => ring::run(&ring),
         Command::Cli(cli) => return cli::run(*cli),
+        Command::RedisCli { words } => return redis_cli::run(&words),
         Command::Export(export) => return export::run(&export),
         Command::Restore(restore) => return restore::run(&restore),
         Command::Demo => demo::run(),

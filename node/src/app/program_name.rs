@@ -16,6 +16,7 @@ pub(super) fn arguments() -> Vec<OsString> {
 fn subcommand_of(program: &OsStr) -> Option<&'static str> {
     match Path::new(program).file_name()?.to_str()? {
         "redis-server" | "valkey-server" => Some("redis-server"),
+        "redis-cli" | "valkey-cli" => Some("redis-cli"),
         _ => None,
     }
 }

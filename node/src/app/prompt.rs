@@ -69,6 +69,13 @@ impl Prompt {
         Self::Pipe(BufReader::new(unicode::Reader::new(io::stdin().lock())).split(b'\n'))
     }
 
+    /// Changes the text before the next lines.
+    pub(crate) fn set_text(&mut self, new: String) {
+        if let Self::Terminal { text, .. } = self {
+            *text = new;
+        }
+    }
+
     /// Whether lines are typed on a terminal.
     pub(crate) fn is_terminal(&self) -> bool {
         matches!(self, Self::Terminal { .. })

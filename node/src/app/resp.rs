@@ -275,6 +275,14 @@ impl Answers {
         }
     }
 
+    /// Waits for the type byte of the next answer. It tells a push from an array.
+    pub(crate) fn peek(&mut self) -> io::Result<u8> {
+        while self.unparsed.is_empty() {
+            self.receive()?;
+        }
+        Ok(self.arrived[self.unparsed.start])
+    }
+
     /// Waits for more bytes.
     fn receive(&mut self) -> io::Result<()> {
         let end = self.unparsed.len();
@@ -291,7 +299,7 @@ impl Answers {
         Ok(())
     }
 
-    fn socket(&self) -> &TcpStream {
+    pub(crate) fn socket(&self) -> &TcpStream {
         let (Link::Plain(socket) | Link::Secured(_, socket)) = &self.stream;
         socket
     }

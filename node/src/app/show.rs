@@ -4,14 +4,26 @@ use std::fmt::Write as _;
 
 use super::resp::Answer;
 
+/// Where a value of several lines begins in a map.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Values {
+    BesideKey,
+    BelowKey,
+}
+
 /// The answer for a terminal, with a line end.
 pub(crate) fn typed(answer: &Answer) -> String {
+    typed_with(answer, Values::BesideKey)
+}
+
+/// The same, with a choice of the layout.
+pub(crate) fn typed_with(answer: &Answer, values: Values) -> String {
     let mut text = String::new();
-    write_typed(answer, "", &mut text);
+    write_typed(answer, values, "", &mut text);
     text
 }
 
-fn write_typed(answer: &Answer, indent: &str, text: &mut String) {
+fn write_typed(answer: &Answer, values: Values, indent: &str, text: &mut String) {
     match answer {
         Answer::Simple(line) => line_of(text, line),
         Answer::Error(line) => line_of(text, &format!("(error) {line}")),
@@ -23,9 +35,9 @@ fn write_typed(answer: &Answer, indent: &str, text: &mut String) {
         Answer::Array(items) if items.is_empty() => line_of(text, "(empty array)"),
         Answer::Set(items) if items.is_empty() => line_of(text, "(empty set)"),
         Answer::Map(pairs) if pairs.is_empty() => line_of(text, "(empty hash)"),
-        Answer::Array(items) => write_items(items, ')', indent, text),
-        Answer::Set(items) => write_items(items, '~', indent, text),
-        Answer::Map(pairs) => write_pairs(pairs, indent, text),
+        Answer::Array(items) => write_items(items, ')', values, indent, text),
+        Answer::Set(items) => write_items(items, '~', values, indent, text),
+        Answer::Map(pairs) => write_pairs(pairs, values, indent, text),
     }
 }
 
@@ -34,7 +46,7 @@ fn line_of(text: &mut String, line: &str) {
     text.push('\n');
 }
 
-fn write_items(items: &[Answer], mark: char, indent: &str, text: &mut String) {
+fn write_items(items: &[Answer], mark: char, values: Values, indent: &str, text: &mut String) {
     let width = items.len().to_string().len();
     let inner = format!("{indent}{}", " ".repeat(width + 2));
     for (at, item) in items.iter().enumerate() {
@@ -42,11 +54,11 @@ fn write_items(items: &[Answer], mark: char, indent: &str, text: &mut String) {
             text.push_str(indent);
         }
         let _ = write!(text, "{:>width$}{mark} ", at + 1);
-        write_typed(item, &inner, text);
+        write_typed(item, values, &inner, text);
     }
 }
 
-fn write_pairs(pairs: &[(Answer, Answer)], indent: &str, text: &mut String) {
+fn write_pairs(pairs: &[(Answer, Answer)], values: Values, indent: &str, text: &mut String) {
     let width = pairs.len().to_string().len();
     let inner = format!("{indent}{}", " ".repeat(width + 2));
     for (at, (key, value)) in pairs.iter().enumerate() {
@@ -55,9 +67,22 @@ fn write_pairs(pairs: &[(Answer, Answer)], indent: &str, text: &mut String) {
         }
         let _ = write!(text, "{:>width$}# ", at + 1);
         let mut shown = String::new();
-        write_typed(key, &inner, &mut shown);
+        write_typed(key, values, &inner, &mut shown);
         let _ = write!(text, "{} => ", shown.trim_end());
-        write_typed(value, &inner, text);
+        if values == Values::BelowKey && has_several_lines(value) {
+            let _ = write!(text, "\n{inner}");
+        }
+        write_typed(value, values, &inner, text);
+    }
+}
+
+fn has_several_lines(answer: &Answer) -> bool {
+    match answer {
+        Answer::Array(items) | Answer::Set(items) => {
+            items.len() > 1 || items.iter().any(has_several_lines)
+        }
+        Answer::Map(pairs) => pairs.len() > 1 || pairs.iter().any(|it| has_several_lines(&it.1)),
+        _ => false,
     }
 }
 
