@@ -51,6 +51,7 @@ mod nonsense;
 mod probes;
 mod prompt;
 mod recording;
+mod redis_cli;
 mod redis_server;
 mod releases;
 mod restore;

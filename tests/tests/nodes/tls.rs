@@ -4,6 +4,7 @@ mod balanced;
 mod half_close;
 mod loading;
 mod named;
+mod redis_cli;
 mod redis_server;
 mod renewals;
 mod status;

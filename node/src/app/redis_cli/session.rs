@@ -124,16 +124,12 @@ impl<'a> Session<'a> {
             Answer::Simple(status) => status != "QUEUED",
             _ => true,
         };
-        let listens = is_accepted && (is_any(&SUBSCRIBING) || begins(command, "monitor"));
-        if listens && io::stdout().is_terminal() && self.options.format.style == Style::Typed {
-            eprintln!("Reading messages... (press Ctrl-C to quit)");
-        }
         if is_any(&TEXTS) {
             print(&self.options.format.raw(&reply.answer))?;
         } else {
             self.show(&reply)?;
         }
-        if listens {
+        if is_accepted && (is_any(&SUBSCRIBING) || begins(command, "monitor")) {
             loop {
                 self.show_next()?;
             }

@@ -65,7 +65,6 @@ impl Target {
     pub(super) fn address(&self) -> String {
         match &self.socket {
             Some(path) => path.display().to_string(),
-            None if self.host.contains(':') => format!("[{}]:{}", self.host, self.port),
             None => format!("{}:{}", self.host, self.port),
         }
     }

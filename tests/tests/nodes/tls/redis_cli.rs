@@ -1,0 +1,31 @@
+//! The flags for TLS under the name `redis-cli`.
+
+use super::{Authority, Place, arguments, start};
+use crate::redis_cli::Shell;
+
+#[test]
+fn redis_cli_checks_the_authority_but_not_the_name() {
+    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let arguments = arguments(&place, &authority, &authority.node());
+    let cluster = start(1, &arguments, &["--tls-clients", "require"]);
+    let client = authority.client();
+    let (cert, key) = (place.write("own.pem", &client.cert), place.write("own.key", &client.key));
+    let own = format!("--cert {cert} --key {key}");
+    let ours = format!("--cacert {}", place.write("ours.pem", &authority.pem));
+    let theirs = format!("--cacert {}", place.write("theirs.pem", &Authority::new("theirs").pem));
+    let shell = Shell::at(&cluster);
+    let (accepted, refused) = (r"out PONG\n | exit 0", "exit 1");
+    shell.check(&[
+        (&format!("cli --tls {ours} {own} ping"), accepted),
+        (&format!("cli --tls {ours} {own} --sni elsewhere ping"), accepted),
+        (&format!("redis-cli -u rediss://127.0.0.1:$PORT {ours} {own} ping"), accepted),
+        (&format!("cli --tls {theirs} --insecure {own} ping"), accepted),
+        (&format!("cli --tls {theirs} {own} ping 2>/dev/null"), refused),
+        (&format!("cli --tls {own} ping 2>/dev/null"), refused),
+        (&format!("cli --tls {ours} ping 2>/dev/null"), refused),
+        (
+            &format!("seq 20000 | sed 's/^/echo /' | cli --tls {ours} {own} --pipe | tail -n 1"),
+            r"out errors: 0, replies: 20000\n | exit 0",
+        ),
+    ]);
+}
