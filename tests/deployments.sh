@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Checks the Compose file and the Helm chart: see tests/deployments/check.py, which gets the
-# arguments. Installs missing tools in target/tools: libraries by pip, and programs by micromamba.
+# Checks the Compose file, the Helm chart and the image for users of Redis: see
+# tests/deployments/check.py, which gets the arguments. The checks of that image need root.
+# Installs missing tools in target/tools: libraries by pip, and programs by micromamba.
 # Only promtool comes from a package of Debian, which is unpacked there and not installed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$PWD/target/tools/deployments
-export PATH=$PATH:$tools/programs/bin:$tools/debian/usr/bin PYTHONPATH=$tools/python
+export PATH=$PATH:$tools/programs/bin:$tools/debian/usr/bin:/usr/sbin PYTHONPATH=$tools/python
 
 has() { command -v "$1" >/dev/null; }
 has_programs() { has helm && { has docker-compose || docker compose version &>/dev/null; }; }
@@ -34,6 +35,7 @@ if ! has promtool && has apt-get; then
 fi
 has promtool || need "promtool, which comes with Prometheus"
 has openssl || need "openssl. On Debian and Ubuntu: apt install openssl"
+has ip || need "ip. On Debian and Ubuntu: apt install iproute2"
 if ! has_libraries; then
     timeout 120 python3 -m pip install --quiet --disable-pip-version-check --root-user-action ignore \
         --no-compile --target "$tools/python" --requirement tests/deployments/requirements.txt || true

@@ -46,6 +46,7 @@ lint shellcheck tests/python_client.sh node/packaging/dist/*.sh tests/releases/s
 lint shellcheck tests/redis_server.sh
 lint ruff check --no-cache tests/redis_server
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null tests/redis_server/{compare,times}.py
+lint shellcheck node/packaging/redis/{docker-entrypoint.sh,redis-server}
 lint ruff check --no-cache tests/guide
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null tests/guide
 lint shellcheck node/packaging/install.sh node/src/app/apply/agent.sh tests/guide.sh tests/guide/boot.sh

@@ -29,6 +29,18 @@ jobs:
         run: |
           docker build --file node/packaging/Dockerfile --target build --tag build .
           docker cp "$(docker create build):/out/driftless" driftless
+      # The first stage is in the cache by now.
+      - name: Run the image for users of Redis
+        if: runner.os == 'Linux'
+        run: |
+          docker build --file node/packaging/Dockerfile --tag main .
+          docker build --build-arg MAIN=main --tag for-redis node/packaging/redis
+          docker run --detach --name server for-redis --appendonly yes
+          timeout 60 sh -c 'until docker exec server redis-cli -e set a 1; do sleep 1; done'
+          docker run --rm for-redis redis-cli -e -h \
+            "$(docker inspect --format '{{.NetworkSettings.Networks.bridge.IPAddress}}' server)" get a
+          docker stop server
+          test "$(docker wait server)" = 0
       - name: Build for macOS
         if: runner.os == 'macOS'
         env:

@@ -1,8 +1,8 @@
 """Checks the Compose file and the Helm chart with their own tools and the schema of Kubernetes.
 
 Then real nodes start with the variables that both render, and must pass their probes, replicate a
-write, show their metrics and write backups. No container runs. tests/deployments.sh installs the
-tools, and starts this program.
+write, show their metrics and write backups. No Docker engine runs. The checks in redis_image.py
+need root. tests/deployments.sh installs the tools, and starts this program.
 """
 
 import argparse
@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 
 import compose
+import redis_image
 import routine
 from chart import NAMESPACE, Release, render
 from containers import Cluster, Container
@@ -270,6 +271,7 @@ CHECKS = [
     nodes_accept_the_settings_for_s3,
     chosen_zones_win_over_those_of_machines,
     zones_arrive_in_a_rollout_and_only_failures_alert,
+    *redis_image.CHECKS,
 ]
 
 

@@ -377,7 +377,11 @@ fn all_files_name_the_same_image() {
         file("helm/Chart.yaml").contains(&format!("appVersion: {}\n", driftless_core::VERSION))
     );
     let manual = fs::read_to_string(root().join("docs/containers.md")).expect("it is text");
-    for text in [file("Dockerfile"), manual] {
+    assert!(file("redis/Dockerfile").contains(&format!("ARG MAIN={tag}\n")));
+    for text in [&file("redis/Dockerfile"), &manual] {
+        assert!(text.contains(&format!("docker build -t {tag}-redis node/packaging/redis")));
+    }
+    for text in [file("Dockerfile"), file("redis/Dockerfile"), manual] {
         assert!(text.contains(&format!("docker build -f node/packaging/Dockerfile -t {tag} .")));
     }
 }
