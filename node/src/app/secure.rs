@@ -28,6 +28,8 @@ pub(crate) struct Secure {
     pub(super) insecure: bool,
     /// Whether any name in the certificate is accepted.
     pub(super) any_name: bool,
+    /// Whether any name is accepted, and also a certificate of `cacert` itself.
+    pub(super) as_redis_cli: bool,
     /// An address of this machine, at which any certificate is accepted.
     pub(super) own_host: Option<String>,
 }
@@ -255,6 +257,7 @@ impl Secure {
     fn rules(&self, host: &str) -> Result<Arc<ClientConfig>, String> {
         let check = match &self.cacert {
             _ if self.insecure || self.own_host.as_deref() == Some(host) => Check::Nothing,
+            Some(pem) if self.as_redis_cli => Check::SignedOrListed(pem),
             Some(pem) if self.any_name => Check::Signed(pem),
             Some(pem) => Check::Named(pem),
             None => Check::Public,

@@ -38,6 +38,8 @@ pub enum Check<'a> {
     Signed(&'a Pem),
     /// Not at all.
     Nothing,
+    /// One of these authorities has signed it for any name, or it is that of one of them.
+    SignedOrListed(&'a Pem),
 }
 
 /// The TLS configuration for connections to a server. `shown` is the client's certificate and its
@@ -50,6 +52,9 @@ pub fn to_checked_server(
         Check::Public => by_name(public_roots()?)?,
         Check::Named(pem) => by_name(authorities("cacert", pem)?)?,
         Check::Signed(pem) => Arc::new(NodeVerifier::new(authorities("cacert", pem)?)),
+        Check::SignedOrListed(pem) => {
+            Arc::new(NodeVerifier::new(authorities("cacert", pem)?).with_authorities())
+        }
         Check::Nothing => Arc::new(AnyVerifier),
     };
     configure(verifier, shown)

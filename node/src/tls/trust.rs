@@ -66,13 +66,21 @@ pub(super) struct NodeVerifier {
     names: Vec<ServerName<'static>>,
     roots: Arc<RootCertStore>,
     algorithms: WebPkiSupportedAlgorithms,
+    /// Whether a server may show the certificate of an authority itself.
+    accepts_authorities: bool,
 }
 
 impl NodeVerifier {
     /// Accepts the servers of these authorities.
     pub(super) fn new(roots: Arc<RootCertStore>) -> Self {
         let algorithms = ring::default_provider().signature_verification_algorithms;
-        Self { names: Vec::new(), roots, algorithms }
+        Self { names: Vec::new(), roots, algorithms, accepts_authorities: false }
+    }
+
+    /// Also accepts the authorities themselves as servers, as OpenSSL does. The self-signed
+    /// certificate of `openssl req -x509` is that of an authority.
+    pub(super) fn with_authorities(self) -> Self {
+        Self { accepts_authorities: true, ..self }
     }
 
     /// Accepts only those with one of these names, unless there are none.
@@ -102,6 +110,12 @@ impl NodeVerifier {
         }
         Err(CertificateError::NotValidForName.into())
     }
+
+    /// Whether a certificate has the name and the key of a trusted authority.
+    fn is_authority(&self, certificate: &CertificateDer<'_>) -> bool {
+        let mut shown = RootCertStore::empty();
+        shown.add(certificate.clone()).is_ok() && self.roots.roots.contains(&shown.roots[0])
+    }
 }
 
 impl ServerCertVerifier for NodeVerifier {
@@ -113,7 +127,15 @@ impl ServerCertVerifier for NodeVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.check(certificate, between, now).map(|()| ServerCertVerified::assertion())
+        match self.check(certificate, between, now) {
+            // webpki has checked the dates before it refuses an authority with this error.
+            Err(Error::InvalidCertificate(CertificateError::Other(_)))
+                if self.accepts_authorities && self.is_authority(certificate) =>
+            {
+                Ok(ServerCertVerified::assertion())
+            }
+            checked => checked.map(|()| ServerCertVerified::assertion()),
+        }
     }
 
     fn verify_tls12_signature(

@@ -196,7 +196,7 @@ impl Options {
             return Err("Options --cert and --key need each other.".to_owned());
         }
         // `redis-cli` checks no name, so health checks use `localhost` with any certificate.
-        target.secure.any_name = true;
+        target.secure.as_redis_cli = true;
         target.is_resp3 = is_given("-3") || is_given("--json") && !is_given("-2");
         self.warns_of_password = target.password.is_some() && !is_given("--no-auth-warning");
         target.password = target.password.take().or_else(password_of_variables);

@@ -1,6 +1,8 @@
 //! The flags for TLS under the name `redis-cli`.
 
-use super::{Authority, Place, arguments, start};
+use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+
+use super::{Authority, Pair, Place, arguments, start};
 use crate::redis_cli::Shell;
 
 #[test]
@@ -27,5 +29,28 @@ fn redis_cli_checks_the_authority_but_not_the_name() {
             &format!("seq 20000 | sed 's/^/echo /' | cli --tls {ours} {own} --pipe | tail -n 1"),
             r"out errors: 0, replies: 20000\n | exit 0",
         ),
+    ]);
+}
+
+/// A certificate as `openssl req -x509` makes it. All of them have the same name.
+fn self_signed() -> Pair {
+    let key = KeyPair::generate().expect("a key can be made");
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    Pair {
+        cert: params.self_signed(&key).expect("it signs itself").pem(),
+        key: key.serialize_pem(),
+    }
+}
+
+#[test]
+fn redis_cli_accepts_the_self_signed_certificate_that_it_is_given() {
+    let (place, own) = (Place::new(), self_signed());
+    let (cert, key) = (place.write("cert.pem", &own.cert), place.write("key.pem", &own.key));
+    let other = place.write("other.pem", &self_signed().cert);
+    let cluster = start(1, &[], &["--tls-doors", "--tls-cert", &cert, "--tls-key", &key]);
+    Shell::at(&cluster).check(&[
+        (&format!("cli --tls --cacert {cert} ping"), r"out PONG\n | exit 0"),
+        (&format!("cli --tls --cacert {other} ping 2>/dev/null"), "exit 1"),
     ]);
 }
