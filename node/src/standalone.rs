@@ -22,6 +22,9 @@ pub trait Host: Debug + Send + Sync {
     /// Whether the user `default` will have a password once the node is prepared.
     fn has_password(&self) -> bool;
 
+    /// Whether that user will be off, or may lack a command.
+    fn restricts_default(&self) -> bool;
+
     /// Runs on a thread of its own before any client is admitted. An error ends the start.
     fn prepare(&self, node: Arc<dyn Running>) -> io::Result<()>;
 

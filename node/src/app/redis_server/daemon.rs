@@ -8,12 +8,11 @@ use std::io::{self, Read as _, Write as _};
 use std::net::Shutdown;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt as _;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use super::config::Config;
-use super::process;
 use super::reader::Directive;
+use super::{process, title};
 use crate::app::Failure;
 
 /// The variable by which the child knows its role.
@@ -37,10 +36,7 @@ pub(super) fn start(directives: &[Directive]) -> Result<(), Failure> {
 
 fn spawn(directives: &[Directive]) -> io::Result<String> {
     let (mut ours, theirs) = UnixStream::pair()?;
-    let mut words = env::args_os();
-    Command::new(env::current_exe()?)
-        .arg0(words.next().unwrap_or_default())
-        .args(words)
+    title::again(&env::args_os().collect::<Vec<_>>())?
         .env(ROLE, "1")
         .stdin(OwnedFd::from(theirs))
         .stdout(Stdio::null())

@@ -234,6 +234,7 @@ static ROWS: &[Row] = &[
     row("latency-tracking-info-percentiles oom-score-adj-values rdma-bind", Words, PROCESS),
     row("tls-key-file-pass", Text, Idle("the key of tls-key-file must not be encrypted")),
     row("busy-reply-threshold lua-time-limit", INTEGER, Idle("scripts have a limit of steps")),
+    row("enable-debug-command", Text, Idle("there is only DEBUG OBJECT, which changes nothing")),
     row("client-output-buffer-limit", Words, LIMITS),
     row("client-query-buffer-limit proto-max-bulk-len", Bytes, LIMITS),
     row("always-show-logo hide-user-data-from-log syslog-enabled", YES_NO, LOGGING),
@@ -241,7 +242,7 @@ static ROWS: &[Row] = &[
     row(
         "commandlog-execution-slower-than commandlog-large-reply-max-len \
          commandlog-large-request-max-len commandlog-reply-larger-than \
-         commandlog-request-larger-than commandlog-slow-execution-max-len enable-debug-command \
+         commandlog-request-larger-than commandlog-slow-execution-max-len \
          enable-module-command enable-protected-configs stream-idmp-duration stream-idmp-maxsize \
          vset-force-single-threaded-execution",
         Text,

@@ -197,6 +197,10 @@ impl Host for RedisHost {
         self.users.has_password()
     }
 
+    fn restricts_default(&self) -> bool {
+        self.users.restricts_default()
+    }
+
     fn prepare(&self, node: Arc<dyn Running>) -> io::Result<()> {
         let node = &**self.node.get_or_init(|| node);
         let mut connection = connect(node)?;

@@ -63,9 +63,7 @@ impl Users {
 
     /// Whether `default` lacks the flag `nopass`, which is what protected mode asks.
     pub(super) fn has_password(&self) -> bool {
-        let Some(default) = self.defined.iter().find(|user| user[0] == "default") else {
-            return self.password.is_some();
-        };
+        let Some(default) = self.rules_of_default() else { return self.password.is_some() };
         let is_about_passwords = |rule: &&String| {
             let is_named = |name: &&str| rule.eq_ignore_ascii_case(name);
             rule.starts_with(['>', '#']) || ["nopass", "resetpass", "reset"].iter().any(is_named)
@@ -74,6 +72,29 @@ impl Users {
             .iter()
             .rfind(is_about_passwords)
             .is_some_and(|it| it.eq_ignore_ascii_case("nopass"))
+    }
+
+    /// Whether `default` is off, or may lack a command.
+    pub(super) fn restricts_default(&self) -> bool {
+        let Some(rules) = self.rules_of_default() else { return false };
+        let (mut is_on, mut has_all) = (false, false);
+        for rule in rules {
+            match rule.to_ascii_lowercase().as_str() {
+                "on" => is_on = true,
+                "off" => is_on = false,
+                "+@all" | "allcommands" => has_all = true,
+                "nocommands" => has_all = false,
+                "reset" => (is_on, has_all) = (false, false),
+                // The rules of a selector may be several words, and are not those of the user.
+                other if other.starts_with('(') => return true,
+                other => has_all &= !other.starts_with('-'),
+            }
+        }
+        !(is_on && has_all)
+    }
+
+    fn rules_of_default(&self) -> Option<&[String]> {
+        self.defined.iter().find(|user| user[0] == "default").map(|user| &user[1..])
     }
 
     /// Replaces the stored users. No client is admitted yet.

@@ -138,8 +138,12 @@ impl Client<'_> {
             return Action::Refuse;
         }
         let may_greet = self.prelude.len() < MOST_GREETINGS && length <= STRANGER_BULK;
+        let host = self.lobby.runtime_settings.host.get();
+        let is_restricted = host.is_some_and(|host| host.restricts_default());
         let action = match resolve(&args).map_or("", |spec| spec.name) {
             "quit" => Some(Action::Quit),
+            // Only the engine knows what that user may see.
+            "hello" | "info" if is_restricted && self.is_admitted => None,
             "auth" => self.login(&args).filter(|_| may_greet),
             "hello" => self.greeting(&args).filter(|_| may_greet),
             "info" | "select" | "client|setinfo" | "client|setname" if !self.is_admitted => {

@@ -86,13 +86,13 @@ fn a_killed_load_leaves_no_key_and_clients_get_loading() {
     let dir = Dir::new();
     // The load of these takes far longer than the test waits.
     write_aof(&dir, &arrays(["INCR visits"]).repeat(2_000_000));
-    let server = dir.spawn(AOF);
+    let server = dir.spawn("--appendonly yes --user default on nopass ~* +@all -info");
     until("keys are in the log", || {
         let files = fs::read_dir(dir.0.join("driftless/engine-0")).ok()?;
         let has_keys = |bytes: Vec<u8>| bytes.windows(6).any(|it| it == b"visits");
         files.filter_map(|file| fs::read(file.ok()?.path()).ok()).any(has_keys).then_some(())
     });
-    assert_eq!(server.ask("get visits; set a 1"), "LOADING LOADING");
+    assert_eq!(server.ask("get visits; set a 1; info"), "LOADING LOADING LOADING");
     drop(server);
     assert_has(&serve_refusal(&dir), "has not loaded all files of Redis");
     write_aof(&dir, &arrays(["INCR visits"]));

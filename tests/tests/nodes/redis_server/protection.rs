@@ -89,6 +89,22 @@ mod linux {
     }
 
     #[test]
+    fn other_users_cannot_read_a_password_of_the_command_line() {
+        let dir = Dir::new();
+        for line in ["--REQUIREPASS swordfish", "--user default on >swordfish +@all"] {
+            let server = dir.start(&format!("{line} --timeout 7"));
+            assert_eq!(
+                server.ask("ping; auth swordfish; config get timeout"),
+                "NOAUTH OK timeout 7"
+            );
+            let shown = |name| fs::read_to_string(format!("/proc/{}/{name}", server.process.id()));
+            let words = shown("cmdline").expect("it runs");
+            assert!(words.contains("--port") && !words.contains("swordfish"), "{words:?}");
+            assert_eq!(shown("comm").expect("it runs"), "redis-server\n");
+        }
+    }
+
+    #[test]
     fn it_opens_only_the_ports_of_the_line() {
         let dir = Dir::new();
         let server = dir.start("--bind 127.0.0.1 127.0.0.3 -192.0.2.1");
