@@ -173,13 +173,16 @@ impl Lobby {
         let takes_long = || status.loading.reading().is_some_and(|it| it.all_bytes > MOMENT_BYTES);
         // Like Redis, a standalone node says soon that it is loading.
         let has_files = || status.loading.reading().is_some_and(|it| it.all_bytes > 0);
-        let is_prompt = self.runtime_settings.host.get().is_some() && has_files();
-        let left = match if is_prompt { Urgency::AtOnce } else { urgency } {
+        let is_standalone = self.runtime_settings.host.get().is_some();
+        let urgency = if is_standalone && has_files() { Urgency::AtOnce } else { urgency };
+        let left = match urgency {
             Urgency::AtOnce if takes_long() => Duration::ZERO,
             Urgency::AtOnce => MOMENT.saturating_sub(self.opened_at.elapsed()).min(LOOK_EVERY),
             Urgency::Patient => {
                 let patience = Duration::from_millis(self.settings.own.patience_ms);
-                patience.saturating_sub(arrived_at.elapsed())
+                let left = patience.saturating_sub(arrived_at.elapsed());
+                // It may find its files only after the request has arrived.
+                if is_standalone { left.min(LOOK_EVERY) } else { left }
             }
         };
         Some(left).filter(|left| !left.is_zero())
