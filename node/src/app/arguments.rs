@@ -56,8 +56,11 @@ fn meant_for_redis(words: &[OsString], error: &clap::Error) -> Option<String> {
         let is_file = |word: &String| Path::new(word).extension().is_some_and(|it| it == "conf");
         (shown(ContextKind::InvalidValue).filter(is_file)?, "a file")
     };
-    let own = word.strip_prefix("--").and_then(settings::in_place_of);
-    let own = own.map(|name| format!("; the setting of `serve` is --{name}")).unwrap_or_default();
+    let own = match word.strip_prefix("--").map(settings::in_place_of) {
+        Some(Some(name)) => format!("; the setting of `serve` is --{name}"),
+        Some(None) => String::new(),
+        None => "; `driftless config translate` turns it into a file for `serve --config`".into(),
+    };
     Some(format!(
         "unexpected argument '{word}' found: it is {kind} of Redis, and `driftless redis-server` \
          takes the command line of Redis{own}"

@@ -1,7 +1,7 @@
 //! The node's own folder within `dir`, and its record of the files of Redis that it has seen.
 //!
-//! **Invariant: a folder holds all keys of the files of Redis, or counts as empty.** Its record exists
-//! before any other file, says `complete` only once all keys are synced, and is removed last.
+//! **Invariant: a folder holds all keys of the files of Redis, or counts as empty.** Its record
+//! exists before any other file, says `complete` only once all keys are synced, and goes last.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write as _};
