@@ -48,7 +48,7 @@ Usage: redis-server [FILE] [--DIRECTIVE VALUE ...] [-]
   redis-server --save \"\" --maxmemory 256mb --maxmemory-policy allkeys-lru
   echo 'requirepass swordfish' | redis-server -
 
-The first start takes over dump.rdb or the append-only files. See docs/redis-server.md.";
+The first start takes over dump.rdb or the append-only files. See docs/redis-server.md for more.";
 
 /// Runs the server with the arguments behind the name of the program.
 pub(super) fn run(words: &[OsString]) -> ExitCode {

@@ -55,8 +55,8 @@ impl Scratch {
         Self(Arc::new(Mutex::new(State::Nameless(files))))
     }
 
-    /// Copies all files into the empty data directory of `settings`, and goes on there once `commit`
-    /// has succeeded. The engine waits meanwhile.
+    /// Copies all files into the empty data directory of `settings`, and goes on there once
+    /// `commit` has succeeded. The engine waits meanwhile.
     pub(super) fn make_durable(
         &self,
         settings: &Settings,
