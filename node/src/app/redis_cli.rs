@@ -69,7 +69,7 @@ Other modes:
 
 /// Runs the client with the arguments behind the name of the program.
 pub(super) fn run(words: &[OsString]) -> ExitCode {
-    match Options::read(words).map_err(Stop::Failed).and_then(run_with) {
+    match Options::read(words).map_err(Stop::Failed).and_then(|it| run_with(&it)) {
         Ok(()) | Err(Stop::Unread) => ExitCode::SUCCESS,
         Err(Stop::Reported) => ExitCode::FAILURE,
         Err(Stop::Failed(message)) => {
@@ -79,7 +79,7 @@ pub(super) fn run(words: &[OsString]) -> ExitCode {
     }
 }
 
-fn run_with(options: Options) -> Result<(), Stop> {
+fn run_with(options: &Options) -> Result<(), Stop> {
     if options.warns_of_password {
         eprintln!(
             "Warning: Using a password with '-a' or '-u' option on the command line interface may \
@@ -92,17 +92,17 @@ fn run_with(options: Options) -> Result<(), Stop> {
             let (name, own) = (options::program(), driftless_core::VERSION);
             format::print(format!("{name} {VERSION} (driftless {own})\n").as_bytes())
         }
-        Mode::Scan => scan::run(options.target.connect()?.if_greeted()?, &options),
+        Mode::Scan => scan::run(options.target.connect()?.if_greeted()?, options),
         Mode::Pipe => pipe::run(options.target.connect()?.if_greeted()?, options.pipe_patience),
         Mode::Eval(file) => {
             let wire = options.target.connect()?.if_greeted()?;
             let command = eval_command(file, &options.command)?;
-            Session::over(wire, &options).repeat(&command, options.repeat)
+            Session::over(wire, options).repeat(&command, options.repeat)
         }
-        Mode::Commands if options.command.is_empty() => lines::run(&options),
+        Mode::Commands if options.command.is_empty() => lines::run(options),
         Mode::Commands => match answer_help(&options.command) {
             Some(_) => Ok(()),
-            None => Session::new(&options).repeat(&whole_command(&options)?, options.repeat),
+            None => Session::new(options).repeat(&whole_command(options)?, options.repeat),
         },
     }
 }

@@ -133,9 +133,8 @@ impl Options {
             "-c" => self.follows_redirects = true,
             "-e" => self.fails_on_error = true,
             // These count in `settle`, where all flags are known.
-            "-2" | "-3" | "--no-auth-warning" => (),
-            // It concerns only --cluster.
-            "--verbose" => (),
+            // The last concerns only --cluster.
+            "-2" | "-3" | "--no-auth-warning" | "--verbose" => (),
             _ => return false,
         }
         true
