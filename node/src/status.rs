@@ -8,6 +8,7 @@ mod catch_up;
 mod crossings;
 mod door_ports;
 mod drift;
+mod early_clients;
 mod eventual;
 mod feeds;
 mod footprints;
@@ -43,6 +44,7 @@ pub(crate) use announced::{Announced, Schedule, TlsUse};
 pub use backups::{BackupFile, Backups};
 pub use door_ports::DoorPorts;
 pub use driftless_core::engine::{Health, Obstacle};
+pub(crate) use early_clients::{EarlyClient, EarlyClients};
 pub use eventual::{
     EventualPartitionFacts, EventualReplicaFacts, eventual_counts, eventual_partitions,
     eventual_replicas,
@@ -79,7 +81,7 @@ pub struct NodeStatus {
     pub(crate) recent_errors: recent_errors::RecentErrors,
     pub(crate) machine_zone: machine_zone::MachineZone,
     pub(crate) start: start::Start,
-    pub(crate) early_writes: crate::doors::EarlyWrites,
+    pub(crate) early_clients: EarlyClients,
     /// As in INFO. It is set when the engines start.
     pub(crate) run_id: OnceLock<String>,
     /// By engine.
@@ -231,7 +233,7 @@ impl NodeStatus {
             recent_errors: recent_errors::RecentErrors::default(),
             machine_zone: machine_zone::MachineZone::default(),
             start: start::Start::default(),
-            early_writes: crate::doors::EarlyWrites::default(),
+            early_clients: EarlyClients::default(),
             run_id: OnceLock::new(),
             spare_cores: (0..engines).map(|_| AtomicU64::new(0)).collect(),
             log_ends: (0..engines).map(|_| Arc::default()).collect(),

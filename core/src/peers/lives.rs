@@ -24,7 +24,8 @@ pub(crate) enum Missed {
 pub(crate) struct LivesReport {
     /// The life of the sender is a substitute.
     pub(crate) is_substitute: bool,
-    /// The life that this one follows: the last one on its disk, or the one that it has risen above.
+    /// The life that this one follows: the last one on its disk, or the one that it has risen
+    /// above.
     pub(crate) follows: Life,
     /// The latest life of the receiver that the sender has heard is trusted.
     pub(crate) is_latest_trusted: bool,

@@ -6,13 +6,14 @@
 //!
 //! A substitute promises nothing before its repair, and a [repair](super::repair) needs a new entry
 //! at a majority of the other voters. So the replica asks them for their last entries. It resumes
-//! once it forms a quorum with intact voters that have no such entry. A voter has none in two cases:
+//! once it forms a quorum with intact voters that have no such entry. A voter has none in two
+//! cases:
 //!
 //! * **Its log is not newer** than the one on the returning disk. The entry of a repair is made
 //!   after that disk has left, so it is newer than all entries there.
-//! * **It is newer only within one term, whose leader has made no repair since,** and has changed no
-//!   voter. That leader says so, or it was the returning node itself. This covers the writes that
-//!   were on their way.
+//! * **It is newer only within one term, whose leader has made no repair since,** and has changed
+//!   no voter. That leader says so, or it was the returning node itself. This covers the writes
+//!   that were on their way.
 //!
 //! Only a voter that has heard the substitutes and the asking life replies. Any other one may be an
 //! old copy itself, or may miss a life on the real disk.
@@ -200,8 +201,8 @@ impl Raft {
         message::send(context.sends, from.0, &Message::Repairs(reply));
     }
 
-    /// The entry at `index`, or the one before the last term if that is later. If memory has dropped
-    /// it, the result is not earlier.
+    /// The entry at `index`, or the one before the last term if that is later. If memory has
+    /// dropped it, the result is not earlier.
     fn bound_in_last_term(&self, index: Index) -> EntryId {
         let term = self.log.last_term();
         match self.log.last_before(term) {

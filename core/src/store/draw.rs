@@ -3,8 +3,8 @@
 //! **Invariant: a draw depends only on the keys and one random number**, and not on the segments,
 //! which differ between replicas. Scripts replay it, so its rule is part of the format of the log.
 //!
-//! The hashes are cut into equal ranges of a few keys. Each range has the same number of seats, most
-//! of them empty. A draw picks seats until it finds one with a key.
+//! The hashes are cut into equal ranges of a few keys. Each range has the same number of seats,
+//! most of them empty. A draw picks seats until it finds one with a key.
 
 use alloc::vec::Vec;
 

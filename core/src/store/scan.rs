@@ -102,8 +102,8 @@ impl Store {
     }
 
     /// A random key of a keyspace that is not expired at `now`: the first whose hash is at or after
-    /// `chance`, any random number. It is the same at every replica. A key behind a wide gap between
-    /// hashes comes more often than others.
+    /// `chance`, any random number. It is the same at every replica. A key behind a wide gap
+    /// between hashes comes more often than others.
     pub fn random(&self, keyspace: Keyspace, chance: u64, now: WallTime) -> Option<Vec<u8>> {
         let table = self.table(keyspace)?;
         if table.len == 0 {

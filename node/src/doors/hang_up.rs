@@ -9,9 +9,9 @@ use std::task::{Context, Poll, ready};
 use axum::body::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::EarlyWrites;
 use crate::local_client::CommandError;
 use crate::net::Stream;
+use crate::status::{EarlyClient, EarlyClients};
 
 /// Whether a client has hung up. An endless reply has to ask, because its writes never fail.
 #[derive(Clone, Debug, Default)]
@@ -20,8 +20,8 @@ pub(super) struct HangUp(Arc<Signs>);
 #[derive(Debug, Default)]
 struct Signs {
     has_failed_write: AtomicBool,
-    /// It has stopped sending while its writes were [held](super::early_writes).
-    has_given_up: AtomicBool,
+    /// For the time in which its writes are [held](super::early_writes).
+    early: EarlyClient,
 }
 
 impl HangUp {
@@ -29,12 +29,8 @@ impl HangUp {
         self.0.has_failed_write.load(Ordering::Relaxed)
     }
 
-    pub(super) fn has_given_up(&self) -> bool {
-        self.0.has_given_up.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn give_up(&self) {
-        self.0.has_given_up.store(true, Ordering::Relaxed);
+    pub(super) fn early(&self) -> &EarlyClient {
+        &self.0.early
     }
 
     /// Refuses a read whose reply would be dropped. A few kilobytes of requests can ask for
@@ -61,8 +57,8 @@ impl Draining {
     }
 
     /// Lets `early` learn whether this client closes while its writes are held.
-    pub(super) fn watched_by(self, early: &EarlyWrites) -> Self {
-        early.watch(&self.stream, &self.hang_up);
+    pub(super) fn watched_by(self, early: &EarlyClients) -> Self {
+        early.watch(&self.stream, self.hang_up.early());
         self
     }
 

@@ -135,7 +135,7 @@ impl<S: Sync> FromRequestParts<S> for Authenticated {
 /// Serves a connection until the client closes it.
 pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Connection) {
     let Connection { stream, unread, peer, local, place } = connection;
-    let mut stream = Draining::new(stream, unread).watched_by(&context.status.early_writes);
+    let mut stream = Draining::new(stream, unread).watched_by(&context.status.early_clients);
     let sessions = Arc::new(Sessions::new(context, peer, local));
     let meter = sessions.meter.clone();
     // A layer would copy all routes for each connection.
@@ -152,7 +152,7 @@ pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Con
             let checked = if is_read {
                 hang_up.check_read()
             } else {
-                status.early_writes.admit(&hang_up).await
+                super::early_writes::admit(&status, &hang_up).await
             };
             match checked {
                 Ok(()) => response.await,

@@ -65,7 +65,7 @@ impl From<String> for Reply {
 pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
     let Connection { stream, unread, peer, local, place } = connection;
     let session = context.local_clients.open(peer.to_string(), local.to_string());
-    let mut stream = Draining::new(stream, unread).watched_by(&context.status.early_writes);
+    let mut stream = Draining::new(stream, unread).watched_by(&context.status.early_clients);
     let meter = Meter::new(&context.runtime_settings.memory, peer);
     let client =
         Client { context, session, peer, hang_up: stream.hang_up(), reads_replicas: false };
@@ -171,7 +171,7 @@ impl Client {
     async fn check_serves(&self, key: &[u8], access: Access) -> Result<(), String> {
         let checked = match access {
             Access::Read => self.hang_up.check_read(),
-            Access::Write => self.context.status.early_writes.admit(&self.hang_up).await,
+            Access::Write => super::early_writes::admit(&self.context.status, &self.hang_up).await,
         };
         checked.map_err(|why| explain(&why))?;
         let server = self.context.status.server_of(key);

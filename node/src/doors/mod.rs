@@ -6,7 +6,7 @@
 
 mod command;
 mod context;
-mod early_writes;
+pub(crate) mod early_writes;
 mod entrance;
 mod grpc;
 mod hang_up;
@@ -28,7 +28,6 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 pub use context::Context;
-pub(crate) use early_writes::EarlyWrites;
 pub(crate) use lobby::{Cause, Door, Lobby};
 
 pub use crate::compat::doors::*;

@@ -160,7 +160,8 @@ pub(super) fn has_password(headers: &HeaderMap, password: &str) -> bool {
     given.is_some_and(|it| is_password(it.password.as_bytes(), password))
 }
 
-/// Whether a client has given the password of the settings. Either may have kept the CR of its file.
+/// Whether a client has given the password of the settings. Either may have kept the CR of its
+/// file.
 pub(super) fn is_password(given: &[u8], of_settings: &str) -> bool {
     // Digests keep the time from telling the password.
     let hash = |password: &[u8]| {

@@ -98,7 +98,7 @@ impl Node {
         seeds: mpsc::Sender<SocketAddr>,
     ) -> oneshot::Sender<()> {
         let context = self.context(seeds);
-        self.status.early_writes.hold(&self.settings);
+        doors::early_writes::hold(&self.status, &self.settings);
         lobby.admit(context.clone(), &self.inboxes);
         self.status.loading.end();
         let (open, closed) = oneshot::channel();

@@ -685,8 +685,8 @@ impl Outbox {
         }
     }
 
-    /// Refuses the next command for a full disk, unless a leader may have taken it, or it is not the
-    /// `named` one. Returns whether it is gone.
+    /// Refuses the next command for a full disk, unless a leader may have taken it, or it is not
+    /// the `named` one. Returns whether it is gone.
     #[cold]
     fn give_up_next(
         &mut self,

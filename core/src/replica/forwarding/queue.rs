@@ -536,7 +536,8 @@ impl Queue {
         None
     }
 
-    /// The next command to send, if it is a client's read, or a write that no leader can have taken.
+    /// The next command to send, if it is a client's read, or a write that no leader can have
+    /// taken.
     pub(super) fn next_refusable(&self) -> Option<(u64, Proto)> {
         let mut unsent = (self.next..).zip(self.items.range((self.next - self.first) as usize..));
         let (id, item) = unsent.find(|(_, item)| !item.done)?;

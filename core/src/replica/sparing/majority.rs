@@ -1,8 +1,8 @@
 //! A leader whose majority needs a spared follower commits nothing, for as long as that disk is
 //! full. It still hears a majority, so it stays, and serves the reads that need no commit.
 //!
-//! **Invariant: such a leader takes no new command that would wait for a commit.** The command stays
-//! in its outbox, since the majority may be back soon. Once the outage has lasted for a whole
+//! **Invariant: such a leader takes no new command that would wait for a commit.** The command
+//! stays in its outbox, since the majority may be back soon. Once the outage has lasted for a whole
 //! patience, it is refused at once, so that it holds up no reads of other clients. So are the reads
 //! and the commands on channels that it has taken already.
 

@@ -90,8 +90,8 @@ pub(crate) enum Seen {
     ClientsCrowded,
     /// A node of its partitions has had little room left for keys.
     NodeFull,
-    /// The leader of one of its partitions has spared a full disk for the whole patience, and had no
-    /// majority of other voters.
+    /// The leader of one of its partitions has spared a full disk for the whole patience, and had
+    /// no majority of other voters.
     DiskAwaited,
     /// It is of a kind that is never repeated: a message, or a command of a subscriber.
     Unrepeatable,
