@@ -201,10 +201,12 @@ impl World {
     /// equal.
     pub fn settle(&mut self) {
         self.machines.settling = true;
-        let (most, detected) = (
-            self.options.phases.settle,
-            self.machines.now + self.machines.all_detected(&self.options),
-        );
+        let most = self.options.phases.settle;
+        let mut detected = self.machines.now + self.machines.all_detected(&self.options);
+        if self.options.phases.broken_links {
+            // A refutation may reach a node only when it compares views with its one neighbour.
+            detected += self.options.nodes as u64 * self.options.gossip.digest_every.0;
+        }
         loop {
             self.run_while(self.machines.now + most, |world| {
                 let is_settled =

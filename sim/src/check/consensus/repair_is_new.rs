@@ -91,7 +91,11 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
     let replica = &partition.replicas[change.place];
     let is_repaired = change.old.damaged && !new.damaged && !change.fresh;
     let LogTimes { damaged: since, repairable, voted_uncleanly, .. } = replica.log_times;
-    if !is_repaired || replica.damaged_at.0 == 0 || repairable >= Some(since) {
+    if !is_repaired {
+        return;
+    }
+    if replica.damaged_at.0 == 0 || repairable >= Some(since) {
+        partition.replicas[change.place].log_times.owed = Promises::default();
         return;
     }
     let is_voter = |node| !partition.moves || new.voters.has(node);

@@ -27,6 +27,10 @@ pub(in crate::world) fn mount_late(world: &mut World) {
     let count = if chance.chance(1, 3) { 1 } else { nodes / 2 + 1 };
     let first = chance.index(nodes);
     let late: Vec<usize> = (first..first + count).map(|node| node % nodes).collect();
+    // Founders that are all empty begin a cluster of their own, so their lives are no substitutes.
+    if (0..world.options.founders()).all(|founder| late.contains(&founder)) {
+        return;
+    }
     stop_amid_writes(world, &late, chance);
     for &node in &late {
         world.copy_disk(node);
