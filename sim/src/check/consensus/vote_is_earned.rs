@@ -29,6 +29,10 @@ impl VoteIsEarned {
         let (old, new) = (&change.old, &change.new.state);
         let is_new = !change.fresh && (old.term != new.term || old.vote != new.vote);
         let Some(candidate) = new.vote.filter(|_| is_new) else { return };
+        if candidate == change.node {
+            // A crash may have undone an earlier campaign in this term, before anybody heard of it.
+            self.0.remove(&(new.partition, new.term, candidate));
+        }
         let Some(old_term) = before.terms.at(old.last) else { return };
         let old_end = (old_term, old.last);
         // The same turn may have changed the log, before the vote or after it.

@@ -12,7 +12,7 @@ use crate::engine::clients::admit::rise::{Rise, UPGRADE};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
 use crate::eventual::is_founded;
 use crate::extra::ExtraEvent;
-use crate::ids::{ClientId, NodeId};
+use crate::ids::{ClientId, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
 use crate::ring::{Change, Level};
 use crate::time::Instant;
@@ -195,7 +195,10 @@ fn may_stop(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
 
 /// A member whose level is unknown, or too low.
 fn obstacle(needed: Level, context: &Context<'_>) -> Option<Obstacle> {
-    context.ring.nodes().find_map(|node| match context.level_of(node) {
+    let Context { ring, peers, .. } = context;
+    // A removed node may still lead the ring, and then has to read the request.
+    let deciders = ring.row(PartitionId::RING).nodes().filter(|node| peers.alive(*node));
+    ring.nodes().chain(deciders).find_map(|node| match context.level_of(node) {
         None => Some(Obstacle::Silent { node, needed }),
         Some(spoken) => (spoken < needed).then_some(Obstacle::TooOld { node, spoken, needed }),
     })
