@@ -9,6 +9,7 @@ mod directives;
 mod dump;
 mod folder;
 mod host;
+mod identity;
 mod listeners;
 mod loader;
 mod process;
@@ -112,6 +113,9 @@ async fn serve(config: Config, users: Users, parent: &mut Option<Parent>) -> Res
         Folder::refuse_beside(&files)?;
         None
     };
+    if !folder.as_ref().is_some_and(Folder::is_complete) {
+        Folder::refuse_renamed(&files)?;
+    }
     let data_dir = folder.as_ref().map_or_else(|| Folder::usual_path(&files), Folder::path);
     let (settings, extras) = settings::of(&config, &users, data_dir, folder.is_some()).await?;
     // A second server with the same line is refused by now, and has left these two files alone.
@@ -125,12 +129,14 @@ async fn serve(config: Config, users: Users, parent: &mut Option<Parent>) -> Res
         let scratch = Scratch::new(&files.dir);
         let storage = Storage::Volatile(scratch.clone(), Box::new(settings.clone()));
         let host = Arc::new(RedisHost::new(config, users, files, storage, kinds));
-        return Ok(Box::pin(standalone::run(settings, extras, scratch, sockets, host, stop)).await?);
+        let ended = Box::pin(standalone::run(settings, extras, scratch, sockets, host, stop)).await;
+        return ended.map_err(settings::by_directive);
     };
-    let host = Arc::new(RedisHost::new(config, users, files, Storage::Durable(folder), kinds));
+    let host =
+        Arc::new(RedisHost::new(config, users, files, Storage::Durable(Box::new(folder)), kinds));
     let claim = Claim::new(&settings).with_any_engines(offline::set_engines);
     let ended =
         Box::pin(standalone::run(settings, extras, claim, sockets, host.clone(), stop)).await;
     host.close();
-    Ok(ended?)
+    ended.map_err(settings::by_directive)
 }

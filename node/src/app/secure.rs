@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use driftless::NodeError;
 use driftless::settings::{ClientCertificates, Extras, Flags};
-use driftless::tls::{Check, Pem, TOOL_PROTOCOL, to_checked_server};
+use driftless::tls::{Check, Pem, TOOL_PROTOCOL, to_checked_server, with_remedy};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
 use serde::{Deserialize, Serialize};
@@ -249,7 +249,10 @@ impl Secure {
         let mut session =
             ClientConnection::new_with_alpn(rules, name, protocols).map_err(io::Error::other)?;
         while session.is_handshaking() {
-            session.complete_io(&mut stream).map_err(super::resp::name_silence)?;
+            session
+                .complete_io(&mut stream)
+                .map_err(with_remedy)
+                .map_err(super::resp::name_silence)?;
         }
         Ok(Link::Secured(Session(Arc::new(Mutex::new(session))), stream))
     }

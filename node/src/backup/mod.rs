@@ -12,6 +12,7 @@ mod draft;
 mod gzip;
 mod marks;
 mod moment;
+mod older;
 mod parts;
 mod read;
 mod script;

@@ -11,7 +11,7 @@ use crate::backup::gzip::Compressor;
 use crate::backup::marks::{HEADER, Note, OWNER, end_text, opcode, put_mark};
 use crate::backup::script::{Fault, Script};
 use crate::backup::sink::Sink;
-use crate::backup::{invalid, version};
+use crate::backup::{invalid, older, version};
 
 /// Bytes that are collected for one write.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -54,6 +54,7 @@ pub struct Writer {
     out: Output,
     /// The version of RDB that the contents so far need.
     needs: Version,
+    keeps_active_times: bool,
     keyspace: Option<u8>,
     keys: u64,
 }
@@ -99,9 +100,27 @@ impl Writer {
             Form::Rdb => version::header(version::STREAMED),
         };
         let out = Output { buffer, sum: 0, file };
-        let mut writer = Self { form, out, needs: version::LOWEST, keyspace: None, keys: 0 };
+        let mut writer = Self {
+            form,
+            out,
+            needs: version::LOWEST,
+            keeps_active_times: true,
+            keyspace: None,
+            keys: 0,
+        };
         writer.note(Note::Time(taken_at_ms))?;
         Ok(writer)
+    }
+
+    /// Leaves out when each consumer of a stream last got an entry, if only that would need Redis
+    /// 7.2. A load then takes the time at which the consumer last asked.
+    pub fn omit_active_times(&mut self) {
+        self.keeps_active_times = false;
+    }
+
+    /// The version of RDB that a reader of the contents so far must know.
+    pub fn needs(&self) -> Version {
+        self.needs
     }
 
     /// Adds a key, with its value as DUMP gives it. All times are Unix times.
@@ -114,7 +133,12 @@ impl Writer {
     ) -> io::Result<()> {
         let unreadable =
             || invalid(format!("the value of \"{}\" has an unknown form", name.escape_ascii()));
-        let (form, body) = open(payload).ok_or_else(unreadable)?;
+        let (mut form, mut body) = open(payload).ok_or_else(unreadable)?;
+        let older;
+        if form == rdb::Form::Stream3 && !self.keeps_active_times {
+            older = older::without_active_times(body).map_err(|_| unreadable())?;
+            (form, body) = (rdb::Form::Stream2, &older);
+        }
         self.select(keyspace);
         self.keys += 1;
         self.needs = self.needs.max(form.version());

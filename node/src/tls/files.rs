@@ -15,7 +15,7 @@ use rustls::server::{NoClientAuth, NoServerSessionStorage, WebPkiClientVerifier}
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig};
 
-use super::trust::{NodeVerifier, PeerVerifier};
+use super::trust::{ListedVerifier, NodeVerifier, PeerVerifier, is_of_version_1};
 use super::{GRPC, HTTP, NODE, Pem, TOOL_PROTOCOL};
 use crate::clock;
 use crate::error::NodeError;
@@ -74,13 +74,14 @@ pub(super) fn load(
     check_own(files, &own, node.as_ref().filter(|_| settings.nodes))?;
     let signers = ca.as_ref().map(|ca| certificates("tls-ca", ca)).transpose()?;
     let authorities = signers.as_deref().map(summary);
-    let expiries = [("tls-cert", &own.cert), ("tls-ca", &signers.unwrap_or_default())]
+    let signers = signers.unwrap_or_default();
+    let expiries = [("tls-cert", &own.cert), ("tls-ca", &signers)]
         .into_iter()
         .filter_map(|(name, all)| Some((name, all.iter().filter_map(expiry).min()?)))
         .collect();
     let chain = own.cert.clone();
     let own = Arc::new(SingleCertAndKey::from(own));
-    let builder = Builder { provider, own };
+    let builder = Builder { provider, own, signers };
     let mut configs = Configs { expiries, authorities, ..Configs::default() };
     if let Some(roots) = roots.as_ref().filter(|_| settings.nodes || settings.clients) {
         let verdict =
@@ -135,7 +136,7 @@ pub(super) fn own(
         .load_private_key(secret)
         .map_err(|error| wrong(key_name, key, &error.to_string()))?;
     let own = CertifiedKey::new(chain, secret);
-    match own.keys_match() {
+    match keys_match(&own) {
         Ok(()) | Err(Error::InconsistentKeys(rustls::InconsistentKeys::Unknown)) => Ok(own),
         Err(Error::InconsistentKeys(_)) => {
             let problem = format!("it does not match {cert_name}, {}", cert.display());
@@ -143,6 +144,21 @@ pub(super) fn own(
         }
         Err(error) => Err(wrong(cert_name, cert, &explain(&error))),
     }
+}
+
+/// Whether the key is that of the certificate. webpki reads one of X.509 version 1 only as an
+/// authority, but the other side of a connection may accept it.
+fn keys_match(own: &CertifiedKey) -> Result<(), Error> {
+    match own.keys_match() {
+        Err(error) if is_of_version_1(&error) => (),
+        verdict => return verdict,
+    }
+    let mut parsed = RootCertStore::empty();
+    parsed.add(own.end_entity_cert()?.clone())?;
+    // An authority has its key without the header of the sequence.
+    let certified = &parsed.roots[0].subject_public_key_info;
+    let is_same = own.key.public_key().is_some_and(|key| key.ends_with(certified));
+    if is_same { Ok(()) } else { Err(rustls::InconsistentKeys::KeyMismatch.into()) }
 }
 
 /// Checks that this node's certificate is valid now, and that other nodes accept it.
@@ -197,6 +213,9 @@ pub(super) fn explain(error: &Error) -> String {
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             "its extended key usage does not have both serverAuth and clientAuth".to_owned()
         }
+        _ if is_of_version_1(error) => "it has X.509 version 1, which Driftless cannot verify: \
+            sign it again with an extension, as by `openssl x509 -req -extfile`"
+            .to_owned(),
         why => format!("other nodes would refuse it: {why}"),
     }
 }
@@ -243,13 +262,15 @@ fn wrong(name: &'static str, path: &Path, problem: &str) -> NodeError {
 struct Builder {
     provider: Arc<CryptoProvider>,
     own: Arc<SingleCertAndKey>,
+    /// The certificates of `tls-ca`.
+    signers: Vec<CertificateDer<'static>>,
 }
 
 /// Why the choice of TLS versions cannot fail.
 pub(super) const VERSIONS: &str = "ring knows TLS 1.2 and 1.3";
 
 impl Builder {
-    /// Accepts client certificates that one of these authorities has signed.
+    /// Accepts client certificates that one of these authorities has signed, and their own.
     fn shown(
         &self,
         files: &TlsFiles,
@@ -257,10 +278,11 @@ impl Builder {
     ) -> Result<Arc<dyn ClientCertVerifier>, NodeError> {
         let provider = self.provider.clone();
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider);
-        verifier.build().map_err(|error| {
+        let signed = verifier.build().map_err(|error| {
             let path = files.ca.as_deref().unwrap_or(&files.cert);
             wrong("tls-ca", path, &error.to_string())
-        })
+        })?;
+        Ok(Arc::new(ListedVerifier::new(signed, self.signers.clone())))
     }
 
     fn server(&self, shown: Option<Arc<dyn ClientCertVerifier>>, names: &[&[u8]]) -> ServerConfig {

@@ -26,6 +26,7 @@ use tokio::time::{sleep, timeout};
 pub use client::{Check, Trust, to_checked_server, to_public_server, to_server};
 pub use pem::Pem;
 pub(crate) use refusal::Refusal;
+pub use refusal::with_remedy;
 
 pub use crate::compat::tls::*;
 use crate::error::NodeError;
@@ -254,6 +255,7 @@ impl Tls {
             Ok((true, stream)) => Some(Incoming::Node(stream)),
             Ok((false, stream)) => Some(Incoming::Client(stream)),
             Err(error) => {
+                let error = with_remedy(error);
                 let others = tracing::field::Empty;
                 tracing::warn!(%peer, ?port, %error, others, "TLS handshake failed");
                 None

@@ -1,10 +1,22 @@
-//! Explains a handshake between nodes that has failed over a certificate.
+//! Explains a handshake that has failed over a certificate.
 
 use std::{fmt, io};
 
 use rustls::{AlertDescription, Error};
 
 use super::files::explain;
+use super::trust::is_of_version_1;
+
+/// Adds the remedy to the error of a handshake, if the other side has a certificate of X.509
+/// version 1.
+pub fn with_remedy(error: io::Error) -> io::Error {
+    match Refusal::of(&error) {
+        Some(Refusal::Ours(cause)) if is_of_version_1(cause) => {
+            io::Error::new(error.kind(), format!("invalid peer certificate: {}", explain(cause)))
+        }
+        _ => error,
+    }
+}
 
 /// One side does not accept the certificate of the other.
 #[derive(Debug)]

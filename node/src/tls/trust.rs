@@ -161,6 +161,78 @@ impl ServerCertVerifier for NodeVerifier {
     }
 }
 
+/// Also accepts a client that shows the certificate of an authority itself, as OpenSSL does. The
+/// handshake proves that it has the key, with which it could sign any certificate.
+#[derive(Debug)]
+pub(super) struct ListedVerifier {
+    signed: Arc<dyn ClientCertVerifier>,
+    authorities: Vec<CertificateDer<'static>>,
+}
+
+impl ListedVerifier {
+    /// Accepts what `signed` accepts, and these certificates.
+    pub(super) fn new(
+        signed: Arc<dyn ClientCertVerifier>,
+        authorities: Vec<CertificateDer<'static>>,
+    ) -> Self {
+        Self { signed, authorities }
+    }
+}
+
+impl ClientCertVerifier for ListedVerifier {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.signed.root_hint_subjects()
+    }
+
+    fn verify_client_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        let is_listed = || self.authorities.iter().any(|it| it[..] == certificate[..]);
+        match self.signed.verify_client_cert(certificate, between, now) {
+            // webpki has checked the dates before it refuses an authority with this error.
+            Err(error) if is_of_webpki(&error, "CaUsedAsEndEntity") && is_listed() => {
+                Ok(ClientCertVerified::assertion())
+            }
+            verdict => verdict,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.signed.verify_tls12_signature(message, certificate, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.signed.verify_tls13_signature(message, certificate, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.signed.supported_verify_schemes()
+    }
+}
+
+/// Whether a certificate is refused because it has X.509 version 1.
+pub(super) fn is_of_version_1(error: &Error) -> bool {
+    is_of_webpki(error, "UnsupportedCertVersion")
+}
+
+/// rustls has no variants for some errors of webpki, and passes them on without their type.
+fn is_of_webpki(error: &Error, name: &str) -> bool {
+    matches!(error, Error::InvalidCertificate(CertificateError::Other(it)) if it.to_string() == name)
+}
+
 /// Accepts other nodes as clients. Their certificates must be valid for clients and for servers. A
 /// certificate for clients only, as users have, is not enough.
 #[derive(Debug)]

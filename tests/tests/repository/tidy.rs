@@ -399,6 +399,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "tests/tests/nodes/clients.rs",
             "tests/tests/nodes/releases/contents.rs",
             "tests/tests/repository/manual.rs",
+            "tests/tests/nodes/redis_server/streams.rs",
         ],
     ),
     ("house", "context", &[]),

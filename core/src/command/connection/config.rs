@@ -252,7 +252,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Resets the counters of INFO.",
         "O(1)",
     ),
-    command("config|rewrite", 2, Run::Answer(|_, _, reply| reply.error(NO_FILE))).docs(
+    command("config|rewrite", 2, Run::Answer(rewrite)).docs(
         "server",
         "2.8.0",
         "Not supported: nodes never change their configuration file.",
@@ -268,7 +268,14 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .multiple()]),
 ];
 
-const NO_FILE: &str = "ERR The server is running without a config file";
+/// CONFIG REWRITE.
+fn rewrite(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
+    reply.error(if caller.facts.settings.is_standalone() {
+        "ERR CONFIG REWRITE is not supported: edit the config file or the command line"
+    } else {
+        "ERR The server is running without a config file"
+    });
+}
 
 /// CONFIG RESETSTAT.
 fn reset_counters(_: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> Effect {
@@ -301,7 +308,10 @@ fn set(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> E
         let value = args.at(2 * pair + 1);
         let Some(at) = find(name) else {
             let is_fixed = |(fixed, _): &(&str, _)| fixed.as_bytes().eq_ignore_ascii_case(name);
-            if settings.further.iter().any(is_fixed) {
+            if settings.is_standalone() && name.eq_ignore_ascii_case(b"client-output-buffer-limit")
+            {
+                refuse(reply, name, "all clients have one limit: set client-output-bytes");
+            } else if settings.further.iter().any(is_fixed) {
                 refuse(reply, name, IMMUTABLE);
             } else {
                 let why = b"ERR Unknown option or number of arguments for CONFIG SET - '";

@@ -132,6 +132,7 @@ impl Config {
             "user" => self.users.push(directive.clone()),
             "loadmodule" => self.modules.push(bundled_module(&directive.values[0])?),
             "save" => value = self.with_earlier_rules(&value)?,
+            "dbfilename" if value.is_empty() => (),
             "dbfilename" | "appendfilename" | "appenddirname" if !is_file_name(&value) => {
                 return Err("it takes the name of a file, and no path".to_owned());
             }
@@ -187,9 +188,14 @@ fn value_of(form: Form, values: &[String]) -> Result<String, String> {
             word.map(|it| (*it).to_owned()).ok_or(format!("it takes one of: {}", words.join(", ")))
         }
         (_, []) => Err("wrong number of arguments: its value is missing".to_owned()),
-        (_, _) => {
+        (_, [first, ..]) if first.starts_with("--") => {
+            Err("wrong number of arguments: its value is missing, so it has taken the next flag"
+                .to_owned())
+        }
+        (_, [_, second, ..]) if second.starts_with('#') => {
             Err("wrong number of arguments: it takes one value, and no comment behind it"
                 .to_owned())
         }
+        (_, _) => Err("wrong number of arguments: it takes one value".to_owned()),
     }
 }

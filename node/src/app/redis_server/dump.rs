@@ -9,7 +9,9 @@ use std::path::{Path, PathBuf};
 
 use driftless::backup::{Form, Format, Moment, Writer};
 use driftless::{clock, usage};
+use driftless_core::rdb::Version;
 
+use super::identity::Identity;
 use super::redis_files::{RedisFiles, at, digest};
 use crate::app::resp::Connection;
 
@@ -20,21 +22,52 @@ const SPARE_BYTES: u64 = 8 << 20;
 /// The first field of an RDB file of Driftless, behind the magic word and the version.
 const OWN_FIELD: &[u8] = b"\xfa\x09driftless";
 const HEADER_BYTES: usize = 9;
+/// The version of Redis 7.0. It stands in if no file of Redis shows another.
+const USUAL_VERSION: Version = Version(10);
+const ASIDE: &str = "before-driftless";
 
 /// A complete dump that does not have its name yet. Dropping it removes its file.
 #[derive(Debug)]
 pub(super) struct Draft {
     path: PathBuf,
     target: PathBuf,
+    /// The version that its reader must know.
+    needs: Version,
 }
 
 impl Draft {
     /// Writes the keys of this moment.
     pub(super) fn write(files: &RedisFiles, node: &mut Connection) -> io::Result<Self> {
+        if files.names.dbfilename.is_empty() {
+            return Err(io::Error::other("dbfilename is empty"));
+        }
         let name = format!("{}{}", prefix(files), std::process::id());
-        let draft = Self { path: files.dir.join(name), target: files.dump() };
-        draft.fill(&files.dir, node).map_err(at(&draft.target))?;
+        let mut draft =
+            Self { path: files.dir.join(name), target: files.dump(), needs: USUAL_VERSION };
+        draft.needs = draft.fill(&files.dir, node).map_err(at(&draft.target))?;
         Ok(draft)
+    }
+
+    /// That which it will have under its name.
+    pub(super) fn identity(&self) -> io::Result<Identity> {
+        Ok(Identity::of(&fs::metadata(&self.path).map_err(at(&self.path))?))
+    }
+
+    /// Warns if the Redis that has run here could not load it. It must be published.
+    pub(super) fn warn_if_too_new(&self, files: &RedisFiles) {
+        let aside = self.target.with_added_extension(ASIDE);
+        let mut of_redis = [aside].into_iter().chain(files.aof_parts().unwrap_or_default());
+        if self.needs <= of_redis.find_map(|it| version_of(&it)).unwrap_or(USUAL_VERSION) {
+            return;
+        }
+        let (release, cause) = match self.needs.0 {
+            ..=7 => ("3.2", "its header"),
+            8..=9 => ("5.0", "streams"),
+            10 => ("7.0", "functions, or streams after XGROUP or a deletion"),
+            11..=12 => ("7.4", "hash fields with a TTL"),
+            13.. => ("8.8", "stream entries that XNACK has released"),
+        };
+        tracing::warn!("{} needs Redis {release} or later, for {cause}", self.target.display());
     }
 
     pub(super) fn digest(&self) -> io::Result<String> {
@@ -52,9 +85,11 @@ impl Draft {
         publish().map_err(at(&self.target))
     }
 
-    fn fill(&self, dir: &Path, node: &mut Connection) -> io::Result<()> {
+    fn fill(&self, dir: &Path, node: &mut Connection) -> io::Result<Version> {
         let format = Format { form: Form::Rdb, compressed: false };
         let mut writer = Writer::create(&self.path, format, clock::wall().0)?;
+        // Any worker that polls would otherwise bar the way back to Redis 7.0.
+        writer.omit_active_times();
         let mut moment = Moment::begin(node.call(&Moment::BEGIN)?, &mut writer)?;
         node.repeat(&Moment::NEXT, PAGES_AHEAD, |page| {
             if usage::volume(dir).is_some_and(|volume| volume.free < SPARE_BYTES) {
@@ -62,7 +97,8 @@ impl Draft {
             }
             moment.take(page, &mut writer)
         })?;
-        writer.finish().map(drop)
+        let needs = writer.needs();
+        writer.finish().map(|_| needs)
     }
 }
 
@@ -96,15 +132,22 @@ pub(super) fn is_own(dump: &Path) -> io::Result<bool> {
     Ok(head.get(HEADER_BYTES..) == Some(OWN_FIELD))
 }
 
+/// The version in the header, if this is an RDB file of Redis.
+fn version_of(path: &Path) -> Option<Version> {
+    let mut head = [0; HEADER_BYTES];
+    File::open(path).ok()?.read_exact(&mut head).ok()?;
+    str::from_utf8(head.strip_prefix(b"REDIS")?).ok()?.parse().ok().map(Version)
+}
+
 /// Gives a dump of Redis a name that no file has yet.
 fn keep_aside(dump: &Path) -> io::Result<()> {
     if !dump.try_exists()? || is_own(dump)? {
         return Ok(());
     }
-    let (mut aside, mut number) = (dump.with_added_extension("before-driftless"), 1);
+    let (mut aside, mut number) = (dump.with_added_extension(ASIDE), 1);
     while aside.symlink_metadata().is_ok() {
         number += 1;
-        aside = dump.with_added_extension(format!("before-driftless-{number}"));
+        aside = dump.with_added_extension(format!("{ASIDE}-{number}"));
     }
     // Not every file system has links.
     fs::hard_link(dump, &aside).or_else(|_| fs::rename(dump, &aside))?;

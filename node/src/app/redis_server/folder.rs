@@ -12,7 +12,8 @@ use driftless::disk::{RECORD_FILE, create_directory, private_draft};
 use serde::{Deserialize, Serialize};
 
 use super::dump;
-use super::redis_files::{Names, RedisFiles, at};
+use super::identity::{Identity, Stayed};
+use super::redis_files::{Names, RedisFiles, Source, at};
 
 /// The name of the folder for the usual names of files, and the beginning of all others.
 const USUAL: &str = "driftless";
@@ -31,6 +32,8 @@ struct Record {
     complete: bool,
     /// The name of the folder. One that has another by now was moved away.
     folder: String,
+    /// That of the record's own file. It has another if the folder has been copied.
+    identity: Option<Identity>,
     #[serde(flatten)]
     names: Names,
     #[serde(flatten)]
@@ -46,35 +49,73 @@ pub(super) struct Known {
     aof: Option<String>,
     /// A dump that was left unread because of `appendonly yes`.
     unread_dump: Option<String>,
+    #[serde(default)]
+    stayed: Stayed,
+}
+
+/// Why a start neither loads a file of Redis nor goes on beside it.
+#[derive(Clone, Copy, Debug)]
+enum Doubt {
+    Changed,
+    PutBack,
+    Unread,
+}
+
+impl Doubt {
+    /// `is_known`: by its contents. `has_stayed` is `None` if the folder is a copy.
+    fn of(is_known: bool, has_stayed: Option<bool>) -> Option<Self> {
+        match (is_known, has_stayed) {
+            (true, Some(true) | None) => None,
+            (true, Some(false)) => Some(Self::PutBack),
+            (false, Some(true)) => Some(Self::Unread),
+            (false, Some(false) | None) => Some(Self::Changed),
+        }
+    }
+
+    fn text(self) -> &'static str {
+        match self {
+            Self::Changed => {
+                "is not what this server has taken over or saved, so Redis may have run here \
+                 meanwhile"
+            }
+            Self::PutBack => "has been put back or written again, as when a backup is restored",
+            Self::Unread => "has never been loaded, because `appendonly` had another value",
+        }
+    }
 }
 
 impl Known {
     /// The files that lie there now, if the node has the keys that Redis would load.
     pub(super) fn now(files: &RedisFiles) -> io::Result<Self> {
         let Names { appendonly, uses_dump, .. } = files.names;
+        let stayed = Stayed::now(files);
         let dump = if uses_dump { files.digest_of_dump()? } else { None };
         let aof = if appendonly { files.digest_of_aof()? } else { None };
         Ok(if appendonly && aof.is_none() {
-            Self { unread_dump: dump, ..Self::default() }
+            Self { unread_dump: dump, stayed, ..Self::default() }
         } else {
-            Self { dumps: Vec::from_iter(dump), aof, unread_dump: None }
+            Self { dumps: Vec::from_iter(dump), aof, unread_dump: None, stayed }
         })
     }
 
     /// All files that lie there now. Redis would replace them with the keys in its memory.
     pub(super) fn superseded(files: &RedisFiles) -> io::Result<Self> {
         let dumps = Vec::from_iter(files.digest_of_dump()?);
-        Ok(Self { dumps, aof: files.digest_of_aof()?, unread_dump: None })
+        Ok(Self {
+            dumps,
+            aof: files.digest_of_aof()?,
+            unread_dump: None,
+            stayed: Stayed::now(files),
+        })
     }
 }
 
 impl Folder {
-    /// Locks the folder of the server with these files, or makes one. Fails if Redis has written
-    /// files since the last run.
+    /// Locks the folder of the server with these files, or makes one. Fails if the files of
+    /// Redis have been written or put back since the last run.
     pub(super) fn take(files: &RedisFiles) -> io::Result<Self> {
         // Two servers that start at once must not make two folders for the same files.
-        let choosing = File::open(&files.dir).map_err(at(&files.dir))?;
-        choosing.lock().map_err(at(&files.dir))?;
+        let _choosing = lock_dir(files)?;
         let path = match find(files)? {
             Some((path, _)) => path,
             None => vacant_path(files),
@@ -87,7 +128,7 @@ impl Folder {
         let record = Record { folder: name_of(&path), ..Record::read(&path)?.unwrap_or_default() };
         let mut folder = Self { path, record, _lock: lock };
         if folder.record.complete {
-            folder.refuse_other_files(files)?;
+            folder.check_files(files)?;
         } else {
             folder.record.names = files.names.clone();
             folder.write()?;
@@ -106,6 +147,40 @@ impl Folder {
              folder away, or choose another dir or dbfilename",
             path.display()
         )))
+    }
+
+    /// Refuses to load a file that a stopped server has had under another name, because the folder
+    /// of that server may have newer writes. Beside a running one, the file is a copy for a second
+    /// server.
+    pub(super) fn refuse_renamed(files: &RedisFiles) -> io::Result<()> {
+        let Some(Source::Dump(file) | Source::Aof(file)) = files.source()? else { return Ok(()) };
+        let mut others = Vec::new();
+        for path in folders(files)? {
+            let record = Record::read(&path)?.unwrap_or_default();
+            if record.complete && record.folder == name_of(&path) {
+                others.push((path, record));
+            }
+        }
+        if others.is_empty() {
+            return Ok(());
+        }
+        let now = Known::now(files)?;
+        for (path, Record { known, names, .. }) in others {
+            let has_had_it = if files.names.appendonly {
+                known.aof == now.aof
+            } else {
+                now.dumps.iter().any(|it| known.dumps.contains(it))
+            };
+            if has_had_it && !is_running(files, &path)? {
+                let (file, other, flags) = (file.display(), path.display(), names.flags());
+                return Err(io::Error::other(format!(
+                    "a server with other file names has taken over or saved {file}, and its folder \
+                     {other} may have newer writes. To go on with the keys of that folder, start \
+                     with `{flags}`. To go on with those of the file, move {other} away"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// The folder that these names get, unless another server has it.
@@ -146,39 +221,79 @@ impl Folder {
         self.change(|record| record.names = names.clone())
     }
 
-    /// Runs `replace`, which puts the dump with this digest in the place of the present one.
+    /// Runs `replace`, which puts this dump in the place of the present one.
     pub(super) fn replace_dump(
         &mut self,
         digest: &str,
+        identity: Identity,
         replace: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
-        self.change(|record| record.known.dumps.push(digest.to_owned()))?;
+        self.change(|record| {
+            record.known.dumps.push(digest.to_owned());
+            record.known.stayed.dumps.push(identity.clone());
+        })?;
         replace()?;
         // An older dump that returns has been put there on purpose.
-        self.change(|record| record.known.dumps = vec![digest.to_owned()])
+        self.change(|record| {
+            record.known.dumps = vec![digest.to_owned()];
+            record.known.stayed.dumps = vec![identity];
+        })
     }
 
-    fn refuse_other_files(&self, files: &RedisFiles) -> io::Result<()> {
-        let (known, now) = (&self.record.known, Known::now(files)?);
-        let is_new = |dump: &String| {
-            let stays_unread = files.names.appendonly && known.unread_dump.as_ref() == Some(dump);
-            !known.dumps.contains(dump) && !stays_unread
-        };
-        // Redis would not load this dump, and has not written it.
-        let is_void = || io::Result::Ok(files.names.appendonly && dump::is_own(&files.dump())?);
-        let other = if now.aof.is_some() && now.aof != known.aof {
-            files.aof()?.unwrap_or_default()
-        } else if now.dumps.iter().chain(&now.unread_dump).any(is_new) && !is_void()? {
-            files.dump()
+    /// Refuses files of Redis that may be meant to be loaded, and notes which ones lie there.
+    fn check_files(&mut self, files: &RedisFiles) -> io::Result<()> {
+        let now = Known::now(files)?;
+        let is_copy = self.record.identity != Identity::at(&self.path.join(RECORD_FILE));
+        let doubts = self.doubts(files, &now, is_copy)?;
+        if !doubts.is_empty() {
+            return Err(self.refusal(&doubts));
+        }
+        if is_copy {
+            self.record.known.stayed = now.stayed;
+            return self.write();
+        }
+        self.change(|record| record.known.stayed.keep_only(&now.stayed))
+    }
+
+    fn doubts(
+        &self,
+        files: &RedisFiles,
+        now: &Known,
+        is_copy: bool,
+    ) -> io::Result<Vec<(PathBuf, Doubt)>> {
+        let (known, mut doubts) = (&self.record.known, Vec::new());
+        if now.aof.is_some() {
+            let has_stayed = (!is_copy).then(|| known.stayed.has_aof_of(&now.stayed));
+            let doubt = Doubt::of(now.aof == known.aof, has_stayed);
+            doubts.extend(files.aof()?.zip(doubt));
+        }
+        let Some(dump) = now.dumps.first().or(now.unread_dump.as_ref()) else { return Ok(doubts) };
+        let is_known = known.dumps.contains(dump);
+        let is_unread = known.unread_dump.as_ref() == Some(dump);
+        let has_stayed = (!is_copy).then(|| known.stayed.has_dump_of(&now.stayed));
+        let doubt = if files.names.appendonly {
+            // Redis would not load this dump, so it only shows whether Redis has run here.
+            let is_void = is_known || is_unread || has_stayed == Some(true);
+            (!is_void && !dump::is_own(&files.dump())?).then_some(Doubt::Changed)
+        } else if is_unread && !is_known {
+            Some(Doubt::Unread)
         } else {
-            return Ok(());
+            Doubt::of(is_known, has_stayed)
         };
-        let (other, own) = (other.display(), self.path.display());
-        Err(io::Error::other(format!(
-            "{other} is not what this server has taken over or saved, so Redis may have run here \
-             meanwhile, and both may have writes that the other lacks. To go on with the keys of \
-             Redis, move {own} away. To go on with those of Driftless, move {other} away"
-        )))
+        doubts.extend(doubt.map(|doubt| (files.dump(), doubt)));
+        Ok(doubts)
+    }
+
+    fn refusal(&self, doubts: &[(PathBuf, Doubt)]) -> io::Error {
+        let (file, doubt) = &doubts[0];
+        let all: Vec<_> = doubts.iter().map(|(file, _)| file.display().to_string()).collect();
+        let (file, doubt, all) = (file.display(), doubt.text(), all.join(" and "));
+        let own = self.path.display();
+        io::Error::other(format!(
+            "{file} {doubt}. It may have keys that {own} lacks, and lack newer writes. To go on \
+             with the keys of Redis, move {own} away. To go on with those of Driftless, move {all} \
+             away"
+        ))
     }
 
     fn change(&mut self, change: impl FnOnce(&mut Record)) -> io::Result<()> {
@@ -190,12 +305,16 @@ impl Folder {
         self.write().inspect_err(|_| self.record = before)
     }
 
-    fn write(&self) -> io::Result<()> {
+    fn write(&mut self) -> io::Result<()> {
         let path = self.path.join(RECORD_FILE);
-        let write = || {
+        let mut write = || {
             let draft = path.with_extension("new");
             let mut file = private_draft(&draft)?;
+            let empty = file.metadata()?;
+            self.record.identity = Some(Identity::of(&empty));
             file.write_all(toml::to_string(&self.record).map_err(io::Error::other)?.as_bytes())?;
+            // Where the time cannot be set, each start takes the folder for a copy.
+            _ = empty.modified().and_then(|time| file.set_modified(time));
             file.sync_all()?;
             fs::rename(draft, &path)?;
             File::open(&self.path)?.sync_all()
@@ -261,16 +380,7 @@ pub(in crate::app) fn refuse_incomplete(data_dir: &Path) -> Result<(), NodeError
 /// The folder of an earlier run of this server.
 fn find(files: &RedisFiles) -> io::Result<Option<(PathBuf, Record)>> {
     let usual = Folder::usual_path(files);
-    let mut others = Vec::new();
-    for entry in fs::read_dir(&files.dir).map_err(at(&files.dir))? {
-        let entry = entry?;
-        if entry.file_name().to_string_lossy().starts_with(USUAL) && entry.path() != usual {
-            others.push(entry.path());
-        }
-    }
-    others.sort_unstable();
-    // A folder that this user cannot enter is that of another server.
-    others.retain(|path| path.join(RECORD_FILE).exists());
+    let others = folders(files)?.into_iter().filter(|path| *path != usual);
     for path in usual.is_dir().then(|| usual.clone()).into_iter().chain(others) {
         let Some(record) = Record::read(&path)? else { continue };
         if path != usual && record.folder != name_of(&path) {
@@ -281,6 +391,21 @@ fn find(files: &RedisFiles) -> io::Result<Option<(PathBuf, Record)>> {
         }
     }
     Ok(None)
+}
+
+/// The folders in `dir` that have a record, by name.
+fn folders(files: &RedisFiles) -> io::Result<Vec<PathBuf>> {
+    let mut all = Vec::new();
+    for entry in fs::read_dir(&files.dir).map_err(at(&files.dir))? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with(USUAL) {
+            all.push(entry.path());
+        }
+    }
+    all.sort_unstable();
+    // A folder that this user cannot enter is that of another server.
+    all.retain(|path| path.join(RECORD_FILE).exists());
+    Ok(all)
 }
 
 fn name_of(path: &Path) -> String {
@@ -303,6 +428,19 @@ fn vacant_path(files: &RedisFiles) -> PathBuf {
         path = format!("{}-{number}", usual.display()).into();
     }
     path
+}
+
+/// Waits until no other server chooses its folder.
+fn lock_dir(files: &RedisFiles) -> io::Result<File> {
+    let dir = File::open(&files.dir).map_err(at(&files.dir))?;
+    dir.lock().map_err(at(&files.dir))?;
+    Ok(dir)
+}
+
+fn is_running(files: &RedisFiles, folder: &Path) -> io::Result<bool> {
+    // Its server must not find the folder locked by this test.
+    let _choosing = lock_dir(files)?;
+    Ok(lock(folder).is_err())
 }
 
 fn lock(path: &Path) -> io::Result<File> {

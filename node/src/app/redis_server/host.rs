@@ -29,7 +29,7 @@ const LONGEST_PAUSE: &str = "86400000";
 /// Where writes go.
 #[derive(Debug)]
 pub(super) enum Storage {
-    Durable(Folder),
+    Durable(Box<Folder>),
     /// Nowhere, until a client asks for more. The node has these settings.
     Volatile(Scratch, Box<Settings>),
 }
@@ -91,7 +91,7 @@ impl RedisHost {
     /// Loads what Redis would load. Returns whether there was anything.
     fn load(&self, node: &dyn Running) -> io::Result<bool> {
         let Some(source) = self.files.source()? else {
-            if self.files.dump().exists() {
+            if matches!(self.files.existing_dump(), Ok(Some(_))) {
                 tracing::warn!(
                     "starts empty beside {}, as Redis does with `appendonly yes`. To load it, \
                      delete the folder of Driftless in dir, and start once with `appendonly no`",
@@ -138,7 +138,7 @@ impl RedisHost {
         let known = Known::superseded(&self.files)?;
         scratch.make_durable(settings, || folder.complete(known))?;
         tracing::info!("stores its keys in {} from now on", folder.path().display());
-        *storage = Storage::Durable(folder);
+        *storage = Storage::Durable(Box::new(folder));
         Ok(())
     }
 
@@ -156,10 +156,11 @@ impl RedisHost {
         let draft = Draft::write(&self.files, &mut connect(node)?)?;
         let (digest, publish) = (draft.digest()?, || draft.publish(self.dump_mode));
         match &mut *self.storage() {
-            Storage::Durable(folder) => folder.replace_dump(&digest, publish)?,
+            Storage::Durable(folder) => folder.replace_dump(&digest, draft.identity()?, publish)?,
             Storage::Volatile(..) => publish()?,
         }
         tracing::info!("DB saved on disk, in {}", self.files.dump().display());
+        draft.warn_if_too_new(&self.files);
         Ok(())
     }
 }
@@ -223,7 +224,19 @@ impl Host for RedisHost {
         if let Err(error) = dump::remove_drafts(&self.files) {
             tracing::warn!(%error, "cannot remove an unfinished dump");
         }
-        if is_complete { Ok(()) } else { self.fill_folder(node) }
+        if !is_complete {
+            return self.fill_folder(node);
+        }
+        let aof = self.files.aof().unwrap_or_default().filter(|_| self.files.names.appendonly);
+        if let Some(file) = aof.or(self.files.existing_dump().unwrap_or_default()) {
+            tracing::info!(
+                "does not load {}. To restore a backup, stop the server and move {} away: see \
+                 docs/redis-server.md",
+                file.display(),
+                own.display()
+            );
+        }
+        Ok(())
     }
 
     fn announce(&self) {

@@ -36,6 +36,18 @@ pub(super) enum Source {
 }
 
 impl Names {
+    /// The flags that choose the files which a start loads.
+    pub(super) fn flags(&self) -> String {
+        let Self { dbfilename, appenddirname, appendfilename, .. } = self;
+        if self.appendonly {
+            format!(
+                "--appendonly yes --appenddirname {appenddirname} --appendfilename {appendfilename}"
+            )
+        } else {
+            format!("--dbfilename {dbfilename}")
+        }
+    }
+
     /// Whether both are of one server: Redis would find the keys of `earlier` under these names.
     pub(super) fn continues(&self, earlier: &Self) -> bool {
         let same_dump = self.dbfilename == earlier.dbfilename;
@@ -67,12 +79,17 @@ impl RedisFiles {
         self.dir.join(&self.names.dbfilename)
     }
 
+    /// An empty `dbfilename` names no file.
+    pub(super) fn existing_dump(&self) -> io::Result<Option<PathBuf>> {
+        if self.names.dbfilename.is_empty() { Ok(None) } else { existing(self.dump()) }
+    }
+
     /// With `appendonly yes`, Redis never reads the dump, even if there is no append-only file.
     pub(super) fn source(&self) -> io::Result<Option<Source>> {
         if self.names.appendonly {
             Ok(self.aof()?.map(Source::Aof))
         } else {
-            Ok(existing(self.dump())?.map(Source::Dump))
+            Ok(self.existing_dump()?.map(Source::Dump))
         }
     }
 
@@ -87,15 +104,21 @@ impl RedisFiles {
     }
 
     pub(super) fn digest_of_dump(&self) -> io::Result<Option<String>> {
-        existing(self.dump())?.map(|path| digest(&[path])).transpose()
+        self.existing_dump()?.map(|path| digest(&[path])).transpose()
     }
 
     /// One digest of all append-only files.
     pub(super) fn digest_of_aof(&self) -> io::Result<Option<String>> {
-        let Some(first) = self.aof()? else { return Ok(None) };
+        let parts = self.aof_parts()?;
+        if parts.is_empty() { Ok(None) } else { digest(&parts).map(Some) }
+    }
+
+    /// All append-only files, in the order of their names.
+    pub(super) fn aof_parts(&self) -> io::Result<Vec<PathBuf>> {
+        let Some(first) = self.aof()? else { return Ok(Vec::new()) };
         let folder = self.dir.join(&self.names.appenddirname);
         if !first.starts_with(&folder) {
-            return digest(&[first]).map(Some);
+            return Ok(vec![first]);
         }
         let mut paths = Vec::new();
         for entry in fs::read_dir(&folder).map_err(at(&folder))? {
@@ -107,7 +130,7 @@ impl RedisFiles {
             }
         }
         paths.sort_unstable();
-        digest(&paths).map(Some)
+        Ok(paths)
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use driftless::disk;
 use driftless::link::Newcomer;
 use driftless::settings::{Bytes, ClientCertificates, Extras, Flags, Settings, all_rows};
+use driftless::{NodeError, disk};
 use driftless_core::config::Fsync;
 use driftless_core::room::parse_bytes;
 
@@ -40,13 +40,25 @@ pub(super) async fn of(
     let kept = if is_stored { disk::recall(&flags)? } else { None };
     let mut settings = match kept {
         Some((flags, membership)) => Settings { membership, ..Settings::check_founded(&flags)? },
-        None => Newcomer::with(&flags, &extras)?.settle().await?,
+        None => Newcomer::with(&flags, &extras).map_err(by_directive)?.settle().await?,
     };
     // The node only shows these: it gets its sockets from `listeners`.
     let port = config.number("port");
     settings.clients_at.set_port(if port > 0 { port } else { config.number("tls-port") });
     settings.own.gossip_port = 0;
     Ok((settings, extras))
+}
+
+/// Names the directive in an error of a file for TLS, where the node names its own setting.
+pub(super) fn by_directive(error: NodeError) -> Failure {
+    let NodeError::Setting { name, problem } = &error else { return error.into() };
+    let directive = match *name {
+        "tls-cert" => "tls-cert-file",
+        "tls-key" => "tls-key-file",
+        "tls-ca" => "tls-ca-cert-file",
+        _ => return error.into(),
+    };
+    format!("{directive}: {problem}").into()
 }
 
 /// Writes are synced before their reply, unless the line has an append-only file and asks for less.

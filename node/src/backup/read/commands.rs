@@ -108,7 +108,7 @@ impl Commands<'_, '_> {
             (Stage::Lines, What::Wrong(problem)) => {
                 self.reading.tell(|target| target.wrong_line(place, problem))?;
             }
-            (Stage::Lines, What::Broken(problem)) => {
+            (Stage::Lines, What::Broken(problem) | What::TooLarge(problem)) => {
                 let problem = format!("{problem}: nothing from here on was sent");
                 self.reading.tell(|target| target.wrong_line(place, &problem))?;
                 return Ok(false);
@@ -122,7 +122,11 @@ impl Commands<'_, '_> {
                 return damaged("the file is cut: it ends within this command");
             }
             (_, What::Wrong(problem)) => return damaged(problem),
-            (_, What::Broken(problem)) => return damaged(&problem),
+            (_, What::TooLarge(problem)) if self.reading.is_aof => {
+                let way_out = "run BGREWRITEAOF in Redis first, with `aof-use-rdb-preamble yes`";
+                return damaged(&format!("{problem}: {way_out}"));
+            }
+            (_, What::Broken(problem) | What::TooLarge(problem)) => return damaged(&problem),
         }
         Ok(true)
     }

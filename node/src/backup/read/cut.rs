@@ -1,7 +1,7 @@
 //! Cuts a file into commands: lines as typed at a prompt, or RESP arrays. The file comes in pieces
 //! of any size.
 
-use driftless_core::resp::{ArgsBuffer, Parsed, parse_more};
+use driftless_core::resp::{ArgsBuffer, MOST_ARGUMENTS, ParseError, Parsed, parse_more};
 
 use super::split;
 use crate::answer::put_command;
@@ -52,6 +52,8 @@ pub(super) enum What {
     Unfinished,
     /// Not a command, and the beginning of the next one is unknown.
     Broken(String),
+    /// An array beyond this limit. The beginning of the next command is unknown.
+    TooLarge(String),
     /// A line that ends the load.
     Leave,
 }
@@ -99,7 +101,10 @@ impl Cutter {
             }
             Ok(Parsed::Incomplete { .. }) if !self.ended => None,
             Ok(Parsed::Incomplete { .. }) => Some(What::Unfinished),
-            Err(error) => Some(What::Broken(error.to_string())),
+            Err(error) => Some(match exceeded_limit(rest, error) {
+                Some(limit) => What::TooLarge(format!("the command exceeds the limit of {limit}")),
+                None => What::Broken(error.to_string()),
+            }),
         }
     }
 
@@ -164,6 +169,27 @@ fn first_word(text: &[u8]) -> (&[u8], &[u8]) {
     (word, rest.trim_ascii_start())
 }
 
+/// The limit that has caused this error in the array at the start of `bytes`, unless a length is no
+/// number.
+fn exceeded_limit(bytes: &[u8], error: ParseError) -> Option<String> {
+    let mut rest = bytes;
+    let declared = |rest: &mut &[u8]| {
+        let (line, behind) = rest.split_at(rest.iter().position(|&byte| byte == b'\r')?);
+        *rest = behind.get(2..).unwrap_or_default();
+        str::from_utf8(line.get(1..)?).ok()?.parse::<usize>().ok()
+    };
+    let count = declared(&mut rest)?;
+    if error == ParseError::MultibulkLength {
+        return (count > MOST_ARGUMENTS).then(|| format!("{MOST_ARGUMENTS} arguments"));
+    }
+    for _ in 0..count {
+        let length = declared(&mut rest)?;
+        let Some(behind) = rest.get(length.saturating_add(2)..) else { break };
+        rest = behind;
+    }
+    (error == ParseError::BulkLength).then(|| format!("{} MB", MOST_BYTES >> 20))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -178,7 +204,7 @@ mod tests {
         cutter.end();
         loop {
             let Some(cut) = cutter.next(&mut out) else { return (cuts, out) };
-            let broken = matches!(cut.what, What::Broken(_) | What::Unfinished);
+            let broken = matches!(cut.what, What::Broken(_) | What::TooLarge(_) | What::Unfinished);
             cuts.push(cut);
             if broken {
                 return (cuts, out);

@@ -9,7 +9,7 @@ use driftless_tests::cluster::{Cluster, binary, until};
 use super::{Dir, assert_has, sample};
 use crate::ulimit;
 
-const AOF: &str = "--appendonly yes";
+pub(super) const AOF: &str = "--appendonly yes";
 const MANIFEST: &str = "appendonlydir/appendonly.aof.manifest";
 const TAIL: &str = "appendonlydir/appendonly.aof.1.incr.aof";
 
@@ -22,7 +22,7 @@ fn arrays(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<u8> {
 }
 
 /// Append-only files with a base of ten keys, and these commands behind it.
-fn write_aof(dir: &Dir, tail: &[u8]) {
+pub(super) fn write_aof(dir: &Dir, tail: &[u8]) {
     dir.write("appendonlydir/appendonly.aof.1.base.rdb", sample("redis-6.2.rdb"));
     dir.write(TAIL, [&arrays(["SELECT 0"]), tail].concat());
     let manifest = "file appendonly.aof.1.base.rdb seq 1 type b\n\
@@ -65,6 +65,8 @@ fn a_dump_loads_in_full_whatever_maxmemory_is() {
 fn what_cannot_be_loaded_ends_the_start_by_name() {
     let whole = sample("redis-6.2.rdb");
     let cut = [&arrays(["SET a 1"])[..], b"*3\r\n$3\r\nSE"].concat();
+    let large = b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$70000000\r\nxx";
+    let long = b"*1100002\r\n$5\r\nRPUSH\r\n";
     for (name, bytes, line, cause) in [
         ("dump.rdb", &whole[..whole.len() - 20], "", "dump.rdb"),
         ("dump.rdb", b"", "", "no RDB file"),
@@ -72,6 +74,9 @@ fn what_cannot_be_loaded_ends_the_start_by_name() {
         ("appendonly.aof", &arrays(["SET a 1", "JSON.SET b $ 1"]), AOF, "JSON.SET"),
         ("appendonly.aof", &arrays(["SELECT 16", "SET a 1"]), AOF, "16"),
         ("appendonly.aof", &cut, "--appendonly yes --aof-load-truncated no", "is cut"),
+        ("appendonly.aof", large, AOF, "limit of 64 MB: run BGREWRITEAOF in Redis"),
+        ("appendonly.aof", long, AOF, "limit of 1048576 arguments: run BGREWRITEAOF in Redis"),
+        ("appendonly.aof", b"*2\r\n$3\r\nDEL\r\n$x\r\n", AOF, "invalid bulk length"),
         (MANIFEST, b"file absent.aof seq 1 type i\n", AOF, "absent.aof"),
     ] {
         let dir = Dir::new();
@@ -151,6 +156,32 @@ fn files_that_redis_has_written_meanwhile_are_refused_with_both_ways_on() {
         // A new name within `dir` is far enough.
         dir.rename("driftless", "driftless.old");
         assert_eq!(dir.start(line).ask("get number"), number, "{line}");
+    }
+}
+
+#[test]
+fn one_refusal_names_all_files_that_redis_has_written() {
+    let dir = Dir::new();
+    assert_eq!(dir.start(AOF).ask("set a 1"), "OK");
+    dir.write("dump.rdb", sample("dump.rdb"));
+    write_aof(&dir, b"");
+    let both = format!("move {} and {} away", dir.path(MANIFEST), dir.path("dump.rdb"));
+    assert_has(&dir.refusal(AOF), &both);
+    dir.shell(&format!("rm dump.rdb {MANIFEST}"));
+    assert_eq!(dir.start(AOF).ask("keys *"), "a");
+}
+
+#[test]
+fn a_file_that_was_left_unread_is_not_blamed_on_redis() {
+    for (first, second) in [(AOF, ""), ("--appendonly yes --save \"\"", ""), ("", AOF)] {
+        let dir = Dir::new();
+        if second == AOF {
+            write_aof(&dir, b"");
+        } else {
+            dir.write("dump.rdb", sample("dump.rdb"));
+        }
+        assert_eq!(dir.start(first).ask("set a 1; dbsize"), "OK 1");
+        assert_has(&dir.refusal(second), "has never been loaded");
     }
 }
 

@@ -47,6 +47,8 @@ fn a_line_that_cannot_be_honoured_ends_the_start_and_leaves_no_file() {
         ("--maxmemory 1xb", "memory value"),
         ("--save 60", "pairs of seconds and changes"),
         ("--dbfilename a/b", "no path"),
+        ("--requirepass --appendonly yes", "its value is missing, so it has taken the next flag"),
+        ("--timeout 1 #seconds", "no comment behind it"),
         ("--dir absent", "dir absent"),
         ("--port 0", "not listen anywhere"),
         ("--user ann on >swordfish +nothing", "user \"ann\""),
@@ -106,5 +108,27 @@ fn the_version_is_that_of_redis_and_serve_points_here() {
     assert_has(&said("redis-server --version"), &format!("Redis server v={version} "));
     for line in ["serve --timeout 300", "serve --appendonly yes", "serve redis.conf"] {
         assert_has(&said(line), "`driftless redis-server` takes the command line of Redis");
+    }
+}
+
+#[test]
+fn an_empty_dbfilename_names_no_dump() {
+    let dir = Dir::new();
+    assert_eq!(dir.start("--dbfilename \"\" --save \"\"").ask("set a 1; save"), "OK ERR");
+    assert_eq!(dir.start("--dbfilename \"\"").ask("incr a"), "1");
+    assert_eq!(dir.start("--dbfilename \"\"").ask("incr a"), "2");
+}
+
+#[test]
+fn config_names_the_way_out_of_what_it_cannot_do() {
+    let dir = Dir::new();
+    let server = dir.start("--save \"\"");
+    let mut client = redis::Client::open(("127.0.0.1", server.port)).expect("it is an address");
+    for (words, way_out) in [
+        (&["REWRITE"][..], "edit the config file"),
+        (&["SET", "client-output-buffer-limit", "pubsub 0 0 0"], "set client-output-bytes"),
+    ] {
+        let error = redis::cmd("CONFIG").arg(words).exec(&mut client).expect_err("it is refused");
+        assert_has(&error.to_string(), way_out);
     }
 }

@@ -4,7 +4,9 @@ mod files;
 mod growth;
 mod lines;
 mod protection;
+mod restores;
 mod storage;
+mod streams;
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -52,6 +54,17 @@ impl Dir {
 
     fn has(&self, name: &str) -> bool {
         self.0.join(name).exists()
+    }
+
+    pub(crate) fn path(&self, name: &str) -> String {
+        self.0.join(name).display().to_string()
+    }
+
+    /// Runs a line of the shell in the directory.
+    #[track_caller]
+    fn shell(&self, line: &str) {
+        let status = Command::new("sh").args(["-ec", line]).current_dir(&self.0).status();
+        assert!(status.expect("there is a shell").success(), "{line}");
     }
 
     fn rename(&self, from: &str, to: &str) {
@@ -113,7 +126,7 @@ impl Server {
         stream
     }
 
-    fn output(&self) -> String {
+    pub(crate) fn output(&self) -> String {
         fs::read_to_string(&self.output).expect("it is text")
     }
 

@@ -33,7 +33,7 @@ fn redis_cli_checks_the_authority_but_not_the_name() {
 }
 
 /// A certificate as `openssl req -x509` makes it. All of them have the same name.
-fn self_signed() -> Pair {
+pub(super) fn self_signed() -> Pair {
     let key = KeyPair::generate().expect("a key can be made");
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
