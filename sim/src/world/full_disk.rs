@@ -99,7 +99,10 @@ impl Trial<'_> {
         {
             return Ok(());
         }
-        self.await_level("before its disk is full")?;
+        // The full node would be needed in place of a voter that lags.
+        for voter in self.voters() {
+            self.await_level(voter, "before a disk is full")?;
+        }
         let mut judges = self.judges();
         // Whatever expires meanwhile, the keys of the trial keep it full.
         self.world.limit_disk(self.node, DISK);
@@ -116,7 +119,7 @@ impl Trial<'_> {
             self.lose_others()?;
             self.world.limit_disk(self.node, u64::MAX);
         }
-        self.await_level("although it could have room")?;
+        self.await_level(self.node, "although it could have room")?;
         tell!(self.world, Party::node(self.node), Kind::Engine, "has caught up after a full disk");
         Ok(())
     }
@@ -225,8 +228,8 @@ impl Trial<'_> {
         deleted
     }
 
-    fn await_level(&mut self, when: &str) -> Result<(), String> {
-        let (node, id, until) = (self.node, self.partition, self.world.now() + LEVEL_WITHIN);
+    fn await_level(&mut self, node: usize, when: &str) -> Result<(), String> {
+        let (id, until) = (self.partition, self.world.now() + LEVEL_WITHIN);
         let commit = |world: &World| Some(world.machines.view(world.leader(id)?, id)?.commit);
         let is_level = |world: &World| {
             let own = world.machines.view(node, id).map(|view| view.applied);
