@@ -53,5 +53,8 @@ pub use outputs::{
     Buffers, DiskBatch, DiskOp, FileId, Given, Outputs, Secret, SecretOutcome, SecretWork,
     SharedPart, SyncToken, Work, WorkDone,
 };
+#[cfg(any(test, feature = "planted"))]
+#[doc(hidden)]
+pub use raft::harness as raft_harness;
 pub use time::{Instant, Now, Span, Stamp, WallTime};
 pub use wal::{FileContent, Outline, Scans};

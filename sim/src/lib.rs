@@ -34,6 +34,7 @@ pub mod run;
 pub mod scenario;
 pub mod settings;
 pub mod shrink;
+pub mod small;
 pub mod starts;
 pub mod swarm;
 mod tally;

@@ -9,6 +9,7 @@
 mod memory;
 mod replay_command;
 mod shrink_command;
+mod small_command;
 mod starts_command;
 mod swarm_command;
 mod view;
@@ -31,6 +32,7 @@ use driftless_sim::{draw, experiment, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use shrink_command::{Refresh, Shrink};
+use small_command::Small;
 use starts_command::Starts;
 use swarm_command::Swarm;
 
@@ -70,6 +72,8 @@ enum Command {
     },
     /// Plays many seeds and stops at the first violation.
     Swarm(Swarm),
+    /// Plays one state machine against an adversary. Shrinks and prints the first violation.
+    Small(Small),
     /// Plays the starts of nodes: foundings, joins and wiped disks. Stops at the first violation.
     Starts(Starts),
     /// Plays a scenario, or the recordings of real nodes, and prints the trace.
@@ -194,6 +198,7 @@ fn main() -> ExitCode {
             one(seed, &changes, bug.as_deref(), trace, &view)
         }
         Command::Swarm(swarm) => Ok(swarm.run()),
+        Command::Small(small) => small.run(),
         Command::Starts(starts) => starts.run(),
         Command::Replay { paths, bug, view } => match paths.as_slice() {
             [file] if !is_recording(file) => replay(file, bug.as_deref(), &view),
@@ -247,9 +252,11 @@ fn bug_named(name: &str) -> Result<Bug, String> {
         flaws::plant(witness.flaw);
         return Ok(Bug::None);
     }
-    let unknown =
-        || format!("unknown bug `{name}`; see sim/planted.txt and sim/src/planted/flaws.rs");
-    Ok(planted::select(Some(name)).first().ok_or_else(unknown)?.bug)
+    Ok(planted::select(Some(name)).first().ok_or_else(|| unknown_bug(name))?.bug)
+}
+
+fn unknown_bug(name: &str) -> String {
+    format!("unknown bug `{name}`; see sim/planted.txt and sim/src/planted/flaws.rs")
 }
 
 /// Prints settings as the first line of a scenario would have them, in lines of 100 columns.

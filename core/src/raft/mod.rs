@@ -52,6 +52,8 @@ mod commit;
 mod election;
 mod follow;
 mod handover_grace;
+#[cfg(any(test, feature = "planted"))]
+pub mod harness;
 mod lead;
 mod lease;
 mod log;

@@ -3,13 +3,10 @@
 
 extern crate std;
 
-mod disk;
-mod node;
 #[cfg(feature = "planted")]
 mod planted;
 mod play;
 mod safety;
-mod show;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -18,10 +15,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, panic};
 
 use crate::config::Bug;
-use crate::ids::PartitionId;
 use play::play;
-
-const PARTITION: PartitionId = PartitionId(1);
 
 fn directory() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/src/raft/tests/stories"))

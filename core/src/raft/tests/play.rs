@@ -5,12 +5,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
-use super::node::{Node, Sent};
 use super::safety::Safety;
-use super::show;
 use crate::config::{Bug, EngineConfig, Fsync};
 use crate::ids::{ClusterId, Epoch, Index, NodeId};
 use crate::raft::Raft;
+use crate::raft::harness::{Node, Sent, show};
 use crate::time::{Instant, Span};
 
 /// A link from one node to another.
@@ -87,7 +86,7 @@ impl Cluster {
             ["cut", ref links @ ..] => each(links, link, |link| self.cut(link)),
             ["heal"] => self.heal(),
             ["sync", node, "begins"] => {
-                self.node(id(node)?)?.disk.begin_sync();
+                self.node(id(node)?)?.begin_sync();
                 Ok(())
             }
             ["sync", node, "ends"] => self.turn(id(node)?, Node::end_sync),
@@ -113,29 +112,12 @@ impl Cluster {
                     raft.campaign(context);
                 })
             }),
-            ("propose", [text]) => self.turn(node, |it| {
-                it.turn(|raft, context| {
-                    raft.propose(text.as_bytes(), context);
-                })
-            }),
-            ("read", []) => self.turn(node, |it| {
-                let mut round = 0;
-                let sent = it.turn(|raft, _| round = raft.begin_round());
-                it.round = round;
-                sent
-            }),
-            ("transfer", []) => self.turn(node, |it| {
-                it.turn(|raft, context| {
-                    raft.transfer(context);
-                })
-            }),
+            ("propose", [text]) => self.turn(node, |it| it.propose(text.as_bytes())),
+            ("read", []) => self.turn(node, Node::read),
+            ("transfer", []) => self.turn(node, |it| it.transfer(None)),
             ("transfer", ["to", other]) => {
                 let other = id(other)?;
-                self.turn(node, |it| {
-                    it.turn(|raft, context| {
-                        raft.hand_back(other, context);
-                    })
-                })
+                self.turn(node, |it| it.transfer(Some(other)))
             }
             ("move", ["to", nodes, "at", epoch]) => {
                 let target: Vec<NodeId> = nodes.split(',').map(id).collect::<Result<_, _>>()?;
@@ -152,11 +134,11 @@ impl Cluster {
             ("wipe", []) => self.damage(node, Node::wipe),
             ("damage", ["after", index]) => {
                 let index = number(index)?;
-                self.damage(node, |it| it.disk.lose_after(Index(index), true))
+                self.damage(node, |it| it.lose_after(Index(index), true))
             }
             ("lose", ["after", index]) => {
                 let index = number(index)?;
-                self.damage(node, |it| it.disk.lose_after(Index(index), false))
+                self.damage(node, |it| it.lose_after(Index(index), false))
             }
             _ => Err("no such line".into()),
         }
@@ -189,7 +171,7 @@ impl Cluster {
             config.fsync = fsync;
             config.limits.append_bytes = append_bytes;
             config.timing.lease = *leases.get(at).unwrap_or(&leases[0]);
-            self.nodes.push(Node::new(config, &voters));
+            self.nodes.push(Node::new(config, &voters, 0));
         }
         self.shown = vec![Vec::new(); self.nodes.len()];
         self.quiet = true;
@@ -245,7 +227,7 @@ impl Cluster {
     }
 
     fn sync(&mut self, node: NodeId) -> Played {
-        self.node(node)?.disk.begin_sync();
+        self.node(node)?.begin_sync();
         self.turn(node, Node::end_sync)
     }
 
@@ -255,7 +237,7 @@ impl Cluster {
         let among = |node: &NodeId| named.is_empty() || named.contains(node);
         let quiet = core::mem::replace(&mut self.quiet, true);
         for _ in 0..MOST_TURNS {
-            let dirty = self.nodes.iter().find(|it| it.up && it.disk.is_dirty() && among(&it.id));
+            let dirty = self.nodes.iter().find(|it| it.up && it.is_dirty() && among(&it.id));
             let waiting = self.links.keys().find(|(from, to)| among(from) && among(to));
             if let Some(node) = dirty.map(|it| it.id) {
                 self.sync(node)?;
@@ -279,7 +261,7 @@ impl Cluster {
                 return Ok(());
             };
             it.now = it.now.max(Instant(at.0 - 1));
-            self.turn(node, |it| it.turn(Raft::tick))?;
+            self.turn(node, Node::tick)?;
         }
         Err("this node never comes to rest".into())
     }
@@ -302,7 +284,7 @@ impl Cluster {
 
     /// A process ends. Messages to it are lost, and so are writes that were not synced.
     fn crash(&mut self, node: NodeId) -> Played {
-        self.node(node)?.up = false;
+        self.node(node)?.crash(0);
         self.links.retain(|(_, to), _| *to != node);
         self.others(node)
             .into_iter()
@@ -311,18 +293,10 @@ impl Cluster {
 
     fn restart(&mut self, node: NodeId) -> Played {
         let others = self.others(node);
-        let it = self.node_or_down(node)?;
-        for other in it.peers.peers().iter().map(|peer| peer.node).collect::<Vec<_>>() {
-            it.peers.peer_mut(other).expect("it is known").alive = false;
-        }
-        it.up = true;
-        for other in &others {
-            if !self.cut.contains(&(*other, node)) {
-                let it = self.node(node)?;
-                it.peers.hear(*other, None, it.now);
-            }
-        }
-        self.turn(node, Node::start)?;
+        let is_heard = |other: &NodeId| !self.cut.contains(&(*other, node));
+        let heard: Vec<NodeId> = others.iter().copied().filter(is_heard).collect();
+        self.node_or_down(node)?.up = true;
+        self.turn(node, |it| it.start(&heard))?;
         for other in others {
             if !self.cut.contains(&(node, other)) {
                 self.turn(other, |it| it.hear(node, true))?;
@@ -360,7 +334,7 @@ impl Cluster {
     }
 
     fn show_changes(&mut self) {
-        for (it, shown) in self.nodes.iter_mut().zip(&mut self.shown) {
+        for (it, shown) in self.nodes.iter().zip(&mut self.shown) {
             let state = show::state(it);
             if state != *shown {
                 self.trace.push(format!("  {}: {}", it.id.0, state.join(" ")));

@@ -5,8 +5,8 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::node::Node;
 use crate::ids::{Index, NodeId, Term};
+use crate::raft::harness::Node;
 
 /// Leaders and committed entries so far.
 #[derive(Default)]

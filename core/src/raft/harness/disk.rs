@@ -1,4 +1,4 @@
-//! A disk in memory: a story says when its syncs end.
+//! A disk in memory: the caller says when its syncs end.
 
 use alloc::vec::Vec;
 
@@ -19,7 +19,7 @@ pub(super) enum Write {
 
 /// The disk of one node. A crash takes the writes that no sync has covered.
 #[derive(Debug)]
-pub(super) struct Disk {
+pub(in crate::raft) struct Disk {
     hard_state: (Term, Option<NodeId>),
     /// The last entry that the snapshot covers, and the configuration there.
     before: (Index, Term),
@@ -78,7 +78,7 @@ impl Disk {
 
     /// Loses the entries after `index`; `noticed` if recovery can tell.
     pub(super) fn lose_after(&mut self, index: Index, noticed: bool) {
-        self.entries.truncate((index.0 - self.before.0.0) as usize);
+        self.entries.truncate(index.0.saturating_sub(self.before.0.0) as usize);
         self.damaged |= noticed;
     }
 
@@ -95,6 +95,28 @@ impl Disk {
             self.keep(write);
         }
         durable
+    }
+
+    /// Some writes reach the disk without a sync.
+    pub(super) fn keep_first(&mut self, count: usize) {
+        self.syncing = Some(count.min(self.writes.len()));
+        self.end_sync();
+    }
+
+    pub(super) fn is_damaged(&self) -> bool {
+        self.damaged
+    }
+
+    /// Whether a restart would give no other vote in this term.
+    pub(super) fn has_vote(&self, term: Term, vote: NodeId) -> bool {
+        self.hard_state == (term, Some(vote)) || self.hard_state.0 > term
+    }
+
+    /// Whether a restart would find an entry. Its term is unknown once it is compacted.
+    pub(super) fn has_entry(&self, index: Index, term: Option<Term>) -> bool {
+        let Some(place) = index.0.checked_sub(self.before.0.0 + 1) else { return true };
+        let stored = self.entries.get(place as usize);
+        stored.is_some_and(|(stored, _)| term.is_none_or(|term| term == *stored))
     }
 
     /// Whether anything has been written that is not durable.

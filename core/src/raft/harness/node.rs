@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 
 use super::disk::{Disk, Write};
 use crate::bytes::Reader;
-use crate::config::EngineConfig;
+use crate::config::{EngineConfig, Flaw};
 use crate::entry::{self, Kind};
 use crate::event::Event;
-use crate::ids::{Epoch, Index, Life, NodeId, Term};
+use crate::ids::{Index, Life, NodeId, Term};
 use crate::message::{self, InstallSnapshot, Message};
 use crate::outputs::Buffers;
 use crate::peers::Peers;
@@ -17,18 +17,21 @@ use crate::rng::{Chance, Seed};
 use crate::time::{Instant, Span, Stamp};
 
 /// Messages with their receivers.
-pub(super) type Sent = Vec<(NodeId, Vec<u8>)>;
+pub type Sent = Vec<(NodeId, Vec<u8>)>;
 
-pub(super) struct Node {
-    pub(super) id: NodeId,
-    pub(super) up: bool,
-    pub(super) raft: Raft,
+/// One replica with its disk.
+#[derive(Debug)]
+pub struct Node {
+    pub(in crate::raft) id: NodeId,
+    pub(in crate::raft) up: bool,
+    pub(in crate::raft) raft: Raft,
     pub(super) disk: Disk,
     pub(super) peers: Peers,
-    pub(super) now: Instant,
+    pub(in crate::raft) now: Instant,
     /// The round that the last read asked for; 0 if there was none.
     pub(super) round: u64,
-    config: EngineConfig,
+    pub(super) config: EngineConfig,
+    pub(super) flaw: Flaw,
     chance: Chance,
     life: Life,
     /// The last snapshot sent: to which node, in which term, up to which entry.
@@ -39,7 +42,7 @@ pub(super) struct Node {
 
 impl Node {
     /// A node with an empty disk, before its first start.
-    pub(super) fn new(config: EngineConfig, voters: &[NodeId]) -> Self {
+    pub fn new(config: EngineConfig, voters: &[NodeId], seed: u64) -> Self {
         let id = config.node;
         let now = Instant(1);
         let mut disk = Disk::new(Config::of(voters));
@@ -52,7 +55,8 @@ impl Node {
             now,
             round: 0,
             config,
-            chance: Chance::new(Seed::from_number(u64::from(id.0)), 0),
+            flaw: Flaw::None,
+            chance: Chance::new(Seed::from_number(seed + u64::from(id.0)), 0),
             life: Life::new(0, 0),
             snapshot: None,
             sends: Buffers::default(),
@@ -60,14 +64,36 @@ impl Node {
         }
     }
 
-    /// Starts a process with what is on the disk.
-    pub(super) fn start(&mut self) -> Sent {
+    /// Plants a bug.
+    pub fn plant(&mut self, flaw: Flaw) {
+        self.flaw = flaw;
+    }
+
+    /// Moves its clock forward. No timeout ends before the next [`Node::tick`].
+    pub fn advance_to(&mut self, now: Instant) {
+        self.now = self.now.max(now);
+    }
+
+    /// Ends the process. The first `kept` of its unsynced writes reach the disk.
+    pub fn crash(&mut self, kept: usize) {
+        self.up = false;
+        self.disk.keep_first(kept);
+    }
+
+    /// Starts a process with what is on the disk. It hears these nodes.
+    pub fn start(&mut self, heard: &[NodeId]) -> Sent {
+        for peer in self.peers.peers_mut() {
+            peer.alive = false;
+        }
+        for other in heard {
+            self.peers.hear(*other, None, self.now);
+        }
         self.life = Life::new(self.life.number() + 1, 0);
         self.load()
     }
 
     /// Deletes the replica and creates an empty one, in the same process.
-    pub(super) fn recreate(&mut self) -> Sent {
+    pub fn recreate(&mut self) -> Sent {
         self.wipe();
         self.load()
     }
@@ -84,7 +110,10 @@ impl Node {
     }
 
     /// One turn: `act`, and then what a replica does at the end of each turn.
-    pub(super) fn turn(&mut self, act: impl FnOnce(&mut Raft, &mut Context<'_, Disk>)) -> Sent {
+    pub(in crate::raft) fn turn(
+        &mut self,
+        act: impl FnOnce(&mut Raft, &mut Context<'_, Disk>),
+    ) -> Sent {
         self.now = self.now.plus(Span(1));
         let (raft, mut context) = self.parts();
         act(raft, &mut context);
@@ -107,7 +136,7 @@ impl Node {
             now: self.now,
             life: self.life,
             config: &self.config,
-            flaw: crate::config::Flaw::None,
+            flaw: self.flaw,
             peers: &self.peers,
             chance: &mut self.chance,
             journal: &mut self.disk,
@@ -118,7 +147,7 @@ impl Node {
     }
 
     /// A message arrives.
-    pub(super) fn receive(&mut self, from: NodeId, frame: &[u8]) -> Sent {
+    pub fn receive(&mut self, from: NodeId, frame: &[u8]) -> Sent {
         let (message, _) = message::decode(frame).ok().flatten().expect("a node has sent it");
         if let Message::Relay(relay) = message {
             let is_meant = relay.life == self.life;
@@ -144,8 +173,13 @@ impl Node {
         })
     }
 
+    /// Begins a sync of all that it has written.
+    pub fn begin_sync(&mut self) {
+        self.disk.begin_sync();
+    }
+
     /// The running sync has returned.
-    pub(super) fn end_sync(&mut self) -> Sent {
+    pub fn end_sync(&mut self) -> Sent {
         let durable = self.disk.end_sync();
         self.turn(|raft, context| {
             for write in durable {
@@ -154,44 +188,19 @@ impl Node {
         })
     }
 
-    /// Another node is heard, or not any more.
-    pub(super) fn hear(&mut self, other: NodeId, heard: bool) -> Sent {
-        if heard {
-            self.peers.hear(other, None, self.now);
-            return self.turn(|raft, context| {
-                raft.node_heard(context);
-                raft.ask_if_blank(Some(other), context);
-            });
-        }
-        self.peers.peer_mut(other).expect("it is another node").alive = false;
-        self.turn(|raft, context| {
-            if raft.leader() == Some(other) {
-                raft.leader_lost(context);
-            }
-            raft.peer_reset(other, context.now);
-            raft.check_quorum(context);
-        })
-    }
-
-    /// When this node has something to do even if nothing arrives.
-    pub(super) fn deadline(&self) -> Option<Instant> {
-        self.raft.deadline(self.now, &self.config, &self.peers)
-    }
-
-    /// Whether the lease lets this node answer reads.
-    pub(super) fn has_lease(&mut self) -> bool {
-        let (raft, context) = self.parts();
-        raft.lease_holds(context.now, context.config, context.flaw)
+    /// Loses the entries after `index`; `noticed` if recovery can tell.
+    pub fn lose_after(&mut self, index: Index, noticed: bool) {
+        self.disk.lose_after(index, noticed);
     }
 
     /// Replaces the disk by an empty one.
-    pub(super) fn wipe(&mut self) {
+    pub fn wipe(&mut self) {
         self.disk = Disk::new(self.raft.config().clone());
     }
 
-    /// Drops the committed entries from the log, as after a snapshot.
-    pub(super) fn compact(&mut self) {
-        self.raft.log.release(self.raft.commit());
+    /// Sends its last snapshot again, if that is still needed.
+    pub fn repeat_snapshot(&mut self) -> Sent {
+        if self.snapshot.take().is_some() { self.turn(|_, _| ()) } else { Sent::new() }
     }
 
     /// Sends a snapshot to a follower that the log cannot help. It is one message without keys.
@@ -218,18 +227,6 @@ impl Node {
             bytes: &bytes,
         };
         message::send(&mut self.sends, to.0, &Message::InstallSnapshot(snapshot));
-    }
-
-    /// Takes one step of a move, if one is possible.
-    pub(super) fn step_towards(&mut self, target: &[NodeId], epoch: Epoch) -> Sent {
-        self.turn(|raft, context| {
-            if let Some(config) = raft.step_towards(target, epoch, context) {
-                let mut bytes = Vec::new();
-                entry::begin(&mut bytes, Kind::Config, Stamp(0));
-                config.put(&mut bytes);
-                raft.propose(&bytes, context);
-            }
-        })
     }
 }
 
@@ -276,7 +273,9 @@ fn on_snapshot(
 ) {
     if !raft.follows(from, snapshot.term, context) {
         raft.tell_term(from, context);
-    } else if raft.snapshot_is_news(snapshot.index, snapshot.index_term, context.config.bug) {
+    } else if !raft.installing
+        && raft.snapshot_is_news(snapshot.index, snapshot.index_term, context.config.bug)
+    {
         raft.installing = true;
         let config = Config::take(&mut Reader::new(snapshot.bytes)).expect("a node has sent it");
         context.journal.snapshot(snapshot.index, snapshot.index_term, config);

@@ -1,4 +1,4 @@
-//! Messages and states as a story shows them.
+//! Messages and states as a trace shows them.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -11,8 +11,8 @@ use crate::ids::{Index, Term};
 use crate::message::{self, Message, take_entry};
 use crate::raft::{Log, Role};
 
-/// One message.
-pub(super) fn message(frame: &[u8]) -> String {
+/// Describes one message.
+pub fn message(frame: &[u8]) -> String {
     let (message, _) = message::decode(frame).ok().flatten().expect("a node has sent it");
     match message {
         Message::AppendEntries(append) => {
@@ -74,7 +74,7 @@ pub(super) fn message(frame: &[u8]) -> String {
 }
 
 /// The state of a node, as words that a story can expect.
-pub(super) fn state(node: &mut Node) -> Vec<String> {
+pub(in crate::raft) fn state(node: &Node) -> Vec<String> {
     if !node.up {
         return Vec::from(["down".to_string()]);
     }
@@ -91,12 +91,11 @@ pub(super) fn state(node: &mut Node) -> Vec<String> {
     words.push(format!("log={}", log(&raft.log)));
     words.push(format!("synced={}", raft.durable().0));
     words.push(format!("commit={}", raft.commit().0));
-    let confirmed = raft.leads() && raft.confirmed_round() >= node.round;
     for (holds, word) in [
         (raft.damaged(), "damaged"),
         (raft.leading().is_some_and(crate::raft::Leading::transferring), "transferring"),
         (lease, "lease"),
-        (node.round > 0 && confirmed, "confirmed"),
+        (node.is_read_confirmed(), "confirmed"),
     ] {
         words.extend(holds.then(|| word.to_string()));
     }

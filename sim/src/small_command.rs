@@ -1,0 +1,60 @@
+//! `driftless-sim small`.
+
+use std::io::{self, Write as _};
+use std::ops::Range;
+use std::process::ExitCode;
+
+use cpu_time::ProcessTime;
+use driftless_sim::small::{Failure, Planted, SmallWorld};
+
+use crate::swarm_command::seed_range;
+use crate::{say, threads};
+
+#[derive(clap::Args, Debug)]
+pub(crate) struct Small {
+    /// The world.
+    world: SmallWorld,
+    /// The seeds, such as 0..1000.
+    #[arg(long, value_parser = seed_range, default_value = "0..10000")]
+    seeds: Range<u64>,
+    /// Plays them with this planted bug.
+    #[arg(long)]
+    bug: Option<String>,
+    /// Prints the steps of the first seed, also if it passes.
+    #[arg(long, conflicts_with = "brief")]
+    trace: bool,
+    /// Prints a failure without its steps, and so does not shrink it.
+    #[arg(long)]
+    brief: bool,
+    /// Threads; by default one for each processor.
+    #[arg(long)]
+    jobs: Option<usize>,
+}
+
+impl Small {
+    pub(crate) fn run(self) -> Result<ExitCode, String> {
+        let Self { world, seeds, bug, .. } = &self;
+        let planted = match bug {
+            Some(name) => Planted::named(name).ok_or_else(|| crate::unknown_bug(name))?,
+            None => Planted::NONE,
+        };
+        let begun = ProcessTime::now();
+        let failure = world.search(seeds.clone(), planted, threads(self.jobs));
+        let seconds = begun.elapsed().as_secs_f64();
+        let Some(Failure { seed, finding, .. }) = failure else {
+            if self.trace {
+                say!("{}", world.story(seeds.start, planted).trim_end());
+            }
+            say!("{} seeds, no violation, {seconds:.1} CPU s", seeds.end - seeds.start);
+            return Ok(ExitCode::SUCCESS);
+        };
+        if self.brief {
+            say!("VIOLATION {}: {}", finding.checker, finding.what);
+        } else {
+            say!("{}", world.story(seed, planted).trim_end());
+        }
+        let bug = bug.as_ref().map(|name| format!(" --bug {name}")).unwrap_or_default();
+        say!("found after {seconds:.1} CPU s:\n{}{bug}", world.reproduce(seed));
+        Ok(ExitCode::FAILURE)
+    }
+}
