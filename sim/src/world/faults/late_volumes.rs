@@ -39,7 +39,9 @@ pub(in crate::world) fn mount_late(world: &mut World) {
     // Operators try a restart, before they look at the volume.
     for _ in 0..=chance.up_to(1) {
         start_one_by_one(world, &late, chance);
-        world.run_until(world.machines.now + chance.up_to(LATE_BY));
+        // A life that no node has heard may have been one on the real disk.
+        let heard_within = 3 * world.options.timing.heartbeat_every.0;
+        world.run_until(world.machines.now + heard_within + chance.up_to(LATE_BY));
         for &node in &late {
             world.stop(node, Stop::PowerCut);
         }
