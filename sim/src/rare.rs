@@ -127,7 +127,7 @@ crate::tally::counted! {
         FollowerSpared,
         /// A leader does not know yet that a later term has committed.
         LeaderOutdated,
-        /// A read at a follower sees a write at the moment at which WAIT confirms that.
+        /// A stale read has to see a recent write, because WAIT may have counted its replica.
         ReadFollowedWait,
         /// Writes at all nodes of a settled cluster pass a full disk.
         WritesPassedFullDisk,

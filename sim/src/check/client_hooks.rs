@@ -1,6 +1,6 @@
 //! Hooks for what clients send and receive.
 
-use driftless_core::ReplicaView;
+use driftless_core::{NodeId, ReplicaView};
 
 use super::history::{Call, OperationId, Reply};
 use super::replay::SentCommand;
@@ -44,6 +44,17 @@ impl Checkers {
         self.waiting.entry(client).or_default().push(id);
         self.answered.push(false);
         id
+    }
+
+    /// The stale read that a client has just sent goes to this node.
+    pub(crate) fn reads_at(&mut self, id: OperationId, node: NodeId) {
+        let holds = |token| {
+            let last = self.replies.copies(token)?.last;
+            let partition = self.cluster.partition(last.partition)?;
+            let replica = &partition.replicas[partition.place(node)?];
+            Some(replica.holds(last.index, partition.committed(last.index)?.term))
+        };
+        self.linearizable.sent_to_replica(id, &self.history, |token| holds(token) == Some(true));
     }
 
     /// An answer leaves a node in the outputs of a turn. Call this after [`Checkers::after_turn`]

@@ -2,7 +2,7 @@
 
 use driftless_core::bytes::{put_bytes, put_u32};
 use driftless_core::ring::Ack;
-use driftless_core::{ClientId, Epoch, Index, PartitionId, Span};
+use driftless_core::{ClientId, Epoch, Index, NodeId, PartitionId, Span};
 
 use crate::check::{Call, Kind, Moment, OperationId};
 use crate::connections::Clients;
@@ -151,7 +151,12 @@ impl Clients<'_> {
     }
 
     pub(crate) fn invoke(&mut self, client: usize, call: &Call<'_>) -> OperationId {
-        self.checkers.invoked(Moment(self.machines.now), client as u32, call)
+        let id = self.checkers.invoked(Moment(self.machines.now), client as u32, call);
+        if call.kind == Kind::GetStale {
+            let node = self.connections.clients[client].node;
+            self.checkers.reads_at(id, NodeId(node as u32 + 1));
+        }
+        id
     }
 
     /// The epoch of the ring that the engine of a client follows, if that runs.

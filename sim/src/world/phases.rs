@@ -36,7 +36,6 @@ use crate::world::final_checks::subscribers::check_subscribers;
 use crate::world::full_disk::check_full_disk;
 use crate::world::health::check_health;
 use crate::world::process::Stop;
-use crate::world::replica_reads::check_reads_after_wait;
 use crate::world::restraint::check_restraint;
 use crate::world::undos::undo_last_flush;
 
@@ -73,7 +72,6 @@ impl World {
         self.settle();
         check_restraint(self);
         check_catch_up(self);
-        check_reads_after_wait(self);
         check_full_disk(self);
         check_memory(self);
         mount_late(self);

@@ -1,27 +1,15 @@
-//! Reads at followers right after WAIT, for [`crate::check::read_after_wait`].
+//! The line `read-after-wait` of a scenario, for [`crate::check::read_after_wait`].
 
 use driftless_core::Keyspace;
 use driftless_core::ids::Key;
-use driftless_core::rng::{Chance, Seed};
 
 use crate::check::read_after_wait;
-use crate::draw::stream;
 use crate::rare::Rare;
 use crate::world::World;
 
 const KEY: &str = "waited";
 /// A follower learns its freshness from the first reads.
 const ROUNDS: u64 = 4;
-
-/// Plays a trial in some runs.
-pub(super) fn check_reads_after_wait(world: &mut World) {
-    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::READS_AFTER_WAIT);
-    let is_possible = !world.machines.rings.newest().eventual_keyspaces().has(Keyspace(0))
-        && world.machines.is_whole();
-    if is_possible && chance.chance(1, 4) && world.violation().is_none() {
-        world.read_after_wait();
-    }
-}
 
 impl World {
     /// Writes a key at its leader, and judges what its followers serve after WAIT.

@@ -9,8 +9,11 @@
 //! Commands of one connection take effect in their order, even if they are sent before earlier ones
 //! are answered. So a client reads its own earlier writes, and none of its later ones.
 //!
-//! Finds: `ReadWithoutLease`, `ReadBeforeCommit`, `NoCommitWait`, `DoubtfulTailIgnored`, and lost
-//! writes of any cause.
+//! A `READONLY` read may be stale. But it misses no acknowledged write that the log of its node has
+//! on disk, because `WAIT` may have counted that copy.
+//!
+//! Finds: `ReadWithoutLease`, `ReadBeforeCommit`, `NoCommitWait`, `DoubtfulTailIgnored`,
+//! `ReadPassesReceivedWrite`, and lost writes of any cause.
 
 use driftless_core::{Index, PartitionId};
 
@@ -21,6 +24,7 @@ use crate::check::reply_matches_commit::{
     self, LogPosition, ReplyMatchesCommit, took_effect, write_token,
 };
 use crate::excuse::Excuse;
+use crate::rare::Rare;
 
 /// The name in violations.
 pub const NAME: &str = "Linearizable";
@@ -103,6 +107,22 @@ impl Linearizable {
                 self.writers.resize(at + 1, None);
             }
             self.writers[at] = Some(id);
+        }
+    }
+
+    /// A stale read goes to a node. It has to see each known write that the replica there `holds`.
+    pub(in crate::check) fn sent_to_replica(
+        &mut self,
+        id: OperationId,
+        history: &History,
+        holds: impl Fn(u32) -> bool,
+    ) {
+        let by_staleness = self.floors[id.0 as usize].map(|floor| floor.order);
+        let known = self.key_mut(history.operation(id).key).floors.iter().rev();
+        let mut newer = known.map(|it| it.1).take_while(|floor| Some(floor.order) > by_staleness);
+        if let Some(held) = newer.find(|floor| holds(floor.token)) {
+            Rare::ReadFollowedWait.count();
+            self.floors[id.0 as usize] = Some(held);
         }
     }
 

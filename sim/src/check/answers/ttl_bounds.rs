@@ -226,8 +226,28 @@ impl TtlBounds {
     ) {
         let read = history.operation(id);
         let on_key = &history.by_key()[read.key.0 as usize];
-        let Some(last) = self.certainly_last(id, on_key, history, log) else { return };
-        let write = history.operation(last);
+        let certain = self.certainly_last(id, on_key, history, log);
+        let candidates = certain.map_or_else(|| self.possibly_last(id, history), |it| vec![it]);
+        let mut writes = candidates.iter().map(|it| history.operation(*it));
+        let Some(write) = writes.clone().next_back() else { return };
+        if writes.all(|write| self.still_lives(write, completed_at, history, log)) {
+            found.report(NAME, || {
+                let age = since(write.invoked_at, completed_at);
+                let (read, write) = (history.show_answered(read), history.show(write));
+                format!("{read}, so the key is gone only {age} ms after {write}")
+            });
+        }
+    }
+
+    /// Whether a write would still keep its key alive at a moment, if it was the last one.
+    fn still_lives(
+        &self,
+        write: &Operation,
+        completed_at: Moment,
+        history: &History,
+        log: &ReplyMatchesCommit,
+    ) -> bool {
+        let on_key = &history.by_key()[write.key.0 as usize];
         let token = write_token(write).and_then(|token| log.copies(token));
         let written_at = token.and_then(|copies| copies.written_at);
         let restarted = self.started_at > write.invoked_at;
@@ -249,13 +269,21 @@ impl TtlBounds {
         let mut givers = givers(write, on_key, history).peekable();
         let endless = givers.peek().is_none();
         let is_evicted = !endless && self.evicted_until >= Some(write.invoked_at);
-        if givers.all(too_early) && !Excuse::Evicted.count_if(is_evicted) {
-            found.report(NAME, || {
-                let age = since(write.invoked_at, completed_at);
-                let (read, write) = (history.show_answered(read), history.show(write));
-                format!("{read}, so the key is gone only {age} ms after {write}")
-            });
-        }
+        sets(write) && givers.all(too_early) && !Excuse::Evicted.count_if(is_evicted)
+    }
+
+    /// The writes that may be the last one before an operation. None, if there may be no such
+    /// write.
+    fn possibly_last(&self, id: OperationId, history: &History) -> Vec<OperationId> {
+        let read = history.operation(id);
+        let is_write = |other: &OperationId| *other != id && may_write(history.operation(*other));
+        let writes = history.by_key()[read.key.0 as usize].iter().copied().filter(is_write);
+        let is_done_by = |write, at| self.done(write, history).is_some_and(|done| done <= at);
+        let Some(latest) = writes.clone().rfind(|it| is_done_by(*it, read.invoked_at)) else {
+            return Vec::new();
+        };
+        let begun_at = history.operation(latest).invoked_at;
+        writes.filter(|write| *write >= latest || !is_done_by(*write, begun_at)).collect()
     }
 
     /// The write that was certainly the last one before an operation, if there is one.
@@ -266,12 +294,8 @@ impl TtlBounds {
         history: &History,
         log: &ReplyMatchesCommit,
     ) -> Option<OperationId> {
-        let mut writes = on_key.iter().copied().filter(|other| {
-            let operation = history.operation(*other);
-            let in_vain = operation.kind == Kind::Lock && operation.reply == Reply::Nil;
-            let reads = operation.kind.is_read() || operation.kind == Kind::Expire;
-            *other != id && !(operation.refused() || in_vain || reads)
-        });
+        let is_write = |other: &OperationId| *other != id && may_write(history.operation(*other));
+        let mut writes = on_key.iter().copied().filter(is_write);
         let (last, read) = (writes.next_back()?, history.operation(id));
         let write = history.operation(last);
         let place = write_token(write).and_then(|token| log.copies(token)).map(|it| it.first);
@@ -336,6 +360,12 @@ fn givers<'h>(
     });
     let own = Some(write).filter(|write| matches!(write.kind, Kind::SetExpiring | Kind::Lock));
     own.into_iter().chain(expires)
+}
+
+fn may_write(operation: &Operation) -> bool {
+    let in_vain = operation.kind == Kind::Lock && operation.reply == Reply::Nil;
+    let reads = operation.kind.is_read() || operation.kind == Kind::Expire;
+    !(operation.refused() || in_vain || reads)
 }
 
 fn sets(operation: &Operation) -> bool {

@@ -12,6 +12,7 @@ use driftless_core::placement::Partitioning;
 use driftless_core::store::Store;
 use driftless_core::{Index, Keyspace, PartitionId, ReplicaView, Role, Term};
 
+use super::doubts;
 use super::locks::{Call, Finished, Locks};
 use super::request::{Fingerprint, Operation, Request, Watched, Work};
 use super::state::{Effect, Site, State};
@@ -82,7 +83,7 @@ pub(super) struct Log {
     /// The batches of transactions across partitions that have had locks here.
     pub(super) finished: Vec<Finished>,
     /// The writes that concern the model, each with its index.
-    writes: Vec<(usize, Work)>,
+    pub(super) writes: Vec<(usize, Work)>,
     /// Those that were lost with their entries, until the checker takes them.
     pub(super) undone: Vec<Work>,
     /// The step at which committed entries were last replaced.
@@ -556,7 +557,7 @@ impl Log {
     }
 
     /// Compares a replica with the model, once after each step or else if `insists`. A model that
-    /// is unsure takes the keys of the replica instead.
+    /// is unsure takes over the keys in doubt.
     pub(super) fn compare(
         &mut self,
         at: Moment,
@@ -574,16 +575,13 @@ impl Log {
         }
         let (mut model, database) = (state.clone(), stored::database(view.store(), state.now));
         model.database.expire(model.now);
-        if model.is_unsure && is_latest && !model.is_sealed {
-            let frozen = model.locks.as_ref().map(|it| stored::database(view.store(), it.now));
-            let mut taken =
-                State { database: frozen.unwrap_or(database), is_unsure: false, ..model };
-            taken.expire();
-            self.replace_state(at, taken);
-        } else if !model.is_unsure && database != model.database {
-            let mut places = database.iter().chain(model.database.iter()).map(|(place, _)| place);
-            let place =
-                places.find(|it| database.get(it) != model.database.get(it)).expect("one differs");
+        let takes_over = model.is_unsure && is_latest && !model.is_sealed;
+        let is_wrong = |place: &&Place| {
+            database.get(place) != model.database.get(place)
+                && (!model.is_unsure || takes_over && !doubts::may_differ(self, place))
+        };
+        let mut places = database.iter().chain(model.database.iter()).map(|(place, _)| place);
+        if let Some(place) = places.find(is_wrong) {
             let [has, right] =
                 [&database, &model.database].map(|it| it.get(place).map(ToString::to_string));
             let [has, right] = [has, right].map(|shown| shown.unwrap_or("nothing".into()));
@@ -601,6 +599,14 @@ impl Log {
                 place.1.escape_ascii(),
                 place.0,
             ));
+        }
+        drop(places);
+        if takes_over {
+            let frozen = model.locks.as_ref().map(|it| stored::database(view.store(), it.now));
+            let mut taken =
+                State { database: frozen.unwrap_or(database), is_unsure: false, ..model };
+            taken.expire();
+            self.replace_state(at, taken);
         }
         if is_latest {
             self.compared = self.steps.len();

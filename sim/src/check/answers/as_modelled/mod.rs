@@ -18,6 +18,7 @@
 mod aborts;
 mod across;
 mod audience;
+mod doubts;
 mod fits;
 mod guards;
 mod judge;
