@@ -4,8 +4,9 @@
 The mistakes are those of cargo-mutants: another operator, a missing `!`, a guard that always or
 never holds, a function that does nothing. That tool builds once for each mutant. Here one build of
 a copy holds all of them, and the variable MUTANT switches one on. A first pass notes the seeds in
-which a mutant makes a difference, so it is played only in those. Written scenarios follow the seeds.
-Only their expectations and the checkers count there, not the snapshots of their traces.
+which a mutant makes a difference, so it is played only in those. The small worlds come first, then
+seeds of the whole simulator, then written scenarios. Only their expectations and the checkers count
+there, not the snapshots of their traces.
 """
 
 import argparse
@@ -39,6 +40,8 @@ PROTOCOLS = {
     "gossip": r"swim/(probe|suspicion|refute|indirect|gossip|view|member|anti_entropy)\.rs",
     "anti-entropy": r"eventual/(rounds|comparison)\.rs|crdt/compare\.rs",
 }
+# The seeds of each small world. They take a few CPU seconds.
+SMALL_WORLDS = {"raft": 8_000, "gossip": 1_000, "expiry": 300, "repair": 300}
 # A mutant may loop or allocate for ever. A seed takes a fraction of these.
 MOST_SECONDS, MOST_BYTES = 20, 4 << 30
 
@@ -150,7 +153,7 @@ def mutants_of(path: Path, node: Node) -> Iterator[Mutant]:
 def possible() -> list[Mutant]:
     parser, found = Parser(Language(tree_sitter_rust.language())), list[Mutant]()
     for path in sorted((ROOT / "core/src").rglob("*.rs")):
-        if "test" not in str(path.relative_to(ROOT)) and "fixture" not in path.name:
+        if not re.search("test|fixture|harness|shortage", str(path.relative_to(ROOT))):
             found += mutants_of(path.relative_to(ROOT), parser.parse(path.read_bytes()).root_node)
     return found
 
@@ -171,23 +174,42 @@ def again(report: str) -> list[Mutant]:
     return chosen
 
 
-def sample(places: range, seed: int, *, of_protocols: bool) -> list[Mutant]:
+def changed_lines(commit: str) -> set[tuple[Path, int]]:
+    """The lines of the core that are new or changed since a commit, committed or not."""
+    command = ["git", "diff", "--unified=0", "--find-renames", "--no-prefix", commit, "--", "core/src"]
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode:
+        sys.exit(f"git cannot compare the core with `{commit}`")
+    lines, path = set[tuple[Path, int]](), Path()
+    for name, first, count in re.findall(r"^\+\+\+ (.+)|^@@ \S+ \+(\d+),?(\d*)", done.stdout, re.MULTILINE):
+        if name:
+            path = Path(name)
+        else:
+            lines.update((path, int(first) + at) for at in range(int(count or 1)))
+    return lines
+
+
+def sample(places: range, seed: int, *, of_protocols: bool, since: str | None) -> list[Mutant]:
     """Takes from the parts in turn, because `command` alone has more code than most others.
 
     A hash of each description gives the order, so a change elsewhere in the core keeps the sample.
     """
-    if of_protocols:
-        found = [it for it in possible() if it.protocol()]
-    else:
-        found = [it for it in possible() if it.path.parts[2] in PARTS]
+    found = [it for it in possible() if it.protocol() or not of_protocols]
+    if since:
+        lines = changed_lines(since)
+        found = [it for it in found if (it.path, it.line) in lines]
+    elif not of_protocols:
+        found = [it for it in found if it.path.parts[2] in PARTS]
     found.sort(key=lambda it: hashlib.sha256(f"{seed} {it.path} {it.what}".encode()).digest())
     names, part_of = (PROTOCOLS, Mutant.protocol) if of_protocols else ([*PARTS, "scripts"], Mutant.part)
-    parts = ([it for it in found if part_of(it) == name] for name in names)
+    parts = [found] if since else [[it for it in found if part_of(it) == name] for name in names]
     chosen: list[Mutant] = []
     in_turn = [it for it in chain.from_iterable(zip_longest(*parts)) if it]
     for mutant in in_turn[places.start :]:
         if len(chosen) < len(places) and not any(map(mutant.overlaps, chosen)):
             chosen.append(mutant)
+    if not chosen:
+        sys.exit("these lines have no mutant")
     print(f"{len(chosen)} of {len(found)} possible mutants")
     return chosen
 
@@ -257,16 +279,17 @@ def hunt(number: int, plain: dict[str, Run], tries: int) -> tuple[str, str]:
     """What becomes of a mutant, and the details."""
     met = [arguments for arguments, run in plain.items() if number in run.met]
     seeds = [it for it in met if it.startswith("run")]
-    played = seeds[:tries] + met[len(seeds) :][:tries]
+    scenarios = [it for it in met if it.startswith("replay")]
+    played = [it for it in met if it.startswith("small")] + seeds[:tries] + scenarios[:tries]
     changed = 0
     for count, arguments in enumerate(played, 1):
         run = play(arguments, number)
         if run.failure:
-            finder = "seed" if arguments.startswith("run") else "scenario"
+            finder = {"small": "small world", "run": "seed", "replay": "scenario"}[arguments.split()[0]]
             return f"caught by a {finder}", f"{run.failure} in {arguments}, try {count}"
         changed += run.hash != plain[arguments].hash
     fate = "change runs unnoticed" if changed else "change no run" if met else "are never met"
-    return fate, f"met in {len(seeds)} seeds and {len(met) - len(seeds)} scenarios, changes {changed} of {len(played)}"
+    return fate, f"met in {len(seeds)} seeds and {len(scenarios)} scenarios, changes {changed} of {len(played)}"
 
 
 def main() -> None:
@@ -275,6 +298,7 @@ def main() -> None:
     parser.add_argument("--sample", type=int, default=1, help="the seed that chooses them")
     parser.add_argument("--skip", type=int, default=0, help="begin at this place of the sample")
     parser.add_argument("--protocols", action="store_true", help="only conditions of the protocols")
+    parser.add_argument("--since", metavar="COMMIT", help="only lines that have changed since then")
     parser.add_argument("--again", type=Path, help="play those of this earlier output instead")
     parser.add_argument("--seeds", type=int, default=400, help="seeds of the swarm")
     parser.add_argument("--tries", type=int, default=400, help="seeds, and scenarios, for each mutant")
@@ -284,10 +308,12 @@ def main() -> None:
         viable = build(again(arguments.again.read_text()))
     else:
         places = range(arguments.skip, arguments.skip + arguments.mutants * 3 // 2)
-        viable = build(sample(places, arguments.sample, of_protocols=arguments.protocols))
+        viable = build(sample(places, arguments.sample, of_protocols=arguments.protocols, since=arguments.since))
     mutants, fates = dict(list(viable.items())[: arguments.mutants]), Counter[str]()
-    runs = [f"run --seed {seed}" for seed in range(arguments.seeds)]
-    runs += [f"replay scenarios/{it.name}" for it in sorted(COPY.glob("scenarios/*.scn"))]
+    runs = [f"small {world} --seeds 0..{seeds} --brief --jobs 1" for world, seeds in SMALL_WORLDS.items()]
+    runs += [f"run --seed {seed}" for seed in range(arguments.seeds)]
+    scenarios = (it.relative_to(COPY) for it in sorted(COPY.glob("scenarios/**/*.scn")))
+    runs += [f"replay {it}" for it in scenarios if it.parts[1] != "planted"]
     with ThreadPoolExecutor(arguments.jobs) as pool:
         plain = dict(zip(runs, pool.map(play, runs), strict=True))
         for name, run in plain.items():

@@ -200,7 +200,7 @@ pub struct Workload {
     /// Commands in 100 that are WAIT or WAITAOF.
     pub waits: u64,
     /// Commands in 100 that are transactions. The digits above the last three hold the settings
-    /// `crossing`, `atomic_multi_key`, `timers` and `cluster_wide`.
+    /// `crossing`, `atomic_multi_key`, `timers`, `cluster_wide` and `shortages`.
     pub transactions: u64,
     /// Commands in 100 on a few collections, which no model follows.
     pub collections: u64,
@@ -262,6 +262,8 @@ pub(crate) struct TransactionMix {
     /// Whether all nodes have `cluster-wide-clients`. Beside any usual clients, further ones then
     /// list, kill and unblock each other, and redirect their invalidations.
     pub(crate) cluster_wide: bool,
+    /// Whether engines pretend to lack memory, room or a permit, while faults go on.
+    pub(crate) shortages: bool,
 }
 
 /// The workload in eventual keyspaces.
@@ -463,7 +465,8 @@ impl Workload {
             crossing: self.transactions / 1_000 % 1_000,
             atomic_multi_key: self.transactions / 1_000_000 % 10 == 1,
             timers: self.transactions / 10_000_000 % 10 == 1,
-            cluster_wide: self.transactions >= 100_000_000,
+            cluster_wide: self.transactions / 100_000_000 % 10 == 1,
+            shortages: self.transactions / 1_000_000_000 % 10 == 1,
         }
     }
 
@@ -474,7 +477,8 @@ impl Workload {
             + mix.crossing.min(999) * 1_000
             + u64::from(mix.atomic_multi_key) * 1_000_000
             + u64::from(mix.timers) * 10_000_000
-            + u64::from(mix.cluster_wide) * 100_000_000;
+            + u64::from(mix.cluster_wide) * 100_000_000
+            + u64::from(mix.shortages) * 1_000_000_000;
     }
 }
 

@@ -13,6 +13,7 @@ pub(crate) mod read_queue;
 mod receiver;
 mod request;
 mod scan;
+mod shortage;
 pub(crate) mod window;
 mod work;
 mod written;
@@ -47,6 +48,7 @@ pub(crate) use probes::{Probes, Unanswered};
 pub(crate) use receiver::{Arrival, Receiver};
 pub(crate) use request::{Caller, Origin, Request, StoredRequest, always_answers_ok, writes};
 pub(crate) use scan::{longest_step, sample_options, scan};
+pub(crate) use shortage::{Shortage, Shortages};
 pub(crate) use work::{Done, command_apart, open_apart};
 pub(crate) use written::Written;
 
@@ -66,6 +68,8 @@ pub(crate) struct Context<'a> {
     pub(crate) begun: bool,
     pub(crate) config: &'a EngineConfig,
     pub(crate) flaw: Flaw,
+    /// What a simulation pretends to be scarce in this turn.
+    pub(crate) shortages: Shortages,
     /// See [`crate::extra::ExtraConfig::shortest_lease`].
     pub(crate) shortest_lease: Span,
     pub(crate) books: &'a Books,
@@ -221,7 +225,7 @@ impl Context<'_> {
 
     /// Whether this turn may copy more bytes for snapshots.
     pub(crate) fn may_copy(&self) -> bool {
-        *self.copied < self.config.limits.chunk_bytes
+        *self.copied < self.config.limits.chunk_bytes && !self.shortages.has(Shortage::Copying)
     }
 
     /// Counts a chunk against this engine's share of the speed of moves. Returns when the next is

@@ -37,8 +37,8 @@ use crate::budget::Books;
 use crate::bytes::BufferPool;
 use crate::command::{Interpreter, Publication};
 use crate::config::{EngineConfig, Flaw};
-use crate::context::Context;
 use crate::context::read_queue::ReadQueue;
+use crate::context::{Context, Shortages};
 use crate::event::Event;
 use crate::extra::ExtraOutputs;
 use crate::ids::{ClientId, Index, Life, PartitionId};
@@ -107,6 +107,7 @@ pub struct Engine {
 struct Shared {
     config: EngineConfig,
     flaw: Flaw,
+    shortages: Shortages,
     shortest_lease: Span,
     books: Books,
     ring: Arc<Ring>,
@@ -149,6 +150,7 @@ impl Shared {
             begun: self.begun,
             config: &self.config,
             flaw: self.flaw,
+            shortages: self.shortages,
             shortest_lease: self.shortest_lease,
             books: &self.books,
             partitioning: self.ring.partitioning(),
@@ -203,6 +205,13 @@ impl Engine {
     pub fn plant(&mut self, flaw: Flaw) {
         self.shared.flaw = flaw;
         self.shared.interpreter.flaw = flaw;
+    }
+
+    /// Lets the next turns pretend that things are scarce, for simulations. Any bits will do, and
+    /// 0 ends that.
+    #[cfg(feature = "planted")]
+    pub fn pretend_shortages(&mut self, bits: u64) {
+        self.shared.shortages = Shortages::new(bits);
     }
 
     /// The number of this run of the process.

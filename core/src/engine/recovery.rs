@@ -12,7 +12,7 @@ use crate::bytes::BufferPool;
 use crate::command::Interpreter;
 use crate::command::connection::Settings;
 use crate::config::EngineConfig;
-use crate::context::Counts;
+use crate::context::{Counts, Shortages};
 use crate::engine::clients::Clients;
 use crate::engine::clients::users::users_copy::UsersCopy;
 use crate::engine::defrag::Defrag;
@@ -383,6 +383,7 @@ fn assemble(
             read_queue: <_>::default(),
             extra: <_>::default(),
             flaw,
+            shortages: Shortages::default(),
             shortest_lease: shortest_lease
                 .map_or(longest_lease, |it| it.max(Span(1)).min(longest_lease)),
             books: Books::new(budget),

@@ -130,6 +130,8 @@ fn draw_features(root: Seed, options: &mut Options) {
     crossing::draw(&mut Chance::new(root, stream::CROSSING), options);
     timers::draw(&mut Chance::new(root, stream::TIMERS), options);
     balanced::draw(&mut Chance::new(root, stream::BALANCED), options);
+    let has_shortages = Chance::new(root, stream::SHORTAGES).chance(1, 4);
+    options.workload.change_transaction_mix(|mix| mix.shortages = has_shortages);
     small::draw(&mut Chance::new(root, stream::SMALL), options);
     let overlap = &mut Chance::new(root, stream::OVERLAP);
     options.disk.set_snapshot_sync(pick(overlap, &[0, MS / 20, MS, 8 * MS]));

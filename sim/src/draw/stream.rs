@@ -118,6 +118,8 @@ pub(crate) const VIRTUAL_NODES: u64 = 197;
 pub(crate) const TIMERS: u64 = 187;
 /// Whether clients use the connections of other nodes.
 pub(crate) const BALANCED: u64 = 1_048;
+/// Whether engines pretend shortages.
+pub(crate) const SHORTAGES: u64 = 907;
 /// Which commands wait inside the transactions of modelled clients.
 pub(crate) const PARKING: u64 = 164;
 /// Whether a disk fills at the end, and how it gets room again.

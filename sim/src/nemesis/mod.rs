@@ -20,6 +20,7 @@ mod planned;
 mod pressure;
 mod refusals;
 mod repairs;
+pub(crate) mod shortages;
 mod steps;
 mod suspend;
 

@@ -283,6 +283,7 @@ const WORKLOAD: &[Row] = &[
     mix_row!("atomic_multi_key", atomic_multi_key),
     mix_row!("timers", timers),
     mix_row!("cluster_wide", cluster_wide),
+    mix_row!("shortages", shortages),
     row!("collections", workload.collections),
     row!("watchers", workload.watchers),
     row!("subscribers", workload.subscribers),

@@ -23,6 +23,7 @@ use crate::machines::node::Input;
 use crate::machines::tracing::id_of;
 use crate::machines::wake_ups::{CHECK_EVERY, tag};
 use crate::nemesis::heap::new_heap;
+use crate::nemesis::shortages;
 use crate::network::Network;
 use crate::queue::{MS, Time};
 use crate::rare::Rare;
@@ -67,8 +68,10 @@ impl World {
         let lone = self.lone_write(node, thread);
         let capacity = self.nemesis.capacity(node, thread, &self.options, &self.machines);
         let heap = new_heap((node, thread), &self.options, &self.machines);
+        let shortages = shortages::of_turn(node, &self.options, &self.machines);
         let state = &mut self.machines.nodes[node].threads[thread];
         let Some(engine) = &mut state.engine else { return };
+        engine.pretend_shortages(shortages);
         (self.counts.turns, state.turns) = (self.counts.turns + 1, state.turns + 1);
         let mut out = self.turns.out.take().unwrap_or_default();
         out.clear();

@@ -1,6 +1,6 @@
 //! How fast a leader feeds one follower.
 
-use crate::context::Context;
+use crate::context::{Context, Shortage};
 use crate::ids::NodeId;
 use crate::raft::Raft;
 use crate::time::{Instant, Span};
@@ -76,7 +76,8 @@ impl Flow {
             return false;
         }
         // The feeds of all partitions share the link with commands and heartbeats.
-        let is_crowded = context.peers.unsent(to) + context.out.sends.len(to.0) > least;
+        let is_crowded = context.peers.unsent(to) + context.out.sends.len(to.0) > least
+            || context.shortages.has(Shortage::Link);
         if is_crowded {
             self.wake_at(now.plus(Span(context.config.timing.resend_every.0 / LOOK_PART)));
         }

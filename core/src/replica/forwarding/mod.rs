@@ -50,7 +50,7 @@ use crate::bytes::Malformed;
 use crate::command::{self, Spec};
 use crate::config::{Flaw, planted};
 use crate::context::read_queue::is_swamped;
-use crate::context::{Arrival, Context, Origin, Receiver, Request, writes};
+use crate::context::{Arrival, Context, Origin, Receiver, Request, Shortage, writes};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{self, Answer, Fate, Forward, Message};
@@ -92,6 +92,7 @@ pub(crate) fn dispatch(
     // A command may skip the outbox only if no command there has to come before it.
     let is_next = serves
         && outbox.may_be_passed()
+        && !context.shortages.has(Shortage::Log)
         && !(write && pauses_writes(replica))
         && !replica.waits_for_disk(request.spec, request.keyspace, &request.args, context)
         && !context.is_early_watch(request.spec)

@@ -8,7 +8,7 @@
 //! Either all of them fit, or each engine has at most one such snapshot.
 
 use crate::config::Flaw;
-use crate::context::Context;
+use crate::context::{Context, Shortage};
 use crate::ids::PartitionId;
 use crate::room::BESIDE_KEYS;
 
@@ -19,6 +19,9 @@ const MARGIN_PART: u64 = 32;
 
 /// Whether the disk can hold a new snapshot of a partition with `data` bytes of keys.
 pub(crate) fn has_room_on_disk(id: PartitionId, data: u64, context: &Context<'_>) -> bool {
+    if context.shortages.has(Shortage::Disk) {
+        return false;
+    }
     let rooms = &context.peers.rooms;
     let Some(room) = rooms.of(context.config.node) else { return true };
     let engines = u64::from(context.config.engines);

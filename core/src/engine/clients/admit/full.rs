@@ -9,7 +9,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use crate::command::connection::Connection;
 use crate::command::{self, Ceiling, Growth, Scope, Spec};
 use crate::config::Flaw;
-use crate::context::{Context, writes};
+use crate::context::{Context, Shortage, writes};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::engine::clients::memory::refuses_read;
 use crate::engine::partitions::Partitions;
@@ -62,7 +62,9 @@ impl RoomCheck {
         partitions: &Partitions,
         context: &Context<'_>,
     ) -> Verdict {
-        if context.peers.rooms.surely_fits(args.extent()) && spec.growth != Growth::Amplified {
+        let surely_fits = context.peers.rooms.surely_fits(args.extent())
+            && !context.shortages.has(Shortage::Memory);
+        if surely_fits && spec.growth != Growth::Amplified {
             return Ok(());
         }
         match self.judge(client, (spec, args), partitions, context) {

@@ -11,7 +11,7 @@ use crate::command::connection::Connection;
 use crate::command::spec::flag::DENYOOM;
 use crate::command::{self, Scope, Spec};
 use crate::config::Flaw;
-use crate::context::Context;
+use crate::context::{Context, Shortage};
 use crate::engine::clients::admit::copies::{Copies, TooLarge, Way};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
 use crate::ids::{Keyspace, NodeId, PartitionId};
@@ -20,6 +20,7 @@ use crate::resp::Args;
 /// The last check: a command that passes it runs.
 #[inline(always)]
 pub(super) fn check(command: &Offered<'_>, context: &mut Context<'_>) -> Verdict {
+    wait_if(context.shortages.has(Shortage::Permit))?;
     if command.args.extent() <= context.large_item() && command.spec.scope != Scope::Exec {
         return Ok(());
     }

@@ -6,7 +6,7 @@
 //! no small reply back, so the share of clients must have room for a whole window of those.
 
 use crate::command::reply_bound;
-use crate::context::Context;
+use crate::context::{Context, Shortage};
 use crate::engine::clients::admit::Offered;
 use crate::engine::partitions::Partitions;
 use crate::ids::Key;
@@ -24,7 +24,8 @@ pub(in crate::engine::clients) fn admits(
     partitions: &Partitions,
     context: &Context<'_>,
 ) -> bool {
-    let window = context.config.limits.client_reads;
+    let is_short = context.shortages.has(Shortage::Replies);
+    let window = if is_short { 1 } else { context.config.limits.client_reads };
     let room = &context.sessions.room;
     client.reads < window
         || (client.reads / WIDENING < window
