@@ -1,5 +1,6 @@
 //! The world of eventual replicas. Each item is added once and may be removed, so its fate is
-//! known without a model of merges. An item is a key, or a member of a set.
+//! known without a model of merges. An item is a key, or a member of a set. Any read may be stale,
+//! so items are read only once the replicas have converged.
 
 use driftless_core::config::EngineConfig;
 use driftless_core::engine::EventualState;
@@ -11,6 +12,7 @@ use super::Planted;
 use super::adversary::{Action, Pick, Verdict, World, always, demand, maybe, one_of};
 use super::engines::{Engines, NODES, OfEngines, Reply, Value};
 use super::network::{Message, Network};
+use super::trace::{note, quietly};
 use crate::queue::{MS, SECOND};
 use crate::run::Finding;
 
@@ -22,16 +24,14 @@ pub(super) struct RepairWorld {
     items: Vec<Item>,
     /// All commands that were sent.
     commands: Vec<Command>,
-    /// Which nodes have lost a disk. They may forward their commands.
-    wiped: [bool; NODES],
     is_healed: bool,
 }
 
 #[derive(Debug, Default)]
 struct Item {
-    /// The node that has acknowledged its addition, and one that has removed it.
-    added_at: Option<usize>,
-    removed_at: Option<usize>,
+    /// Whether a reply has promised its addition, and its removal after that.
+    is_added: bool,
+    is_removed: bool,
     may_be_removed: bool,
     /// The reply of each node at the end.
     ends_present: Option<bool>,
@@ -41,9 +41,8 @@ struct Item {
 struct Command {
     verb: Verb,
     item: usize,
-    at: usize,
-    /// For a read: whether the node itself had acknowledged that the item is there, or gone.
-    known: Option<bool>,
+    /// An addition without a reply may be sent again, after a removal.
+    follows_addition: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,8 +64,7 @@ impl World for RepairWorld {
         always(4, Self::start),
         maybe(1, Self::wipe),
         always(12, Self::add),
-        maybe(6, Self::remove),
-        always(6, Self::read),
+        maybe(8, Self::remove),
     ];
 
     fn new(chance: &mut Chance, planted: Planted) -> Result<Self, Finding> {
@@ -76,13 +74,14 @@ impl World for RepairWorld {
         config.limits.chunk_bytes = one_of(chance, &[64, 64, 1 << 16]);
         config.limits.snapshot_bytes = one_of(chance, &[64, 1 << 16]);
         config.timing.scrub_every = Span::millis(one_of(chance, &[200, 2_000]));
-        Ok(Self {
+        let mut world = Self {
             engines: Engines::found(config, planted.flaw, KeyspaceSet(1), chance.bits())?,
             items: Vec::new(),
             commands: Vec::new(),
-            wiped: [false; NODES],
             is_healed: false,
-        })
+        };
+        world.converge()?;
+        Ok(world)
     }
 
     fn network(&mut self) -> &mut Network {
@@ -96,22 +95,16 @@ impl World for RepairWorld {
 
     fn heal(&mut self) -> Verdict {
         self.engines.heal();
-        let end = self.engines.now + RECOVERY;
-        loop {
-            self.engines.run(500 * MS)?;
-            if self.has_converged() && !self.engines.owes_reply() {
-                break;
-            }
-            demand(self.engines.now < end, "Converged", || "the replicas stay apart".into())?;
-        }
+        self.converge()?;
         self.judge()?;
         self.is_healed = true;
         for item in 0..self.items.len() {
-            (0..NODES).for_each(|at| self.send(Verb::Read, item, at));
+            quietly(|| (0..NODES).for_each(|at| self.send(Verb::Read, item, at)));
         }
         self.engines.run(100 * MS)?;
-        demand(!self.engines.owes_reply(), "Progress", || "a read gets no reply".into())?;
-        self.judge()
+        quietly(|| self.judge())?;
+        let are_read = self.items.iter().all(|item| item.ends_present.is_some());
+        demand(are_read && !self.engines.owes_reply(), "Progress", || "a read gets no reply".into())
     }
 }
 
@@ -134,30 +127,24 @@ impl RepairWorld {
     }
 
     fn remove(&mut self, pick: Pick) -> Verdict {
-        self.send_to_any(Verb::Remove, pick)
-    }
-
-    fn read(&mut self, pick: Pick) -> Verdict {
-        self.send_to_any(Verb::Read, pick)
-    }
-
-    /// One node may lose its disk, again and again.
-    fn wipe(&mut self, pick: Pick) -> Verdict {
-        let at = pick.node_that(NODES, |at| self.wiped[at]).unwrap_or(pick.node(NODES));
-        self.wiped[at] = true;
-        self.engines.wipe(at);
-        Ok(())
-    }
-}
-
-impl RepairWorld {
-    fn send_to_any(&mut self, verb: Verb, pick: Pick) -> Verdict {
         if !self.items.is_empty() {
-            self.send(verb, pick.number as usize % self.items.len(), pick.node(NODES));
+            self.send(Verb::Remove, pick.number as usize % self.items.len(), pick.node(NODES));
         }
         self.judge()
     }
 
+    /// A write goes with its last disk, so the replicas converge first.
+    fn wipe(&mut self, pick: Pick) -> Verdict {
+        note!("all nodes run and converge");
+        self.engines.network.heal();
+        self.engines.heal();
+        self.converge()?;
+        self.engines.wipe(pick.node(NODES));
+        self.judge()
+    }
+}
+
+impl RepairWorld {
     fn send(&mut self, verb: Verb, item: usize, at: usize) {
         let set = item % 3;
         let text = match verb {
@@ -168,17 +155,10 @@ impl RepairWorld {
             Verb::Remove => format!("DEL k{item}"),
             Verb::Read => format!("EXISTS k{item}"),
         };
-        // A promise of a node holds there at once, and everywhere in the end. It goes with its disk.
-        let binds = |node: usize| (node == at || self.is_healed) && !self.wiped[node];
-        let Item { added_at, removed_at, .. } = self.items[item];
-        let known = if removed_at.is_some_and(binds) {
-            Some(false)
-        } else {
-            added_at.is_some_and(binds).then_some(true)
-        };
+        let follows_addition = self.items[item].is_added;
         self.items[item].may_be_removed |= verb == Verb::Remove;
         if self.engines.send(at, &[&text]) == 1 {
-            self.commands.push(Command { verb, item, at, known });
+            self.commands.push(Command { verb, item, follows_addition });
         }
     }
 
@@ -186,25 +166,33 @@ impl RepairWorld {
         if let Value::Error(error) = value {
             return demand(!self.is_healed, "Progress", || format!("#{command} gets {error}"));
         }
-        let Command { verb, item: number, at, known } = self.commands[*command];
+        let Command { verb, item: number, follows_addition } = self.commands[*command];
         let item = &mut self.items[number];
         let is_present = *value != Value::Number(0);
         match verb {
-            Verb::Add => item.added_at = Some(at),
-            Verb::Remove if is_present && !self.wiped[at] => item.removed_at = Some(at),
-            Verb::Remove => (),
+            Verb::Add => item.is_added = true,
+            Verb::Remove => item.is_removed |= is_present && follows_addition,
             Verb::Read => {
-                let is_lost = known == Some(true) && !is_present && !item.may_be_removed;
-                demand(!is_lost, "NothingLost", || format!("n{} lacks item {number}", at + 1))?;
-                let is_back = known == Some(false) && is_present;
-                demand(!is_back, "NoReturn", || format!("item {number} is back at n{}", at + 1))?;
-                if self.is_healed {
-                    let is_equal = *item.ends_present.get_or_insert(is_present) == is_present;
-                    demand(is_equal, "Converged", || format!("nodes differ in item {number}"))?;
-                }
+                let is_lost = item.is_added && !item.may_be_removed && !is_present;
+                demand(!is_lost, "NothingLost", || format!("item {number} is lost"))?;
+                let is_back = item.is_removed && is_present;
+                demand(!is_back, "NoReturn", || format!("item {number} is back"))?;
+                let is_equal = *item.ends_present.get_or_insert(is_present) == is_present;
+                demand(is_equal, "Converged", || format!("the nodes differ in item {number}"))?;
             }
         }
         Ok(())
+    }
+
+    fn converge(&mut self) -> Verdict {
+        let end = self.engines.now + RECOVERY;
+        loop {
+            self.engines.run(500 * MS)?;
+            if self.has_converged() && !self.engines.owes_reply() {
+                return Ok(());
+            }
+            demand(self.engines.now < end, "Converged", || "the replicas stay apart".into())?;
+        }
     }
 
     fn has_converged(&self) -> bool {

@@ -229,7 +229,7 @@ impl Trial<'_> {
     }
 
     fn await_level(&mut self, node: usize, when: &str) -> Result<(), String> {
-        let (id, until) = (self.partition, self.world.now() + LEVEL_WITHIN);
+        let id = self.partition;
         let commit = |world: &World| Some(world.machines.view(world.leader(id)?, id)?.commit);
         let is_level = |world: &World| {
             let own = world.machines.view(node, id).map(|view| view.applied);
@@ -237,8 +237,17 @@ impl Trial<'_> {
         };
         // The leader may not have heard of the last commit yet.
         self.world.run_until(self.world.now() + 100 * MS);
-        let has_caught_up = self.world.run_while(until, is_level);
-        has_caught_up.then_some(()).ok_or_else(|| format!("node {} stays behind, {when}", node + 1))
+        let applied = |world: &World| world.machines.view(node, id).map(|view| view.applied);
+        // With tiny messages, each entry takes a round trip.
+        loop {
+            let before = applied(self.world);
+            if self.world.run_while(self.world.now() + LEVEL_WITHIN, is_level) {
+                return Ok(());
+            }
+            if applied(self.world) <= before {
+                return Err(format!("node {} stays behind, {when}", node + 1));
+            }
+        }
     }
 
     /// Whether a write succeeds, far from the end of the patience. `ErrorFits` judges its error.

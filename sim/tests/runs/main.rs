@@ -9,6 +9,7 @@ mod promises;
 mod seeds;
 mod settings;
 mod shards;
+mod small;
 mod starts;
 mod trace;
 mod windows;

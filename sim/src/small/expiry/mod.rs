@@ -115,8 +115,7 @@ impl World for ExpiryWorld {
         for key in 0..self.keys.len() {
             self.send_read(key % NODES, key, true);
         }
-        self.send_counts(0, &["INCR n", "GET n"]);
-        self.await_replies()?;
+        self.ask(|world| world.send_counts(0, &["INCR n", "GET n"]))?;
         self.check_removal()?;
         self.check_calm_clock()
     }
@@ -251,10 +250,15 @@ impl ExpiryWorld {
         self.allowance.unwrap_or(Allowance { early, late: slips + early })
     }
 
-    fn await_replies(&mut self) -> Verdict {
+    /// Repeats `send` until a node takes the command, and waits for all replies.
+    fn ask(&mut self, send: impl Fn(&mut Self)) -> Verdict {
+        let before = self.commands.len();
         let end = self.engines.now + RECOVERY;
-        while self.engines.owes_reply() {
+        while self.commands.len() == before || self.engines.owes_reply() {
             demand(self.engines.now < end, "Progress", || "a command gets no reply".into())?;
+            if self.commands.len() == before {
+                send(self);
+            }
             self.engines.run(100 * MS)?;
         }
         self.judge()
@@ -264,8 +268,7 @@ impl ExpiryWorld {
     fn check_removal(&mut self) -> Verdict {
         let name = format!("k{}", self.keys.len());
         self.allowance = Some(self.allowance());
-        self.send_set(2, 100, "PX 100");
-        self.await_replies()?;
+        self.ask(|world| world.send_set(2, 100, "PX 100"))?;
         self.engines.run(SECOND)?;
         let key = Key { keyspace: Keyspace(0), name: name.as_bytes() };
         let mut views = self.engines.running().filter_map(|engine| engine.view(KEYS));
@@ -277,18 +280,17 @@ impl ExpiryWorld {
     /// a TTL after a restart of all nodes.
     fn check_calm_clock(&mut self) -> Verdict {
         let (key, millis) = (self.keys.len(), 60_000);
-        self.allowance = Some(Allowance { early: 50 * MS, late: 50 * MS });
-        self.send_set(0, millis, &format!("PXAT {}", self.engines.wall(0).0 + millis));
-        self.await_replies()?;
-        self.send_read(1, key, true);
-        self.await_replies()?;
+        // A Unix time is converted in tenths of a second.
+        self.allowance = Some(Allowance { early: 100 * MS, late: 100 * MS });
+        let ends_at = self.engines.wall(0).0 + millis;
+        self.ask(|world| world.send_set(0, millis, &format!("PXAT {ends_at}")))?;
+        self.ask(|world| world.send_read(1, key, true))?;
         self.engines.run(SECOND)?;
         (0..NODES).for_each(|at| self.engines.crash(at, 0));
         self.engines.run(3 * SECOND)?;
         self.engines.heal();
         // The log notes its offset in steps of a second. Only its author trusts one that hastens.
         self.allowance = Some(Allowance { early: SECOND, late: SECOND + self.clock_steps });
-        self.send_read(2, key, true);
-        self.await_replies()
+        self.ask(|world| world.send_read(2, key, true))
     }
 }
