@@ -152,7 +152,12 @@ pub async fn run_with(
         never = start::follow(&node.status, &local, report) => match never {},
         never = node.follow_members(&mut disks, addresses) => match never {},
     };
-    let now = now.map_err(|error| secrets::follow_founder(error, &node.links, &mut disks))?;
+    if matches!(now, Err(NodeError::FoundedApart { .. })) {
+        // While engines run, they may still found a cluster with the old secret.
+        node.stop_engines(engines, true).await;
+        return now.map(drop).map_err(|it| secrets::follow_founder(it, &node.links, &mut disks));
+    }
+    let now = now?;
     node.status.begin_stop();
     node.stop_engines(engines, now).await;
     gossip.leave().await;

@@ -185,6 +185,12 @@ impl Links {
         self.vet(|it| it.members_with(hash_secret))
     }
 
+    /// Whether the engines have a founded ring, or keys.
+    pub(crate) fn has_begun(&self) -> bool {
+        let facts = self.facts();
+        facts.ring.epoch > 0 || facts.has_keys
+    }
+
     pub(super) fn shares_identity(&self, theirs: &Hello) -> bool {
         self.vet(|it| it.shares_identity(&greeting_of(theirs)))
     }

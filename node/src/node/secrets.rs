@@ -24,9 +24,13 @@ pub(super) fn check(settings: &Settings) -> Result<(), NodeError> {
 }
 
 /// Stores the secret of the hashes that [`NodeError::FoundedApart`] names. Returns the error with
-/// which the node ends.
+/// which the node ends. The engines must have stopped.
 pub(super) fn follow_founder(error: NodeError, links: &Links, disks: &mut impl Disks) -> NodeError {
     let NodeError::FoundedApart { hash_secret, .. } = error else { return error };
+    if links.has_begun() {
+        // Its own founding has succeeded since the verdict. Another secret would not fit that ring.
+        return error;
+    }
     // The next start must not found that cluster again before its members call.
     let members = links.members_with(hash_secret);
     let mut stored = disks.change_membership(&|membership| {
