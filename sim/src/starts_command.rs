@@ -20,22 +20,32 @@ pub(crate) struct Starts {
     /// Prints what has happened in each seed, in virtual milliseconds.
     #[arg(long)]
     trace: bool,
+    /// Plays all seeds, also after a violation.
+    #[arg(long)]
+    keep_going: bool,
 }
 
 impl Starts {
     pub(crate) fn run(self) -> Result<ExitCode, String> {
         self.bug.as_deref().map(bug_named).transpose()?;
+        let bug = self.bug.map(|name| format!(" --bug {name}")).unwrap_or_default();
+        let mut failed = 0;
         for seed in self.seeds.clone() {
             let outcome = starts::play(seed);
             if self.trace {
                 say!("{}", outcome.trace.join("\n"));
             }
-            if let Some(finding) = outcome.failed {
-                let bug = self.bug.map(|name| format!(" --bug {name}")).unwrap_or_default();
-                say!("VIOLATION {}: {}", finding.checker, finding.what);
-                say!("{}{bug}", starts::reproduce(seed));
+            let Some(finding) = outcome.failed else { continue };
+            say!("VIOLATION {}: {}", finding.checker, finding.what);
+            say!("{}{bug}", starts::reproduce(seed));
+            if !self.keep_going {
                 return Ok(ExitCode::FAILURE);
             }
+            failed += 1;
+        }
+        if failed > 0 {
+            say!("{} seeds, {failed} with a violation", self.seeds.count());
+            return Ok(ExitCode::FAILURE);
         }
         say!("{} seeds, no violation", self.seeds.count());
         Ok(ExitCode::SUCCESS)

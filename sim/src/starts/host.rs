@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use driftless_core::start::{
-    Answer, Claim, Directory, Facts, Given, Greeting, RingFacts, Search, StartConfig, Statement,
-    Vetting, Wait,
+    Action, Answer, Claim, Directory, Facts, Given, Greeting, RingFacts, Search, StartConfig,
+    Statement, Vetting, Wait,
 };
 use driftless_core::{Instant, NodeId, Span};
 
@@ -70,6 +70,8 @@ pub(super) struct Running {
     pub(super) survivor: SurvivorCall,
     /// When its engines were last connected to those of each node.
     pub(super) connected: BTreeMap<NodeId, Instant>,
+    /// The actions that other tasks of a node carry out, a moment later.
+    pub(super) actions: Vec<Action>,
 }
 
 #[derive(Debug)]
@@ -137,6 +139,7 @@ impl Host {
             calls_at: now,
             survivor: SurvivorCall::None,
             connected: BTreeMap::new(),
+            actions: Vec::new(),
         })));
     }
 
@@ -163,15 +166,23 @@ impl Host {
         self.files.as_ref()?.ring
     }
 
-    /// The machine of a running process, which has observed the present.
-    pub(super) fn vetting(&mut self, now: Instant) -> Option<&mut Vetting> {
+    /// Gives the machine of a running process the present facts and an input, as a node does.
+    pub(super) fn vet<T>(&mut self, now: Instant, input: impl FnOnce(&mut Vetting) -> T) -> T {
         let mut facts = Facts::default();
         facts.ring = self.ring();
-        facts.addresses = self.files.as_ref()?.addresses.clone();
-        let running = self.running()?;
+        facts.addresses = self.files.as_ref().expect("it has a directory").addresses.clone();
+        let running = self.running().expect("it runs");
         facts.now = Instant(now.since(running.started).0);
         running.vetting.observe(facts);
-        Some(&mut running.vetting)
+        let outcome = input(&mut running.vetting);
+        for action in running.vetting.take_actions() {
+            match action {
+                Action::Disconnect => running.connected.clear(),
+                Action::Report(_) => (),
+                later => running.actions.push(later),
+            }
+        }
+        outcome
     }
 
     /// The greeting of its process, whatever its stage.
@@ -197,7 +208,8 @@ impl Host {
             greeting.statement = Some(searching.search.statement());
             return listens.then_some(greeting);
         }
-        let directory: Directory = self.vetting(now)?.directory();
+        self.running()?;
+        let directory: Directory = self.vet(now, |it| it.directory());
         let files = self.files.clone()?;
         let mut statement = Statement::new(directory);
         statement.removed_peers.extend(files.removed.map(|it| it.to_string()));

@@ -12,7 +12,8 @@ mod world;
 
 use std::ops::Range;
 
-use crate::run::Finding;
+use crate::check::planted::ASSERTION;
+use crate::run::{Finding, catch};
 use world::World;
 
 /// What a seed has shown.
@@ -25,10 +26,12 @@ pub struct Outcome {
     pub trace: Vec<String>,
 }
 
-/// Plays one seed, with the bug that [`crate::planted::flaws::plant`] has chosen.
+/// Plays one seed, with the bug that [`crate::planted::flaws::plant`] has chosen. A panic counts
+/// as a violation.
 pub fn play(seed: u64) -> Outcome {
     let mut world = World::new(seed);
-    let failed = world.run().err();
+    let panicked = |what| Err(Finding { checker: ASSERTION.into(), what });
+    let failed = catch(|| world.run()).unwrap_or_else(panicked).err();
     Outcome { failed, trace: world.trace }
 }
 

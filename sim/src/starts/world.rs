@@ -177,22 +177,19 @@ impl World {
         }
         if has_loaded {
             let ring = self.hosts[host].greeting(now).ring;
-            let vetting = self.hosts[host].vetting(now).expect("it runs");
-            if let Err(refusal) = vetting.check_alone(ring) {
+            if let Err(refusal) = self.hosts[host].vet(now, |it| it.check_alone(ring)) {
                 return self.end(host, &refusal);
             }
-            vetting.serve();
+            self.hosts[host].vet(now, |it| it.serve());
         }
         if calls {
             self.call_all(host);
         }
         let asker = Asker::Host { host, life: self.hosts[host].life };
-        for action in self.hosts[host].vetting(now).expect("it runs").take_actions() {
+        self.hosts[host].vet(now, |_| ());
+        for action in std::mem::take(&mut self.hosts[host].running().expect("it runs").actions) {
             match action {
                 Action::Ask(question) => self.network.ask(asker, question, now),
-                Action::Disconnect => {
-                    self.hosts[host].running().expect("it runs").connected.clear();
-                }
                 Action::End(refusal) => return self.end(host, &refusal),
                 _ => (),
             }
@@ -205,8 +202,11 @@ impl World {
         self.note(host, &format!("ends: {refusal}"));
         let now = self.now;
         let mut verdict = Ok(());
-        if let Refusal::Follows { secret, .. } = *refusal {
-            let members = self.hosts[host].vetting(now).expect("it runs").members_with(secret);
+        let follows = matches!(refusal, Refusal::Follows { .. });
+        if follows && self.hosts[host].stored_ring().is_some() {
+            self.note(host, "keeps its secret, since it has got a ring meanwhile");
+        } else if let Refusal::Follows { secret, .. } = *refusal {
+            let members = self.hosts[host].vet(now, |it| it.members_with(secret));
             let files = self.hosts[host].files.as_mut().expect("it has a directory");
             assert!(files.past_since.is_none(), "a directory with a past keeps its secret");
             files.secret = secret.expect("each founder draws one");
@@ -254,9 +254,9 @@ impl World {
         if survives && running.survivor == SurvivorCall::None {
             running.survivor = SurvivorCall::At(now);
         }
-        let vetting = self.hosts[host].vetting(now)?;
         // A new node that asks where it is expected has no directory to vet.
-        Some(theirs.secret.is_some() && vetting.greeted(theirs) && !vetting.is_held())
+        let has_directory = theirs.secret.is_some();
+        Some(self.hosts[host].vet(now, |it| has_directory && it.greeted(theirs) && !it.is_held()))
     }
 
     /// A host learns the members and the ring of another one.
@@ -369,7 +369,7 @@ impl World {
             Asker::Host { host, life } if self.hosts[host].life != life => (),
             Asker::Host { host, .. } => {
                 let Some(searching) = self.hosts[host].searching() else {
-                    return self.hosts[host].vetting(self.now).expect("it runs").answered(answer);
+                    return self.hosts[host].vet(self.now, |it| it.answered(answer));
                 };
                 if let Some(reply) = reply.filter(|_| is_inquiry) {
                     searching.witnessed.replied(receiver, made_at);
