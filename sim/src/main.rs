@@ -377,7 +377,10 @@ fn replay(file: &PathBuf, bug: Option<&str>, view: &View) -> Result<ExitCode, St
     view.print(&trace, true);
     say!("hash {:016x}", report.hash);
     view.draw(&trace, &file.display().to_string(), &pairs(settings))?;
-    let Some(what) = report.failed else { return Ok(ExitCode::SUCCESS) };
+    let Some(what) = report.failed else {
+        _ = writeln!(io::stderr(), "passed");
+        return Ok(ExitCode::SUCCESS);
+    };
     say!("FAILED {what}");
     Ok(ExitCode::FAILURE)
 }

@@ -20,6 +20,9 @@ pub(crate) struct View {
     /// Also shows messages, sent commands, and where the effects of faults begin and end.
     #[arg(long)]
     all: bool,
+    /// Only the lines of the scenario, and the answers that clients get.
+    #[arg(short, long, conflicts_with = "kind")]
+    story: bool,
     /// Only these kinds of events, such as `fault,role`, or messages, such as `RequestVote`.
     #[arg(long, value_delimiter = ',', value_parser = kind)]
     kind: Vec<String>,
@@ -96,13 +99,14 @@ impl View {
     /// Whether a flag chooses lines, and so asks for them.
     fn selects(&self) -> bool {
         let lists = self.kind.len() + self.node.len() + self.client.len() + self.partition.len();
-        self.all || lists > 0 || self.from.or(self.until).is_some()
+        self.all || self.story || lists > 0 || self.from.or(self.until).is_some()
     }
 
     fn filter(&self) -> Filter {
         let mut filter = Filter::default();
         filter.details = self.all;
-        filter.kinds.clone_from(&self.kind);
+        filter.kinds =
+            if self.story { vec!["script".into(), "answer".into()] } else { self.kind.clone() };
         filter.nodes.clone_from(&self.node);
         filter.clients.clone_from(&self.client);
         filter.partitions.clone_from(&self.partition);

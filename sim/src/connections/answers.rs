@@ -84,6 +84,15 @@ impl Clients<'_> {
         }
     }
 
+    /// Adds to the trace that a client stops waiting for its oldest command, if it has one.
+    pub(crate) fn show_no_answer(&mut self, client: usize) {
+        let (state, now) = (&self.connections.clients[client], self.machines.now);
+        let Some(&Pending { since, ref text, .. }) = state.pending.front() else { return };
+        let what = format_args!("{text} has no answer after {} ms", (now - since) / MS);
+        let node = Party::node(state.node);
+        self.trace.tell_of(now, Party::client(client), Kind::Answer { since }, node, what);
+    }
+
     /// A client follows MOVED to another node.
     pub(crate) fn follow(&mut self, client: usize, moved: &[u8]) {
         let text = String::from_utf8_lossy(moved);

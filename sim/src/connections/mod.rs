@@ -197,6 +197,7 @@ impl Clients<'_> {
     /// A client hangs up if it has waited too long for the reply to a command of that moment.
     pub(crate) fn time_out(&mut self, client: usize, since: Time) {
         if self.machines.now >= since + self.options.workload.patience {
+            self.show_no_answer(client);
             self.disconnect_client(client);
         }
     }

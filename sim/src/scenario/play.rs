@@ -285,6 +285,7 @@ impl Runner<'_> {
         if waits {
             let until = self.world.now() + ANSWER_WAIT;
             self.world.run_while(until, |world| !world.waits(client));
+            self.world.show_no_answer(client);
         }
         Ok(())
     }

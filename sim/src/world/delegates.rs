@@ -89,6 +89,10 @@ impl World {
         context!(self).report_violation(checker, what);
     }
 
+    pub(crate) fn show_no_answer(&mut self, client: usize) {
+        clients!(self).show_no_answer(client);
+    }
+
     /// Gives a process the right settings from its next start on.
     pub fn restore_settings(&mut self, node: usize) {
         self.machines.restore_settings(node);

@@ -42,6 +42,7 @@ fn story(flags: &str) -> (Vec<String>, String) {
     let (code, text) = simulate(&words);
     assert_eq!(code, Some(0), "{text}");
     let mut lines: Vec<_> = text.lines().map(|line| line.trim().to_owned()).collect();
+    assert_eq!(lines.pop().as_deref(), Some("passed"));
     let hash = lines.pop().expect("the hash comes last");
     (lines, hash)
 }
@@ -80,6 +81,15 @@ fn filters_leave_only_the_wanted_lines() {
     check("--all --from 0.5s --until 900", &|it| {
         time(it).is_some_and(|ms| (500.0..=900.0).contains(&ms))
     });
+}
+
+#[test]
+fn the_story_has_the_script_and_the_answers() {
+    assert_eq!(story("-s"), story("--kind script,answer"));
+    let file = scratch("unanswered.scn");
+    fs::write(&file, "cluster nodes=1\nclient c1: BLPOP list 0").expect("it can be written");
+    let (_, text) = simulate(&["replay", "--story", &file.to_string_lossy()]);
+    assert!(text.contains("c1: BLPOP list 0 has no answer after 1000 ms"), "{text}");
 }
 
 #[test]

@@ -205,9 +205,14 @@ fn items_in_the_pages_of_the_core_exist() {
 fn the_scenario_of_the_readme_replays() {
     let readme = fs::read_to_string(root().join("README.md")).expect("there is a README");
     let replay = "target/debug/driftless-sim replay ";
-    let file = readme.lines().find_map(|line| line.strip_prefix(replay)).expect("it replays");
+    let words = readme.lines().find_map(|line| line.strip_prefix(replay)).expect("it replays");
     let mut simulator = Command::new(build("driftless-sim"));
-    let output = simulator.args(["replay", file]).current_dir(root()).output().expect("it starts");
+    let output = simulator
+        .arg("replay")
+        .args(words.split(' '))
+        .current_dir(root())
+        .output()
+        .expect("it starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
 }
 

@@ -68,7 +68,9 @@ fn scenarios(only: &str) -> Result<Vec<PathBuf>, Failure> {
 fn replay(program: &Path, scenario: &Path) -> Result<String, Failure> {
     let output = Command::new(program).arg("replay").arg(root().join(scenario)).output();
     let output = output.map_err(|error| format!("{}: {error}", program.display()))?;
-    Ok(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    // Only newer simulators say that a scenario has passed.
+    let errors = if output.status.success() { Vec::new() } else { output.stderr };
+    Ok(String::from_utf8_lossy(&[output.stdout, errors].concat()).into_owned())
 }
 
 fn first_difference(before: &str, after: &str) -> Option<String> {
