@@ -7,6 +7,7 @@
     reason = "virtual times and counts stay far below 2^52"
 )]
 
+mod calls;
 pub mod check;
 pub mod clock;
 mod compat;

@@ -200,7 +200,7 @@ pub struct Workload {
     /// Commands in 100 that are WAIT or WAITAOF.
     pub waits: u64,
     /// Commands in 100 that are transactions. The digits above the last three hold the settings
-    /// `crossing`, `atomic_multi_key`, `timers`, `cluster_wide` and `shortages`.
+    /// `crossing`, `atomic_multi_key`, `timers`, `cluster_wide`, `shortages` and `whole_driver`.
     pub transactions: u64,
     /// Commands in 100 on a few collections, which no model follows.
     pub collections: u64,
@@ -264,6 +264,8 @@ pub(crate) struct TransactionMix {
     pub(crate) cluster_wide: bool,
     /// Whether engines pretend to lack memory, room or a permit, while faults go on.
     pub(crate) shortages: bool,
+    /// Whether engines get all inputs that a node gives them, such as those of its own connections.
+    pub(crate) whole_driver: bool,
 }
 
 /// The workload in eventual keyspaces.
@@ -467,6 +469,7 @@ impl Workload {
             timers: self.transactions / 10_000_000 % 10 == 1,
             cluster_wide: self.transactions / 100_000_000 % 10 == 1,
             shortages: self.transactions / 1_000_000_000 % 10 == 1,
+            whole_driver: self.transactions / 10_000_000_000 % 10 == 1,
         }
     }
 
@@ -478,7 +481,8 @@ impl Workload {
             + u64::from(mix.atomic_multi_key) * 1_000_000
             + u64::from(mix.timers) * 10_000_000
             + u64::from(mix.cluster_wide) * 100_000_000
-            + u64::from(mix.shortages) * 1_000_000_000;
+            + u64::from(mix.shortages) * 1_000_000_000
+            + u64::from(mix.whole_driver) * 10_000_000_000;
     }
 }
 

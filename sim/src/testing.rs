@@ -6,6 +6,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
+pub use crate::calls::{called_on_this_thread, uncalled};
+
 /// The environment variable by which `.ci/run` asks for the `full` volume.
 pub const VOLUME: &str = "DRIFTLESS_TEST_VOLUME";
 

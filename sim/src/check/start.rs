@@ -15,16 +15,28 @@
 //!
 //! **`StartEnds`**: once all faults are over, empty nodes found a cluster, and wiped ones return to
 //! theirs.
+//!
+//! **`KnowsItsCluster`**: after a handshake, a node takes no member of its cluster for a stranger,
+//! and no node with another secret for a member.
+//!
+//! **`OneNumberEach`**: a member gives no new node the number of a member, nor one that it has
+//! given away in the last 10 s.
+//!
+//! **`BeginsWhenFit`**: a removed node begins only with `--rejoin`, and one that lacks a file only
+//! while a member serves that can replace it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use driftless_core::start::Founding;
+use driftless_core::start::{Founding, Greeting};
 use driftless_core::{Instant, Span};
 
 const NO_SECOND_FOUNDING: &str = "NoSecondFounding";
 const FOUNDS_BY_ORDER: &str = "FoundsByOrder";
 const NOT_CAPTURED: &str = "NotCaptured";
 const START_ENDS: &str = "StartEnds";
+const KNOWS_ITS_CLUSTER: &str = "KnowsItsCluster";
+const ONE_NUMBER_EACH: &str = "OneNumberEach";
+const BEGINS_WHEN_FIT: &str = "BeginsWhenFit";
 
 /// What a checker has found at one host.
 #[derive(Debug)]
@@ -114,6 +126,56 @@ impl SurvivorCall {
             }
             Self::None | Self::At(_) | Self::Void => Ok(()),
         }
+    }
+}
+
+/// What a node concludes about another one from a handshake.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Opinion {
+    pub(crate) shares_identity: bool,
+    pub(crate) is_foreign: bool,
+    pub(crate) is_stranger: bool,
+}
+
+impl Opinion {
+    pub(crate) fn judge(self, ours: &Greeting, theirs: &Greeting) -> Result<(), Violation> {
+        let identity = |it: &Greeting| (it.secret, it.origin, it.ring.id);
+        let is_right = if identity(ours) == identity(theirs) {
+            self.shares_identity && !self.is_foreign && !self.is_stranger
+        } else {
+            ours.secret == theirs.secret || (self.is_foreign && !self.shares_identity)
+        };
+        let wrong = || format!("is wrong about n{}: {self:?}", theirs.node.0);
+        if is_right { Ok(()) } else { Err(violation(KNOWS_ITS_CLUSTER, &wrong())) }
+    }
+}
+
+/// The numbers that a process has given to new nodes, and when it has last done so.
+#[derive(Debug, Default)]
+pub(crate) struct GivenNumbers(BTreeMap<u32, Instant>);
+
+impl GivenNumbers {
+    /// Judges one more. `last_node`: the highest number in the ring of the process.
+    pub(crate) fn add(
+        &mut self,
+        number: u32,
+        last_node: u32,
+        now: Instant,
+    ) -> Result<(), Violation> {
+        let before = self.0.insert(number, now);
+        if number <= last_node || before.is_some_and(|at| now.since(at) < Span::millis(10_000)) {
+            return Err(violation(ONE_NUMBER_EACH, &format!("gives the number {number} again")));
+        }
+        Ok(())
+    }
+}
+
+/// Judges a node that begins. `obstacle`: the reason why it must not, if it is not fit.
+pub(crate) fn begins(is_fit: bool, obstacle: &str) -> Result<(), Violation> {
+    if is_fit {
+        Ok(())
+    } else {
+        Err(violation(BEGINS_WHEN_FIT, &format!("begins, but {obstacle}")))
     }
 }
 

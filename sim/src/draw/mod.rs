@@ -133,6 +133,8 @@ fn draw_features(root: Seed, options: &mut Options) {
     let has_shortages = Chance::new(root, stream::SHORTAGES).chance(1, 4);
     options.workload.change_transaction_mix(|mix| mix.shortages = has_shortages);
     small::draw(&mut Chance::new(root, stream::SMALL), options);
+    let whole_driver = Chance::new(root, stream::WHOLE_DRIVER).chance(1, 3);
+    options.workload.change_transaction_mix(|mix| mix.whole_driver = whole_driver);
     let overlap = &mut Chance::new(root, stream::OVERLAP);
     options.disk.set_snapshot_sync(pick(overlap, &[0, MS / 20, MS, 8 * MS]));
 }

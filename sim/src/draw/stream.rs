@@ -120,6 +120,10 @@ pub(crate) const TIMERS: u64 = 187;
 pub(crate) const BALANCED: u64 = 1_048;
 /// Whether engines pretend shortages.
 pub(crate) const SHORTAGES: u64 = 907;
+/// Whether engines get all inputs of a node.
+pub(crate) const WHOLE_DRIVER: u64 = 1_070;
+/// Which ones they get, and when.
+pub(crate) const DRIVER_CHOICES: u64 = 1_071;
 /// Which commands wait inside the transactions of modelled clients.
 pub(crate) const PARKING: u64 = 164;
 /// Whether a disk fills at the end, and how it gets room again.

@@ -284,6 +284,7 @@ const WORKLOAD: &[Row] = &[
     mix_row!("timers", timers),
     mix_row!("cluster_wide", cluster_wide),
     mix_row!("shortages", shortages),
+    mix_row!("whole_driver", whole_driver),
     row!("collections", workload.collections),
     row!("watchers", workload.watchers),
     row!("subscribers", workload.subscribers),

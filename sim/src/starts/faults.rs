@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use driftless_core::rng::Chance;
-use driftless_core::start::{Founding, RingFacts, Wait};
+use driftless_core::rng::{Chance, Seed};
+use driftless_core::start::{Founding, RingFacts, Vetting, Wait};
 use driftless_core::{Instant, NodeId, Span};
 
 use super::host::{Files, Host};
 use super::plan::{Peers, address_of, pick};
 use super::world::{Operator, STRANGERS, World, blame};
+use crate::calls::call;
 use crate::check::start;
 use crate::run::Finding;
 
@@ -43,20 +44,44 @@ const FAULTS: [Fault; 9] = [
     Fault::InterruptOrder,
 ];
 
+/// What only varied plans meet, beside each other fault.
+#[derive(Clone, Copy, Debug)]
+enum Mishap {
+    /// The links of a host work in one direction only.
+    Firewall,
+    WrongSetting,
+    LostFile,
+    LostIdentity,
+    Removal,
+    /// Two new nodes ask for numbers.
+    Newcomers,
+}
+
+const MISHAPS: [Mishap; 6] = [
+    Mishap::Firewall,
+    Mishap::WrongSetting,
+    Mishap::LostFile,
+    Mishap::LostIdentity,
+    Mishap::Removal,
+    Mishap::Newcomers,
+];
+
 #[derive(Debug)]
 pub(super) struct Nemesis {
     chance: Chance,
+    mishaps: Chance,
     next_at: Instant,
     has_retired_seed: bool,
     has_healed: bool,
 }
 
 impl Nemesis {
-    pub(super) fn new(chance: Chance, world: &mut World) -> Self {
+    pub(super) fn new(seed: Seed, world: &mut World) -> Self {
         if let Some(called) = world.plan.called {
             add_strangers(called, world);
         }
-        Self { chance, next_at: Instant(0), has_retired_seed: false, has_healed: false }
+        let (chance, mishaps) = (Chance::new(seed, 2), Chance::new(seed, 4));
+        Self { chance, mishaps, next_at: Instant(0), has_retired_seed: false, has_healed: false }
     }
 
     /// Acts if that is due. Returns whether the run goes on.
@@ -69,6 +94,9 @@ impl Nemesis {
         if world.now >= self.next_at {
             self.next_at = world.now.plus(Span::millis(self.chance.up_to(5_000)));
             self.inject(world);
+            if world.plan.is_varied && self.mishaps.chance(1, 2) {
+                self.inject_mishap(world)?;
+            }
         }
         Ok(true)
     }
@@ -102,6 +130,48 @@ impl Nemesis {
         }
     }
 
+    fn inject_mishap(&mut self, world: &mut World) -> Result<(), Finding> {
+        let hosts: Vec<_> = self.hosts(world).collect();
+        let at = pick(&mut self.mishaps, &hosts);
+        let until = world.now.plus(Span::millis(self.mishaps.up_to(8_000)));
+        let mishap = pick(&mut self.mishaps, &MISHAPS);
+        world.note(at, &format!("meets {mishap:?}"));
+        let host = &mut world.hosts[at];
+        let last_node = host.stored_ring().map_or(0, |it| it.last_node);
+        let is_member = host.is_serving() && last_node > 0;
+        match (mishap, &mut host.files) {
+            (Mishap::Firewall, _) => host.closed_until = until,
+            (Mishap::WrongSetting, _) => {
+                host.is_misconfigured = true;
+                host.stop(until);
+            }
+            (Mishap::LostFile, Some(files)) if last_node > 1 => {
+                files.lacks_file = true;
+                host.stop(until);
+            }
+            (Mishap::Removal, Some(files)) if last_node > 1 => {
+                files.is_out = true;
+                host.stop(until);
+            }
+            (Mishap::LostIdentity, Some(files)) if world.plan.older != Some(at) => {
+                let since = files.past_since;
+                wipe(host, until);
+                host.orphaned_since = since;
+            }
+            (Mishap::Newcomers, _) if is_member => {
+                for _ in 0..2 {
+                    // The member that a new node has met first may have an older ring.
+                    let least = 1 + self.mishaps.up_to(last_node.into()) as u32;
+                    let number = host.vet(world.now, |it| call!(Vetting::reserve(it, least)));
+                    let given = &mut host.running().expect("it serves").numbers;
+                    given.add(number, last_node, world.now).map_err(|it| blame(at, &it))?;
+                }
+            }
+            _ => (),
+        }
+        Ok(())
+    }
+
     fn retire_seed(&mut self, world: &mut World) {
         if world.plan.peers != Peers::RetiredSeed || self.has_retired_seed {
             return;
@@ -118,7 +188,7 @@ impl Nemesis {
             let ring = files.ring.as_mut().expect("all have the ring");
             ring.epoch += 1;
             ring.has_first = false;
-            files.removed = Some(address_of(0));
+            files.removed = Some(world.plan.peer(0));
         }
     }
 
@@ -128,6 +198,14 @@ impl Nemesis {
             world.note(0, "sees the faults end");
             for stranger in &mut world.hosts[world.plan.nodes..] {
                 stranger.stop(NEVER);
+            }
+            for host in &mut world.hosts {
+                host.orphaned_since = None;
+                host.is_misconfigured = false;
+                host.files.iter_mut().for_each(|files| files.lacks_file = false);
+                if host.running().is_some() && host.config.settings != world.plan.settings(1) {
+                    host.stop(world.now);
+                }
             }
         }
         if world.now >= self.next_at {
@@ -182,6 +260,7 @@ impl Nemesis {
 fn wipe(host: &mut Host, until: Instant) {
     host.stop(until);
     host.files = None;
+    host.orphaned_since = None;
 }
 
 /// Runs `driftless found` for all founders and peers, unless it runs already.

@@ -10,7 +10,8 @@ use driftless_core::start::{
 };
 use driftless_core::{Instant, NodeId, Span};
 
-use crate::check::start::{SurvivorCall, Witnessed};
+use crate::calls::call;
+use crate::check::start::{GivenNumbers, SurvivorCall, Witnessed};
 
 /// The time between two calls of a node, as `--reconnect-ms`.
 pub(super) const CALL_EVERY: Span = Span::millis(250);
@@ -30,8 +31,12 @@ pub(super) struct Files {
     /// Since when it shows that it belongs to a founded cluster. This outlasts a lost log.
     pub(super) past_since: Option<Instant>,
     pub(super) addresses: Arc<BTreeMap<NodeId, SocketAddr>>,
-    /// The address of a member that this node has seen removed.
-    pub(super) removed: Option<SocketAddr>,
+    /// A peer that this node has seen removed.
+    pub(super) removed: Option<String>,
+    /// Whether its ring shows that this node was removed.
+    pub(super) is_out: bool,
+    /// Whether a file is missing that other nodes have to replace.
+    pub(super) lacks_file: bool,
 }
 
 /// The answers of a round so far.
@@ -72,6 +77,7 @@ pub(super) struct Running {
     pub(super) connected: BTreeMap<NodeId, Instant>,
     /// The actions that other tasks of a node carry out, a moment later.
     pub(super) actions: Vec<Action>,
+    pub(super) numbers: GivenNumbers,
 }
 
 #[derive(Debug)]
@@ -89,12 +95,30 @@ pub(super) struct Host {
     /// Rises with each change of the process, so that no answer reaches a later one.
     pub(super) life: u32,
     pub(super) cut_until: Instant,
+    /// Until then it can call others, but no call reaches it.
+    pub(super) closed_until: Instant,
+    /// Since when its directory, which has lost its identity, shows a past.
+    pub(super) orphaned_since: Option<Instant>,
+    /// Whether its next process gets a wrong setting.
+    pub(super) is_misconfigured: bool,
+    /// Whether its next process gets `--rejoin`.
+    pub(super) rejoins: bool,
 }
 
 impl Host {
     pub(super) fn new(config: StartConfig, starts_at: Instant) -> Self {
         let process = Process::Down { until: starts_at };
-        Self { config, files: None, process, life: 0, cut_until: Instant(0) }
+        Self {
+            config,
+            files: None,
+            process,
+            life: 0,
+            cut_until: Instant(0),
+            closed_until: Instant(0),
+            orphaned_since: None,
+            is_misconfigured: false,
+            rejoins: false,
+        }
     }
 
     pub(super) fn stop(&mut self, until: Instant) {
@@ -109,7 +133,7 @@ impl Host {
         given.states_founders = true;
         given.settings = vec![("total-nodes", founders.to_string())];
         self.change(Process::Searching(Box::new(Searching {
-            search: Search::new(self.config.clone(), given, now),
+            search: call!(Search::new(self.config.clone(), given, now)),
             round: Round::default(),
             greetings: BTreeMap::new(),
             wait: None,
@@ -128,9 +152,9 @@ impl Host {
         claim.had_others = files.had_others;
         claim.pause = CALL_EVERY;
         claim.probe_period = Span::millis(1_000);
-        let mut vetting = Vetting::new(self.config.clone(), claim);
+        let mut vetting = call!(Vetting::new(self.config.clone(), claim));
         if files.past_since.is_some() {
-            vetting.recall_past();
+            call!(Vetting::recall_past(&mut vetting));
         }
         self.change(Process::Running(Box::new(Running {
             vetting,
@@ -140,6 +164,7 @@ impl Host {
             survivor: SurvivorCall::None,
             connected: BTreeMap::new(),
             actions: Vec::new(),
+            numbers: GivenNumbers::default(),
         })));
     }
 
@@ -173,9 +198,9 @@ impl Host {
         facts.addresses = self.files.as_ref().expect("it has a directory").addresses.clone();
         let running = self.running().expect("it runs");
         facts.now = Instant(now.since(running.started).0);
-        running.vetting.observe(facts);
+        call!(Vetting::observe(&mut running.vetting, facts));
         let outcome = input(&mut running.vetting);
-        for action in running.vetting.take_actions() {
+        for action in call!(Vetting::take_actions(&mut running.vetting)) {
             match action {
                 Action::Disconnect => running.connected.clear(),
                 Action::Report(_) => (),
@@ -204,15 +229,15 @@ impl Host {
     pub(super) fn state(&mut self, now: Instant) -> Option<Greeting> {
         let mut greeting = self.greeting(now);
         if let Some(searching) = self.searching() {
-            let listens = searching.search.listens() && searching.wait.is_some();
-            greeting.statement = Some(searching.search.statement());
+            let listens = call!(Search::listens(&searching.search)) && searching.wait.is_some();
+            greeting.statement = Some(call!(Search::statement(&searching.search)));
             return listens.then_some(greeting);
         }
         self.running()?;
-        let directory: Directory = self.vet(now, |it| it.directory());
+        let directory: Directory = self.vet(now, |it| call!(Vetting::directory(it)));
         let files = self.files.clone()?;
         let mut statement = Statement::new(directory);
-        statement.removed_peers.extend(files.removed.map(|it| it.to_string()));
+        statement.removed_peers.extend(files.removed);
         greeting.statement = Some(statement);
         let is_alive = |(_, at): &(&NodeId, &Instant)| now.since(**at) < DEAD_AFTER;
         let lowest = self.running()?.connected.iter().find(is_alive).map(|(node, _)| *node);

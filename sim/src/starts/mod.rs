@@ -6,6 +6,7 @@
 
 mod faults;
 mod host;
+mod loading;
 mod network;
 mod plan;
 mod world;

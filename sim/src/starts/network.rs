@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 
 use driftless_core::rng::Chance;
-use driftless_core::start::{Greeting, Question, Target};
+use driftless_core::start::{Greeting, Question};
 use driftless_core::{Instant, Span};
 
-use super::plan::host_at;
+use super::plan::{host_at, resolve};
 
 /// The time after which a driver gives a handshake up.
 const TIMEOUT_MS: u64 = 1_000;
@@ -38,10 +38,7 @@ pub(super) enum Leg {
 
 impl Flight {
     pub(super) fn address(&self) -> SocketAddr {
-        match &self.question.to {
-            Target::Node(address) => *address,
-            peer => peer.to_string().parse().expect("hosts go by their addresses"),
-        }
+        resolve(&self.question.to)
     }
 
     pub(super) fn receiver(&self) -> usize {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use driftless_core::NodeId;
 use driftless_core::rng::Chance;
-use driftless_core::start::{Founding, SharedSettings, StartConfig};
+use driftless_core::start::{Founding, SharedSettings, StartConfig, Target};
 
 use crate::planted::flaws;
 
@@ -30,10 +30,16 @@ pub(super) struct Plan {
     pub(super) peers: Peers,
     /// The host whose address another cluster calls, with the same name and settings.
     pub(super) called: Option<usize>,
+    /// Whether the rarer faults happen too, such as wrong settings and lost files.
+    pub(super) is_varied: bool,
+    /// Whether the peers are names instead of addresses.
+    pub(super) has_names: bool,
+    /// The host that searches as a release before 0.6 does: it opens no port, and founds by itself.
+    pub(super) older: Option<usize>,
 }
 
 impl Plan {
-    pub(super) fn draw(chance: &mut Chance) -> Self {
+    pub(super) fn draw(chance: &mut Chance, variety: &mut Chance) -> Self {
         let founding = pick(chance, &[Founding::Auto, Founding::Unanimous, Founding::Explicit]);
         let kinds = [Peers::All, Peers::All, Peers::Founders, Peers::Seed, Peers::RetiredSeed];
         let peers = pick(chance, &kinds);
@@ -43,7 +49,23 @@ impl Plan {
         // A seed, or a sole founder, cannot tell a stranger from the cluster that it has lost.
         let has_stranger = peers == Peers::All && founders > 1 && chance.chance(1, 2);
         let called = has_stranger.then(|| chance.up_to(nodes as u64 - 1) as usize);
-        Self { nodes, founders, founding, peers, called }
+        let is_varied = variety.chance(1, 2);
+        let has_names = is_varied && variety.chance(1, 2);
+        let has_older = is_varied && founding == Founding::Unanimous && peers == Peers::All;
+        let older = has_older.then(|| variety.up_to(nodes as u64 - 1) as usize);
+        Self { nodes, founders, founding, peers, called, is_varied, has_names, older }
+    }
+
+    /// A host as its peers list it.
+    pub(super) fn peer(&self, host: usize) -> String {
+        if self.has_names { format!("host{host}:16379") } else { address_of(host).to_string() }
+    }
+
+    /// The settings for the whole cluster. The right number of engines is 1.
+    pub(super) fn settings(&self, engines: u8) -> SharedSettings {
+        let founders = self.founders as u32;
+        let listed = vec![("total-nodes", founders.to_string()), ("engines", engines.to_string())];
+        SharedSettings::new("driftless".to_owned(), founders, listed)
     }
 
     /// The hosts that each node lists.
@@ -62,15 +84,12 @@ impl Plan {
 
     /// The settings of a node on a host.
     pub(super) fn config(&self, host: usize, node: u32) -> StartConfig {
-        let founders = self.founders as u32;
-        let listed = vec![("total-nodes", founders.to_string())];
-        let settings = SharedSettings::new("driftless".to_owned(), founders, listed);
-        let mut config = StartConfig::new(NodeId(node), address_of(host), settings);
+        let mut config = StartConfig::new(NodeId(node), address_of(host), self.settings(1));
         config.flaw = flaws::planted();
         if host < self.nodes {
-            config.peers = self.listed().map(|it| address_of(it).to_string()).collect();
+            config.peers = self.listed().map(|it| self.peer(it)).collect();
             config.names_peers = true;
-            config.founding = self.founding;
+            config.founding = if self.older == Some(host) { Founding::Auto } else { self.founding };
         }
         config
     }
@@ -78,6 +97,15 @@ impl Plan {
 
 pub(super) fn address_of(host: usize) -> SocketAddr {
     SocketAddr::from(([192, 0, 2, host as u8 + 1], 16_379))
+}
+
+pub(super) fn resolve(target: &Target) -> SocketAddr {
+    let peer = match target {
+        Target::Node(address) => return *address,
+        peer => peer.to_string(),
+    };
+    let named = peer.strip_prefix("host").and_then(|it| it.split_once(':')?.0.parse().ok());
+    named.map_or_else(|| peer.parse().expect("a peer is a name or an address"), address_of)
 }
 
 pub(super) fn host_at(address: SocketAddr) -> usize {

@@ -1,19 +1,22 @@
 //! Drives the machines of all hosts, and models their engines.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::start::{
     Action, Answer, Decision, Form, Greeting, Order, Outcome, Progress, Refusal, Reply, RingFacts,
+    Search, Vetting,
 };
 use driftless_core::{Instant, Span};
 
 use super::faults::Nemesis;
-use super::host::{CALL_EVERY, Files, Host, Process, Round};
+use super::host::{CALL_EVERY, Files, Host, Process, Round, Running};
 use super::network::{Asker, Flight, Leg, Network};
 use super::plan::{Plan, host_at};
-use crate::check::start::{self, Past, SurvivorCall, Violation};
+use crate::calls::call;
+use crate::check::start::{self, Opinion, Past, SurvivorCall, Violation};
 use crate::run::Finding;
 
 /// The time between two looks at all hosts.
@@ -33,7 +36,7 @@ pub(super) struct Operator {
 
 impl Operator {
     pub(super) fn new(addresses: Vec<String>, now: Instant) -> Self {
-        let order = Order::new(addresses, now);
+        let order = call!(Order::new(addresses, now));
         Self { order, begun: now, round: Round::default(), heard: BTreeSet::new() }
     }
 }
@@ -55,7 +58,7 @@ impl World {
     pub(super) fn new(seed: u64) -> Self {
         let seed = Seed::from_number(seed);
         let mut chance = Chance::new(seed, 0);
-        let plan = Plan::draw(&mut chance);
+        let plan = Plan::draw(&mut chance, &mut Chance::new(seed, 11));
         let mut host = |at: usize| {
             let starts_at = Instant(Span::millis(chance.up_to(4_000)).0);
             Host::new(plan.config(at, at as u32 + 1), starts_at)
@@ -73,7 +76,7 @@ impl World {
     }
 
     pub(super) fn run(&mut self) -> Result<(), Finding> {
-        let mut nemesis = Nemesis::new(Chance::new(self.seed, 2), self);
+        let mut nemesis = Nemesis::new(self.seed, self);
         while nemesis.act(self)? {
             self.now = self.now.plus(STEP);
             for flight in self.network.take_due(self.now) {
@@ -97,6 +100,11 @@ impl World {
             Process::Down { until } if self.now < until => Ok(()),
             Process::Down { .. } => {
                 self.note(host, "starts");
+                let starting = &mut self.hosts[host];
+                // An empty directory takes the settings of its cluster.
+                let errs =
+                    std::mem::take(&mut starting.is_misconfigured) && starting.files.is_some();
+                starting.config.settings = self.plan.settings(if errs { 2 } else { 1 });
                 if self.hosts[host].files.is_some() {
                     let loads_for = Span::millis(self.chance.up_to(2_000));
                     self.hosts[host].run(true, self.now, loads_for);
@@ -112,9 +120,11 @@ impl World {
 
     fn step_search(&mut self, host: usize) -> Result<(), Violation> {
         let asker = Asker::Host { host, life: self.hosts[host].life };
+        let is_orphaned = self.hosts[host].orphaned_since.is_some();
         let searching = self.hosts[host].searching().expect("its directory is empty");
+        call!(Search::looked(&mut searching.search, is_orphaned));
         if searching.round.asked.is_none() {
-            let questions = searching.search.questions();
+            let questions = call!(Search::questions(&searching.search));
             searching.round.asked = Some(questions.len());
             for question in questions {
                 self.network.ask(asker, question, self.now);
@@ -122,7 +132,7 @@ impl World {
         }
         let Some(answers) = searching.round.finish() else { return Ok(()) };
         let greetings = std::mem::take(&mut searching.greetings);
-        match searching.search.decide(&answers, self.now) {
+        match call!(Search::decide(&mut searching.search, &answers, self.now)) {
             Decision::Wait(wait) => {
                 if searching.wait.replace(wait.clone()).as_ref() != Some(&wait) {
                     self.note(host, &wait.to_string());
@@ -138,16 +148,23 @@ impl World {
                 self.note(host, &format!("joins n{}", host_at(at) + 1));
                 self.claim(host, Some(&greetings[&host_at(at)]))
             }
-            other => unreachable!("all nodes have the same settings and secret: {other:?}"),
+            Decision::Refuse(refusal @ Refusal::Orphaned) => self.end(host, &refusal),
+            other => unreachable!("all nodes have the same founders and secret: {other:?}"),
         }
     }
 
     fn judge_founder(&mut self, host: usize) -> Result<(), Violation> {
-        let past =
-            |at: usize| Some(Past { host: at, since: self.hosts[at].files.as_ref()?.past_since? });
+        let past = |at: usize| {
+            let Host { files, orphaned_since, .. } = &self.hosts[at];
+            Some(Past {
+                host: at,
+                since: files.as_ref().map_or(*orphaned_since, |it| it.past_since)?,
+            })
+        };
+        let founding = self.hosts[host].config.founding;
         let pasts: Vec<_> = self.plan.listed().filter_map(past).collect();
         let witnessed = &self.hosts[host].searching().expect("it has just decided").witnessed;
-        witnessed.founds(self.plan.founding, self.plan.founders, pasts.into_iter())
+        witnessed.founds(founding, self.plan.founders, pasts.into_iter())
     }
 
     /// Gives a host its directory, with the identity of another node or a new one.
@@ -163,6 +180,7 @@ impl World {
             past_since: joins.then_some(self.now),
             ..Files::default()
         });
+        self.hosts[host].orphaned_since = None;
         self.hosts[host].run(false, self.now, Span(2 * CALL_EVERY.0));
         start::adopts(secret, STRANGERS)
     }
@@ -170,23 +188,22 @@ impl World {
     fn step_vetting(&mut self, host: usize) -> Result<(), Violation> {
         let now = self.now;
         let running = self.hosts[host].running().expect("it has a directory");
-        let has_loaded = running.loads_until.take_if(|until| *until <= now).is_some();
+        let has_loaded = running.loads_until.is_some_and(|until| until <= now);
         let calls = running.calls_at <= now;
         if calls {
             running.calls_at = now.plus(CALL_EVERY);
         }
-        if has_loaded {
-            let ring = self.hosts[host].greeting(now).ring;
-            if let Err(refusal) = self.hosts[host].vet(now, |it| it.check_alone(ring)) {
-                return self.end(host, &refusal);
-            }
-            self.hosts[host].vet(now, |it| it.serve());
+        if has_loaded && let Some(refusal) = self.begin_to_serve(host)? {
+            return self.end(host, &refusal);
         }
         if calls {
-            self.call_all(host);
+            self.call_all(host)?;
         }
         let asker = Asker::Host { host, life: self.hosts[host].life };
-        self.hosts[host].vet(now, |_| ());
+        let Running { vetting, started, .. } = self.hosts[host].running().expect("it runs");
+        if call!(Vetting::wake_at(vetting)).is_some_and(|at| at.0 <= now.since(*started).0) {
+            self.hosts[host].vet(now, |_| ());
+        }
         for action in std::mem::take(&mut self.hosts[host].running().expect("it runs").actions) {
             match action {
                 Action::Ask(question) => self.network.ask(asker, question, now),
@@ -206,7 +223,7 @@ impl World {
         if follows && self.hosts[host].stored_ring().is_some() {
             self.note(host, "keeps its secret, since it has got a ring meanwhile");
         } else if let Refusal::Follows { secret, .. } = *refusal {
-            let members = self.hosts[host].vet(now, |it| it.members_with(secret));
+            let members = self.hosts[host].vet(now, |it| call!(Vetting::members_with(it, secret)));
             let files = self.hosts[host].files.as_mut().expect("it has a directory");
             assert!(files.past_since.is_none(), "a directory with a past keeps its secret");
             files.secret = secret.expect("each founder draws one");
@@ -217,12 +234,14 @@ impl World {
         } else if matches!(refusal, Refusal::FoundedAgain(_) | Refusal::OutdatedCopy(_)) {
             self.hosts[host].files = None;
         }
+        self.hosts[host].orphaned_since = None;
+        self.hosts[host].rejoins |= matches!(refusal, Refusal::Removed);
         self.hosts[host].stop(now);
         verdict
     }
 
     /// Greets the peers, and all members whose addresses the node knows.
-    fn call_all(&mut self, host: usize) {
+    fn call_all(&mut self, host: usize) -> Result<(), Violation> {
         let files = self.hosts[host].files.as_ref().expect("it has a directory");
         let mut others: BTreeSet<_> = files.addresses.values().copied().map(host_at).collect();
         others.extend(self.plan.listed().filter(|_| host < self.plan.nodes));
@@ -232,20 +251,45 @@ impl World {
             }
             let ours = self.hosts[host].greeting(self.now);
             let theirs = self.hosts[other].greeting(self.now);
-            let Some(is_accepted) = self.receive_greeting(other, &ours) else { continue };
+            let reply = self.receive_greeting(other, &ours);
+            if self.plan.is_varied {
+                self.probe(host, &ours, (theirs.address, reply.map(|_| &theirs)))?;
+            }
+            let Some(is_accepted) = reply else { continue };
             let accepts = self.receive_greeting(host, &theirs).expect("the caller runs");
             if accepts && is_accepted && ours.is_serving && theirs.is_serving {
                 self.connect(host, other);
                 self.connect(other, host);
             }
         }
+        Ok(())
+    }
+
+    /// Tells a host the outcome of its handshake at an address, and judges what it concludes.
+    fn probe(
+        &mut self,
+        host: usize,
+        ours: &Greeting,
+        (at, theirs): (SocketAddr, Option<&Greeting>),
+    ) -> Result<(), Violation> {
+        self.hosts[host].vet(self.now, |it| {
+            call!(Vetting::dialed(it, at, theirs));
+            assert!(call!(Vetting::has_tried(it, at)), "a failed handshake counts too");
+            let Some(theirs) = theirs else { return Ok(()) };
+            let opinion = Opinion {
+                shares_identity: call!(Vetting::shares_identity(it, theirs)),
+                is_foreign: call!(Vetting::is_foreign(it, at)),
+                is_stranger: call!(Vetting::is_stranger(it, theirs)),
+            };
+            opinion.judge(ours, theirs)
+        })
     }
 
     /// Whether a host lets its engines connect to the sender. `None`: it does not reply.
     fn receive_greeting(&mut self, host: usize, theirs: &Greeting) -> Option<bool> {
         let now = self.now;
         if let Some(searching) = self.hosts[host].searching().filter(|it| it.search.listens()) {
-            searching.search.called(theirs, now);
+            call!(Search::called(&mut searching.search, theirs, now));
         }
         // A sole founder connects to nobody, so nothing can hold it.
         let is_later = (self.plan.voters().end..self.plan.nodes).contains(&host_at(theirs.address));
@@ -256,12 +300,16 @@ impl World {
         }
         // A new node that asks where it is expected has no directory to vet.
         let has_directory = theirs.secret.is_some();
-        Some(self.hosts[host].vet(now, |it| has_directory && it.greeted(theirs) && !it.is_held()))
+        Some(self.hosts[host].vet(now, |it| {
+            has_directory && call!(Vetting::greeted(it, theirs)) && !call!(Vetting::is_held(it))
+        }))
     }
 
     /// A host learns the members and the ring of another one.
     fn connect(&mut self, host: usize, other: usize) {
         let now = self.now;
+        let settings = [host, other].map(|it| &self.hosts[it].config.settings);
+        assert_eq!(settings[0], settings[1], "engines connect only with the same settings");
         let theirs = self.hosts[other].files.clone().expect("it serves");
         let node = self.hosts[other].config.node;
         let address = self.hosts[other].config.address;
@@ -330,7 +378,7 @@ impl World {
     fn step_operator(&mut self) {
         let Some(operator) = &mut self.operator else { return };
         if operator.round.asked.is_none() {
-            let questions = operator.order.questions();
+            let questions = call!(Order::questions(&operator.order));
             operator.round.asked = Some(questions.len());
             let asker = Asker::Operator(operator.begun);
             for question in questions {
@@ -338,15 +386,16 @@ impl World {
             }
         }
         let Some(answers) = operator.round.finish() else { return };
-        let progress = operator.order.decide(&answers, self.now);
+        let progress = call!(Order::decide(&mut operator.order, &answers, self.now));
         if !matches!(progress, Progress::Waits(_)) {
             self.operator = None;
             self.note(0, &format!("sees the order end: {progress:?}"));
         }
     }
 
-    fn reaches(&self, from: usize, to: usize) -> bool {
+    pub(super) fn reaches(&self, from: usize, to: usize) -> bool {
         [from, to].iter().all(|it| self.hosts[*it].cut_until <= self.now)
+            && self.hosts[to].closed_until <= self.now
     }
 
     fn arrive(&mut self, flight: Flight) {
@@ -369,7 +418,8 @@ impl World {
             Asker::Host { host, life } if self.hosts[host].life != life => (),
             Asker::Host { host, .. } => {
                 let Some(searching) = self.hosts[host].searching() else {
-                    return self.hosts[host].vet(self.now, |it| it.answered(answer));
+                    return self.hosts[host]
+                        .vet(self.now, |it| call!(Vetting::answered(it, answer)));
                 };
                 if let Some(reply) = reply.filter(|_| is_inquiry) {
                     searching.witnessed.replied(receiver, made_at);
@@ -399,11 +449,20 @@ impl World {
             ours.heard_at = addresses.get(&theirs.node).copied();
             return Some(ours);
         }
+        if self.plan.older == Some(sender) && self.hosts[sender].searching().is_some() {
+            let address = self.hosts[sender].config.address;
+            if let Some(searching) = self.hosts[receiver].searching() {
+                if call!(Search::listens(&searching.search)) {
+                    call!(Search::asked_by_newcomer(&mut searching.search, address, now));
+                }
+                return None;
+            }
+        }
         if flight.question.form == Form::Permit {
             let is_sender = |it: &&Operator| flight.asker == Asker::Operator(it.begun);
             let operator = self.operator.as_ref().filter(is_sender)?;
             let searching = self.hosts[receiver].searching().filter(|it| it.wait.is_some())?;
-            searching.search.permit(now);
+            call!(Search::permit(&mut searching.search, now));
             searching.witnessed.ordered(operator.begun, &operator.heard);
         }
         self.hosts[receiver].state(now)

@@ -4,6 +4,7 @@ mod answers;
 mod backups;
 mod balanced;
 pub(crate) mod crossing;
+mod driver;
 pub(crate) mod eventual;
 mod greedy;
 pub(crate) mod mixed;
@@ -129,6 +130,7 @@ workloads! {
     crossing: Crossing = empty,
     timers: Timers = empty,
     balanced: Balanced = empty,
+    driver: Driver = driver::Driver::new,
 }
 
 impl Workloads {

@@ -1,10 +1,11 @@
 //! Plays the inputs that wait for an engine into its turn.
 
 use driftless_core::command::connection::NodeAddress;
-use driftless_core::resp::ArgsBuffer;
+use driftless_core::resp::{Args, ArgsBuffer, Proto, Reply, STRANGER_ARGUMENTS, STRANGER_BULK};
 use driftless_core::ring::Level;
-use driftless_core::{Admission, ClientId, NodeId, Turn};
+use driftless_core::{Admission, ClientId, NodeId, Standing, Turn};
 
+use crate::calls::call;
 use crate::check::wire::Wire;
 use crate::hash::{ByteHash, TraceHash};
 use crate::machines::node::Input;
@@ -24,6 +25,8 @@ pub(super) struct Player<'w, 't> {
     pub(super) partial: &'w mut [Vec<u8>],
     pub(super) addresses: &'w [NodeAddress],
     pub(super) releases: &'w Releases,
+    /// The setting `whole_driver`.
+    pub(super) is_whole_driver: bool,
 }
 
 impl Player<'_, '_> {
@@ -42,56 +45,56 @@ impl Player<'_, '_> {
         match input {
             Input::Synced(token) => {
                 self.hash.number(tag::INPUT, token.0);
-                self.turn.disk_synced(token);
+                call!(Turn::disk_synced(self.turn, token));
             }
             Input::Read(token, bytes) => {
                 self.hash.bytes(tag::READ, (0, 0), &bytes);
-                self.turn.disk_read(token, &bytes);
+                call!(Turn::disk_read(self.turn, token, &bytes));
             }
             Input::Failed => {
                 self.hash.number(tag::INPUT, 1 << 56);
-                self.turn.disk_failed();
+                call!(Turn::disk_failed(self.turn));
             }
             Input::Liveness(node, liveness) => {
                 self.hash.number(tag::INPUT, 2 << 56 | u64::from(node.0) << 8 | liveness as u64);
-                self.turn.liveness(node, liveness);
+                call!(Turn::liveness(self.turn, node, liveness));
             }
             Input::Reset(node) => {
                 self.hash.number(tag::INPUT, 3 << 56 | u64::from(node.0));
                 self.wire.resets(node);
-                self.turn.peer_reset(node);
+                call!(Turn::peer_reset(self.turn, node));
             }
             Input::Refused(node) => {
                 self.hash.number(tag::INPUT, 11 << 56 | u64::from(node.0));
-                self.turn.peer_refused(node);
+                call!(Turn::peer_refused(self.turn, node));
             }
             Input::Bytes(from, bytes, sum) => self.play_bytes(from, bytes, sum),
             Input::Handoff(from, bytes) => {
                 self.hash.bytes(tag::BYTES_IN, (1, u32::from(from.0)), &bytes);
-                self.turn.handoff(from, &bytes);
+                call!(Turn::handoff(self.turn, from, &bytes));
                 self.pool.give(bytes);
             }
             Input::Secrets(number, outcomes) => {
                 self.hash.number(tag::INPUT, 7 << 56 | number);
-                self.turn.secrets_done(number, Some(&outcomes));
+                call!(Turn::secrets_done(self.turn, number, Some(&outcomes)));
             }
             Input::Worked(done) => {
                 self.hash.number(tag::INPUT, 10 << 56);
-                self.turn.work_done(done);
+                call!(Turn::work_done(self.turn, done));
             }
             Input::Opened(client) => {
                 self.hash.number(tag::INPUT, 4 << 56 | u64::from(client.0));
-                self.turn.client_opened(client);
+                call!(Turn::client_opened(self.turn, client));
             }
             Input::InClusterMode(client) => {
                 self.hash.number(tag::INPUT, 8 << 56 | u64::from(client.0));
-                self.turn.client_in_cluster_mode(client);
+                call!(Turn::client_in_cluster_mode(self.turn, client));
             }
             Input::Addresses => {
                 self.hash.number(tag::INPUT, 9 << 56);
-                self.turn.addresses(self.addresses);
+                call!(Turn::addresses(self.turn, self.addresses));
                 let levels = self.levels();
-                self.turn.levels(&levels);
+                call!(Turn::levels(self.turn, &levels));
             }
             Input::Request(client, bytes) => {
                 self.hash.bytes(tag::BYTES_IN, (2, client.0), &bytes);
@@ -100,11 +103,14 @@ impl Player<'_, '_> {
             Input::Gone(client) => {
                 self.hash.number(tag::INPUT, 5 << 56 | u64::from(client.0));
                 self.stalled.retain(|(other, _)| *other != client);
-                self.turn.client_gone(client);
+                if self.is_whole_driver {
+                    call!(Turn::client_unreachable(self.turn, client));
+                }
+                call!(Turn::client_gone(self.turn, client));
             }
             Input::Retire => {
                 self.hash.number(tag::INPUT, 6 << 56);
-                self.turn.retire();
+                call!(Turn::retire(self.turn));
             }
             Input::Report(report) => report.play(self.turn),
         }
@@ -126,12 +132,12 @@ impl Player<'_, '_> {
     fn receive(&mut self, from: NodeId, bytes: Vec<u8>) {
         let partial = &mut self.partial[from.0 as usize - 1];
         if partial.is_empty() {
-            let used = self.turn.receive(from, &bytes);
+            let used = call!(Turn::receive(self.turn, from, &bytes));
             self.wire.receives(self.node, from, &bytes[..used]);
             partial.extend_from_slice(&bytes[used..]);
         } else {
             partial.extend_from_slice(&bytes);
-            let used = self.turn.receive(from, partial);
+            let used = call!(Turn::receive(self.turn, from, partial));
             self.wire.receives(self.node, from, &partial[..used]);
             partial.drain(..used);
         }
@@ -147,11 +153,34 @@ impl Player<'_, '_> {
     fn try_request(&mut self, client: ClientId, bytes: Vec<u8>, waits: bool) {
         if !waits {
             let args = self.args.decode(&bytes).expect("simulated clients encode correctly");
-            if self.turn.request(client, &args) == Admission::Taken {
+            if self.is_whole_driver {
+                look_ahead(self.turn, client, &args);
+            }
+            if call!(Turn::request(self.turn, client, &args)) == Admission::Taken {
                 self.pool.give(bytes);
                 return;
             }
         }
         self.stalled.push_back((client, bytes));
     }
+}
+
+/// Shows a turn the bytes of a command before it is parsed, as a node does.
+fn look_ahead(turn: &mut Turn<'_>, client: ClientId, args: &Args<'_>) {
+    let mut bytes = Vec::new();
+    let mut resp = Reply::new(&mut bytes, Proto::Resp2);
+    resp.array(args.len());
+    for word in args.iter() {
+        resp.bulk(word);
+    }
+    let is_large =
+        args.len() > STRANGER_ARGUMENTS || args.iter().any(|it| it.len() > STRANGER_BULK);
+    let passes = matches!(call!(Turn::check_stranger(turn, client, &bytes)), Ok(Admission::Taken));
+    match call!(Turn::standing(turn, client)) {
+        Standing::Killed => {}
+        Standing::Stranger => assert_ne!(passes, is_large, "a stranger sends only small commands"),
+        _ => assert!(passes, "a client that has logged in sends commands of any size"),
+    }
+    let covered = call!(Turn::prefetch(turn, client, &bytes));
+    assert_eq!(covered, bytes.len(), "a prefetch covers whole commands");
 }

@@ -10,6 +10,7 @@ use driftless_core::resp::ArgsBuffer;
 use driftless_core::ring::Level;
 use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, Instant, NodeId, Outputs, Turn};
 
+use crate::calls::call;
 use crate::check::message_loop::{self, Chain};
 use crate::check::older_node::OlderEngine;
 use crate::check::planted::MESSAGE_SIZE;
@@ -84,9 +85,12 @@ impl World {
         let taken: usize = state.inbox.iter().map(Input::bytes).sum();
         short_turns::begin_turn(&self.options.limits);
         let mut turn = engine.turn(time, &mut out);
-        capacity.inspect(|capacity| turn.capacity(*capacity));
-        state.shared_sent.drain(..).for_each(|(client, count)| turn.shared_sent(client, count));
-        heap.inspect(|heap| turn.heap(*heap));
+        capacity.inspect(|capacity| call!(Turn::capacity(&mut turn, *capacity)));
+        state
+            .shared_sent
+            .drain(..)
+            .for_each(|(client, count)| call!(Turn::shared_sent(&mut turn, client, count)));
+        heap.inspect(|heap| call!(Turn::heap(&mut turn, *heap)));
         report_unsent((node, now), &self.machines.network, &mut state.sends, &mut turn);
         let mut player = Player {
             node: id_of(node),
@@ -99,6 +103,7 @@ impl World {
             partial: &mut state.partial,
             addresses: &self.machines.addresses,
             releases: &self.machines.releases,
+            is_whole_driver: self.options.workload.transaction_mix().whole_driver,
         };
         if !player.stalled.is_empty() {
             player.play_stalled();
@@ -106,7 +111,7 @@ impl World {
         while let Some(input) = state.inbox.pop_front() {
             player.play(input);
         }
-        turn.finish();
+        call!(Turn::finish(turn));
         let too_long = short_turns::end_turn(node, engine, taken);
         let busy = caused || !out.is_empty() || works_on(engine);
         self.check_idle(node, thread, time.mono, busy, &out);
@@ -481,7 +486,7 @@ fn report_unsent(
 ) {
     if mem::replace(sends, network.is_sending(node, now)) || *sends {
         for to in (0..network.nodes()).filter(|other| *other != node) {
-            turn.peer_unsent(NodeId(to as u32 + 1), network.unsent((node, to), now));
+            call!(Turn::peer_unsent(turn, NodeId(to as u32 + 1), network.unsent((node, to), now)));
         }
     }
 }

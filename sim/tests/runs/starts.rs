@@ -1,12 +1,44 @@
 //! The machines of a node's start, under faults.
 
+use std::path::Path;
+use std::process::Command;
+
 use driftless_sim::starts::{first_failure, play, reproduce};
+use driftless_sim::testing::{called_on_this_thread, uncalled};
 
 #[test]
-fn no_start_violates_an_invariant() {
+fn seeds_call_each_input_and_violate_no_invariant() {
     if let Some((seed, finding)) = first_failure(0..500) {
         panic!("{}: {}\n{}", finding.checker, finding.what, reproduce(seed));
     }
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../core/src/start");
+    for machine in ["Search", "Vetting", "Order"] {
+        let missing = uncalled(machine, &source, &called_on_this_thread());
+        assert_eq!(missing, [""; 0], "no seed calls these inputs: see src/calls.rs");
+        assert!(uncalled(machine, &source, &[].into()).contains(&format!("{machine}::new")));
+    }
+}
+
+/// In these seeds, a founding meets a verdict on a caller within one step.
+#[test]
+fn a_founding_may_race_with_a_call() {
+    for seed in [108_000_409, 108_001_606, 108_002_232] {
+        assert_eq!(play(seed).failed, None, "{}", reproduce(seed));
+    }
+    assert!(play(108_000_409).trace.concat().contains("keeps its secret"));
+}
+
+#[test]
+fn each_violation_has_its_command_if_the_seeds_keep_going() {
+    let words = "starts --seeds 0..40 --bug founds-without-order --keep-going".split(' ');
+    let output = Command::new(env!("CARGO_BIN_EXE_driftless-sim")).args(words).output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    let count = text.matches("--trace --bug founds-without-order").count();
+    assert!(
+        count > 1 && text.ends_with(&format!("40 seeds, {count} with a violation\n")),
+        "{text}"
+    );
+    assert_eq!(output.status.code(), Some(1));
 }
 
 #[test]
@@ -25,6 +57,7 @@ fn seeds_reach_each_way_to_start() {
         "has_existed: false",
         "has_existed: true",
         "GaveUp(Silent",
+        "is repaired",
     ] {
         assert!(traces.contains(line), "no seed shows `{line}`");
     }

@@ -98,8 +98,8 @@ const SIM_LAYERS: [(&str, &[&str]); 6] = [
     (
         "shared",
         &[
-            "check", "clock", "coverage", "disk", "draw", "excuse", "fault", "generate", "hash",
-            "meetings", "network", "options", "planted", "pool", "queue", "rare", "rows",
+            "calls", "check", "clock", "coverage", "disk", "draw", "excuse", "fault", "generate",
+            "hash", "meetings", "network", "options", "planted", "pool", "queue", "rare", "rows",
             "settings", "tally", "trace", "window",
         ],
     ),

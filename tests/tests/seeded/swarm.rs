@@ -1,11 +1,11 @@
 //! Plays a few seeds of the simulator, or a few hundred at full volume. `driftless-sim swarm` plays
 //! many more.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,8 @@ use driftless_sim::coverage::{Coverage, Situation};
 use driftless_sim::draw::draw;
 use driftless_sim::rows::RowCounts;
 use driftless_sim::run::{Outcome, run};
-use driftless_sim::testing::{by_volume, is_full_volume};
+use driftless_sim::testing::{by_volume, called_on_this_thread, is_full_volume, uncalled};
+use driftless_tests::cargo::root;
 
 /// The seeds of `cargo test`, and how many of them are played twice.
 const FEW_SEEDS: u64 = 20;
@@ -29,6 +30,9 @@ const RARE_WINDOWS: [&str; 4] = ["StandIn+", "SwitchUnknown+", "Sealed+", "Level
 /// If no seed ends within this time, one never will. Most take a fraction of a second.
 const TIME_LIMIT: Duration = Duration::from_mins(4);
 
+/// The methods of the core that seeds have called.
+static CALLED: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+
 /// Plays seeds on all cores. Returns their outcomes in order. Panics if a seed does not end.
 fn play(Range { start, end }: Range<u64>) -> Vec<Outcome> {
     let begun = Instant::now();
@@ -41,6 +45,7 @@ fn play(Range { start, end }: Range<u64>) -> Vec<Outcome> {
             loop {
                 let seed = next.fetch_add(1, Ordering::Relaxed);
                 if seed >= end {
+                    CALLED.lock().expect("no thread panics here").extend(called_on_this_thread());
                     return;
                 }
                 let is_closed = sender.send((seed, None)).is_err();
@@ -79,6 +84,7 @@ fn reproduce(seed: u64) -> String {
 fn no_seed_violates_an_invariant() {
     let outcomes = play_without_violation(0..by_volume(FEW_SEEDS, SEEDS));
     check_determinism(&outcomes[..by_volume(FEW_TWICE, TWICE)]);
+    check_inputs(outcomes.len() as u64);
     if is_full_volume() {
         check_coverage(outcomes);
     }
@@ -93,6 +99,17 @@ fn play_without_violation(seeds: Range<u64>) -> Vec<Outcome> {
         }
     }
     outcomes
+}
+
+/// The first seeds together call each public method of a turn. `next`: the first unplayed one.
+fn check_inputs(mut next: u64) {
+    let source = root().join("core/src/engine");
+    let missing = || uncalled("Turn", &source, &CALLED.lock().expect("no thread panics here"));
+    while !missing().is_empty() && next < SEEDS {
+        play_without_violation(next..next + MORE);
+        next += MORE;
+    }
+    assert_eq!(missing(), [""; 0], "no seed calls these inputs: see sim/src/calls.rs");
 }
 
 /// The first seeds together reach each situation, command, window and pair of features.
