@@ -29,7 +29,7 @@ pub fn sources(folders: &[&str]) -> Vec<&'static Source> {
     static SOURCES: LazyLock<Vec<Source>> = LazyLock::new(|| {
         let mut paths = Vec::new();
         for folder in ALL {
-            collect(&root().join(folder), &mut paths);
+            collect(&root().join(folder), "rs", &mut paths);
         }
         paths.sort();
         paths.iter().map(|path| Source::read(path)).collect()
@@ -42,14 +42,22 @@ pub fn sources(folders: &[&str]) -> Vec<&'static Source> {
     folders.iter().flat_map(below).collect()
 }
 
-fn collect(directory: &Path, paths: &mut Vec<PathBuf>) {
+/// The paths of all scenarios from the root of the workspace, in order.
+pub fn scenarios() -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    collect(&root().join("scenarios"), "scn", &mut paths);
+    paths.sort();
+    paths.iter().map(|path| path.strip_prefix(root()).expect("it is below").into()).collect()
+}
+
+fn collect(directory: &Path, extension: &str, paths: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).expect("members are directories") {
         let path = entry.expect("directories can be read").path();
         if path.is_dir() {
             if path.file_name().is_some_and(|name| name != "target" && name != "generated") {
-                collect(&path, paths);
+                collect(&path, extension, paths);
             }
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+        } else if path.extension().is_some_and(|its| its == extension) {
             paths.push(path);
         }
     }

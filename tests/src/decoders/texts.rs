@@ -131,9 +131,7 @@ pub fn stories(bytes: &[u8]) {
 }
 
 pub(super) fn stories_samples() -> Vec<Vec<u8>> {
-    let directory = std::fs::read_dir(root().join("scenarios")).expect("there are stories");
-    let mut paths: Vec<_> = directory.map(|entry| entry.expect("it can be read").path()).collect();
-    paths.retain(|path| path.extension().is_some_and(|extension| extension == "scn"));
-    paths.sort();
-    paths.iter().map(|path| std::fs::read(path).expect("it can be read")).collect()
+    let mut paths = crate::source::scenarios();
+    paths.retain(|path| !path.starts_with("scenarios/planted"));
+    paths.iter().map(|path| std::fs::read(root().join(path)).expect("it can be read")).collect()
 }

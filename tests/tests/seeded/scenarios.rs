@@ -1,6 +1,7 @@
 //! Plays every scenario in `scenarios/`, which must succeed. Its snapshot is its opening comment
-//! and the transcript of its scripted clients, or the whole trace if it is a story. A second run of
-//! each story must equal the first, and at full volume that of each scenario.
+//! and the transcript of its scripted clients. Those outside the folders are stories, and keep
+//! their whole traces. A second run of each story must equal the first, and at full volume that of
+//! each scenario.
 //! Those in `scenarios/planted/` have no snapshot: `sim/tests/runs/planted.rs` plays them.
 
 use std::collections::BTreeMap;
@@ -11,30 +12,7 @@ use driftless_sim::scenario::{replay, replay_traced};
 use driftless_sim::testing::{is_full_volume, on_all_cores};
 use driftless_sim::trace::Trace;
 use driftless_tests::cargo::root;
-
-/// The scenarios whose whole traces are worth reading: one or two for each protocol.
-const STORIES: [&str; 20] = [
-    "a_crashed_leader_is_replaced_at_once",
-    "a_dead_node_is_replaced",
-    "a_drained_leader_hands_over",
-    "accepted_loss_keeps_the_last_copy",
-    "across_coordinator_dies_after_its_decision",
-    "away_long_enough_for_a_snapshot",
-    "colocation_brings_keys_together",
-    "damaged_record_is_repaired",
-    "eventual_split",
-    "false_suspicion_is_refuted",
-    "from_one_node_to_three",
-    "gossip_split_and_heal",
-    "leader_crash_after_commit",
-    "leader_crash_before_commit",
-    "minority_leader_steps_down",
-    "paused_leader_wakes_up",
-    "power_cut_of_all_nodes",
-    "torn_tail",
-    "ttl_across_a_failover",
-    "wiped_disk_is_filled_again",
-];
+use driftless_tests::source::scenarios;
 
 fn name_of(path: &Path) -> &str {
     path.file_stem().and_then(|name| name.to_str()).expect("a scenario has a name")
@@ -45,19 +23,22 @@ fn read(path: impl AsRef<Path>) -> String {
 }
 
 fn scenario_files() -> Vec<PathBuf> {
-    let entries = fs::read_dir(root().join("scenarios")).expect("it is a folder");
-    let paths = entries.map(|entry| entry.expect("it is readable").path());
-    paths.filter(|path| path.extension().is_some_and(|it| it == "scn")).collect()
+    let mut paths = scenarios();
+    paths.retain(|path| !path.starts_with("scenarios/planted"));
+    paths
+}
+
+fn is_story(path: &Path) -> bool {
+    path.parent() == Some("scenarios".as_ref())
 }
 
 /// Returns the text for the snapshot of a scenario.
-fn play(name: &str, text: &str) -> Result<String, String> {
+fn play(is_story: bool, text: &str) -> Result<String, String> {
     let played = replay_traced(text, None, Trace::new(true));
     let (report, trace) = played.map_err(|error| error.to_string())?;
     if let Some(what) = report.failed {
         return Err(what);
     }
-    let is_story = STORIES.contains(&name);
     let is_repeated = is_story || is_full_volume();
     if is_repeated && replay(text).as_ref() != Ok(&report) {
         return Err("it differs the second time".into());
@@ -70,17 +51,22 @@ fn play(name: &str, text: &str) -> Result<String, String> {
 #[test]
 fn scenarios_succeed_and_match_their_snapshots() {
     let files = scenario_files();
-    let results = on_all_cores(&files, |path| play(name_of(path), &read(path)));
+    let results = on_all_cores(&files, |path| play(is_story(path), &read(path)));
     let results: BTreeMap<_, _> = files.iter().map(|path| name_of(path)).zip(results).collect();
+    assert_eq!(results.len(), files.len(), "no two scenarios have the same name");
     let mut failed = Vec::new();
     insta::with_settings!({ omit_expression => true, prepend_module_to_snapshot => false }, {
-        insta::glob!("../../../scenarios", "*.scn", |path| {
+        insta::glob!("../../../scenarios", "**/*.scn", |path| {
+            let is_planted = path.parent().is_some_and(|folder| folder.ends_with("planted"));
             let name = name_of(path);
             let file = root().join(format!("tests/tests/seeded/snapshots/scenario@{name}.scn.snap"));
-            match &results[name] {
-                Ok(text) if text.is_empty() && !file.exists() => {}
-                Ok(text) => insta::assert_snapshot!("scenario", text),
-                Err(what) => {
+            match (!is_planted).then(|| &results[name]) {
+                None => {}
+                Some(Ok(text)) if text.is_empty() && !file.exists() => {}
+                Some(Ok(text)) => insta::with_settings!({ snapshot_suffix => format!("{name}.scn") }, {
+                    insta::assert_snapshot!("scenario", text);
+                }),
+                Some(Err(what)) => {
                     // A changed snapshot ends the test before it gets to the list.
                     eprintln!("{name} FAILED: {what}");
                     failed.push(name.to_owned());
@@ -93,13 +79,12 @@ fn scenarios_succeed_and_match_their_snapshots() {
 
 #[test]
 fn each_scenario_of_the_readme_is_a_story() {
+    let stories: Vec<_> = scenario_files().into_iter().filter(|path| is_story(path)).collect();
+    assert_eq!(stories.len(), 20, "a new scenario belongs in the folder of its subject");
     let readme = read("README.md");
     let named = readme.split("scenarios/").filter_map(|rest| Some(rest.split_once(".scn")?.0));
     for name in named.filter(|name| !name.contains(' ')) {
-        assert!(STORIES.contains(&name), "{name}");
-    }
-    for name in STORIES {
-        assert!(root().join(format!("scenarios/{name}.scn")).exists(), "{name}");
+        assert!(stories.iter().any(|path| name_of(path) == name), "{name}");
     }
 }
 
@@ -128,14 +113,14 @@ fn a_transcript_has_the_order_of_the_script() {
     let transcript = "s: SUBSCRIBE news -> [subscribe, news, 1]\ns hears hi in news\n\
                       a: BLPOP list 0 -> [list, x]\n    run 1s\nb: RPUSH list x -> 1\n\
                       b: PUBLISH news hi -> 1\na: BLPOP list 0 -> (no reply)\n    run 1s\n";
-    assert_eq!(play("", text).as_deref(), Ok(transcript));
+    assert_eq!(play(false, text).as_deref(), Ok(transcript));
 }
 
 #[test]
 fn only_an_exact_expectation_rejects_a_longer_answer() {
     let with = |expected: &str| {
         let script = "cluster nodes=1\nclient bob: INCRBY n 99\nexpect bob says";
-        play("", &format!("{script} {expected}")).is_ok()
+        play(false, &format!("{script} {expected}")).is_ok()
     };
     assert_eq!(["9", "exactly 9", "exactly 99"].map(with), [true, false, true]);
 }
@@ -144,6 +129,9 @@ fn only_an_exact_expectation_rejects_a_longer_answer() {
 fn a_scenario_can_fail() {
     for unmet in ["c1 says 2", "reached KeysEvicted", "reached ScriptMissing"] {
         let text = format!("cluster nodes=3\nclient c1: SET a 1\nclient c1: GET a\nexpect {unmet}");
-        assert!(play("", &text).is_err_and(|what| what.starts_with("line 4: `expect")), "{unmet}");
+        assert!(
+            play(false, &text).is_err_and(|what| what.starts_with("line 4: `expect")),
+            "{unmet}"
+        );
     }
 }

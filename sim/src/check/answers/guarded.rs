@@ -3,7 +3,7 @@
 //!
 //! Each engine judges by its own ring. So a reply has to fit one of the rings that its engine has
 //! followed since the command was sent. That a returning node gets the newer ring in time is left
-//! to `scenarios/a_returning_node_learns_of_a_migration.scn`.
+//! to `scenarios/ring/a_returning_node_learns_of_a_migration.scn`.
 //!
 //! Finds: `WritePassesMarker`, `QueuedWritePassesGuard`.
 

@@ -2,7 +2,6 @@
 //! commit. A change that should alter nothing leaves each trace as it was, and also the hash of all
 //! inputs and outputs at its end.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -48,15 +47,8 @@ pub(crate) fn run(arguments: &Traces) -> Result<(), Failure> {
 
 /// The paths of the scenarios from the root of the checkout, in order.
 fn scenarios(only: &str) -> Result<Vec<PathBuf>, Failure> {
-    let mut paths = Vec::new();
-    for folder in ["scenarios", "scenarios/planted"] {
-        for entry in fs::read_dir(root().join(folder))? {
-            let path = Path::new(folder).join(entry?.file_name());
-            let is_chosen = path.file_stem().is_some_and(|it| it.to_string_lossy().contains(only));
-            paths.extend((is_chosen && path.extension() == Some("scn".as_ref())).then_some(path));
-        }
-    }
-    paths.sort();
+    let mut paths = driftless_tests::source::scenarios();
+    paths.retain(|path| path.file_stem().is_some_and(|it| it.to_string_lossy().contains(only)));
     if paths.is_empty() {
         Err(format!("no scenario has `{only}` in its name").into())
     } else {
