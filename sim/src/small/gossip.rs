@@ -16,7 +16,8 @@ use super::trace::{note, quietly};
 use crate::queue::{MS, SECOND};
 use crate::run::Finding;
 
-/// How long views may stay wrong without faults. A node that doubts its health is nine times slower.
+/// How long views may stay wrong without faults. A node that doubts its health is nine times
+/// slower.
 const RECOVERY: u64 = 120 * SECOND;
 /// How long true views have to stay so.
 const CALM: u64 = 12 * SECOND;
@@ -114,7 +115,8 @@ impl World for GossipWorld {
             self.network.cut(0, 1);
             self.network.cut(1, 0);
         }
-        // A suspicion that is on its way may still spoil a view, so they must stay true for a while.
+        // A suspicion that is on its way may still spoil a view, so they must stay true for a
+        // while.
         let end = self.now + RECOVERY;
         let mut true_since = self.now;
         while self.now < true_since + CALM {

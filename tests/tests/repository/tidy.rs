@@ -161,6 +161,8 @@ const SIM: ImportRule = ImportRule {
         "scenario",
         "shrink",
         "shrink_command",
+        "small",
+        "small_command",
         "starts",
         "starts_command",
         "swarm",
