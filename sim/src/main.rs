@@ -203,6 +203,9 @@ fn main() -> ExitCode {
         Command::Replay { paths, bug, view } => match paths.as_slice() {
             [file] if !is_recording(file) => replay(file, bug.as_deref(), &view),
             _ if bug.is_some() => Err("--bug needs one scenario".into()),
+            _ if paths.iter().any(|it| it.extension().is_some_and(|it| it == "scn")) => {
+                Err("replay takes one scenario at a time".into())
+            }
             _ => replay_command::recordings(&paths, &view),
         },
         Command::Shrink(shrink) => shrink.run(),

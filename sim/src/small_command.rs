@@ -1,6 +1,7 @@
 //! `driftless-sim small`.
 
 use std::io::{self, Write as _};
+use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::process::ExitCode;
 
@@ -28,7 +29,7 @@ pub(crate) struct Small {
     brief: bool,
     /// Threads; by default one for each processor.
     #[arg(long)]
-    jobs: Option<usize>,
+    jobs: Option<NonZeroUsize>,
 }
 
 impl Small {
@@ -39,19 +40,22 @@ impl Small {
             None => Planted::NONE,
         };
         let begun = ProcessTime::now();
-        let failure = world.search(seeds.clone(), planted, threads(self.jobs));
+        let failure = world.search(seeds.clone(), planted, threads(self.jobs.map(usize::from)));
         let seconds = begun.elapsed().as_secs_f64();
         let Some(Failure { seed, finding, .. }) = failure else {
             if self.trace {
-                say!("{}", world.story(seeds.start, planted).trim_end());
+                say!("{}", world.story(seeds.start, planted));
             }
             say!("{} seeds, no violation, {seconds:.1} CPU s", seeds.end - seeds.start);
+            if bug.is_some() {
+                say!("this world may not run the code of that bug, or may need more seeds");
+            }
             return Ok(ExitCode::SUCCESS);
         };
         if self.brief {
             say!("VIOLATION {}: {}", finding.checker, finding.what);
         } else {
-            say!("{}", world.story(seed, planted).trim_end());
+            say!("{}", world.story(seed, planted));
         }
         let bug = bug.as_ref().map(|name| format!(" --bug {name}")).unwrap_or_default();
         say!("found after {seconds:.1} CPU s:\n{}{bug}", world.reproduce(seed));

@@ -41,7 +41,7 @@ impl Reported {
     pub(crate) fn play(&self, turn: &mut Turn<'_>) {
         match &self.1 {
             Report::Address(address) => {
-                call!(Turn::client_address(turn, self.0, address, "node:6379"))
+                call!(Turn::client_address(turn, self.0, address, "node:6379"));
             }
             Report::Sent(bytes) => call!(Turn::client_sent(turn, self.0, bytes)),
             Report::Ended => call!(Turn::client_ended(turn, self.0, None)),

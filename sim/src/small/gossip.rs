@@ -81,7 +81,7 @@ impl World for GossipWorld {
             timing,
             bug: planted.bug,
         };
-        note!("{members} members with {} seeds, and a stranger", config.seeds.len());
+        note!("{members} members join through the first {}; a stranger calls", config.seeds.len());
         let mut world = Self {
             hosts: (0..=members).map(|_| Host::default()).collect(),
             has_broken_link: config.seeds.len() > 1 && members == 3 && chance.chance(1, 2),
@@ -165,7 +165,9 @@ impl GossipWorld {
         let at = pick.node(self.members());
         note!("n{} leaves", at + 1);
         self.hosts[at].has_left = true;
-        self.turn(at, |turn| turn.leave())
+        self.turn(at, |turn| {
+            turn.leave();
+        })
     }
 
     fn start(&mut self, pick: Pick) -> Verdict {
@@ -259,6 +261,7 @@ impl GossipWorld {
             }
         }
         while let Some(message) = self.network.next() {
+            self.network.tell(&message, "arrives");
             self.receive(&message)?;
         }
         Ok(())
@@ -283,7 +286,10 @@ impl GossipWorld {
                 (!is_true || !has_told).then(|| {
                     let truth = if truth.process.is_some() { "running" } else { "stopped" };
                     let (at, other) = (at + 1, other + 1);
-                    format!("n{at} sees the {truth} n{other} as {seen:?}, and has said {told:?}")
+                    let seen = seen.map_or("unknown".into(), |it| {
+                        format!("{:?} in its life {:?}", it.liveness, it.about)
+                    });
+                    format!("n{at} sees the {truth} n{other} as {seen}, and has said {told:?}")
                 })
             })
         })

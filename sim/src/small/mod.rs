@@ -1,4 +1,5 @@
 #![doc = include_str!("README.md")]
+#![allow(clippy::unnecessary_wraps, reason = "all actions have one type")]
 
 mod adversary;
 mod engines;
@@ -104,9 +105,8 @@ impl SmallWorld {
             shrink(&mut steps, fails_alike);
         }
         trace::record(|| {
-            if let Err(Finding { checker, what }) = play(seed, planted, &steps) {
-                trace::note!("VIOLATION {checker}: {what}");
-            }
+            let Finding { checker, what } = play(seed, planted, &steps).err()?;
+            Some(format!("VIOLATION {checker}: {what}"))
         })
     }
 

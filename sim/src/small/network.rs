@@ -80,6 +80,13 @@ impl Network {
         self.links[from * self.nodes + to].is_cut = true;
     }
 
+    pub(super) fn cut_off(&mut self, node: usize) {
+        for other in 0..self.nodes {
+            self.cut(node, other);
+            self.cut(other, node);
+        }
+    }
+
     pub(super) fn heal(&mut self) {
         for link in &mut self.links {
             link.is_cut = false;
@@ -154,10 +161,7 @@ fn cut<W: World>(world: &mut W, pick: Pick) -> Verdict {
         return Ok(());
     }
     note!("n{} is cut off", node + 1);
-    for other in 0..network.nodes {
-        network.cut(node, other);
-        network.cut(other, node);
-    }
+    network.cut_off(node);
     Ok(())
 }
 

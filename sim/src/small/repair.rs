@@ -102,7 +102,9 @@ impl World for RepairWorld {
             quietly(|| (0..NODES).for_each(|at| self.send(Verb::Read, item, at)));
         }
         self.engines.run(100 * MS)?;
-        quietly(|| self.judge())?;
+        let replies = quietly(|| self.engines.take_replies());
+        note!("the replicas have converged, and each node reads each item");
+        replies.iter().try_for_each(|reply| self.judge_reply(reply))?;
         let are_read = self.items.iter().all(|item| item.ends_present.is_some());
         demand(are_read && !self.engines.owes_reply(), "Progress", || "a read gets no reply".into())
     }
@@ -146,11 +148,10 @@ impl RepairWorld {
 
 impl RepairWorld {
     fn send(&mut self, verb: Verb, item: usize, at: usize) {
-        let set = item % 3;
         let text = match verb {
-            Verb::Add if set == 0 => format!("SADD set {item}"),
-            Verb::Remove if set == 0 => format!("SREM set {item}"),
-            Verb::Read if set == 0 => format!("SISMEMBER set {item}"),
+            Verb::Add if is_member(item) => format!("SADD set {item}"),
+            Verb::Remove if is_member(item) => format!("SREM set {item}"),
+            Verb::Read if is_member(item) => format!("SISMEMBER set {item}"),
             Verb::Add => format!("SET k{item} 1"),
             Verb::Remove => format!("DEL k{item}"),
             Verb::Read => format!("EXISTS k{item}"),
@@ -173,12 +174,19 @@ impl RepairWorld {
             Verb::Add => item.is_added = true,
             Verb::Remove => item.is_removed |= is_present && follows_addition,
             Verb::Read => {
+                let name = || {
+                    if is_member(number) {
+                        format!("member {number}")
+                    } else {
+                        format!("key k{number}")
+                    }
+                };
                 let is_lost = item.is_added && !item.may_be_removed && !is_present;
-                demand(!is_lost, "NothingLost", || format!("item {number} is lost"))?;
+                demand(!is_lost, "NothingLost", || format!("the {} is lost", name()))?;
                 let is_back = item.is_removed && is_present;
-                demand(!is_back, "NoReturn", || format!("item {number} is back"))?;
+                demand(!is_back, "NoReturn", || format!("the {} is back", name()))?;
                 let is_equal = *item.ends_present.get_or_insert(is_present) == is_present;
-                demand(is_equal, "Converged", || format!("the nodes differ in item {number}"))?;
+                demand(is_equal, "Converged", || format!("the nodes differ in the {}", name()))?;
             }
         }
         Ok(())
@@ -203,4 +211,9 @@ impl RepairWorld {
         let digests: Vec<_> = self.engines.running().map(digest).collect();
         digests.iter().all(|digest| digest.is_some() && *digest == digests[0])
     }
+}
+
+/// Each third item is a member of the set.
+fn is_member(item: usize) -> bool {
+    item.is_multiple_of(3)
 }

@@ -90,9 +90,9 @@ pub(crate) fn dispatch(
     let serves = replica.base.serves();
     let serves = planted!(serves, context.config.bug, ReadsAfterOrder => serves || reads_at_leader);
     // A command may skip the outbox only if no command there has to come before it.
+    let may_skip = outbox.may_be_passed() && !context.shortages.has(Shortage::Log);
     let is_next = serves
-        && outbox.may_be_passed()
-        && !context.shortages.has(Shortage::Log)
+        && may_skip
         && !(write && pauses_writes(replica))
         && !replica.waits_for_disk(request.spec, request.keyspace, &request.args, context)
         && !context.is_early_watch(request.spec)

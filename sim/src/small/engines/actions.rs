@@ -1,6 +1,6 @@
 //! What the adversary may do to engines, whichever keys they hold.
 
-use driftless_core::Liveness;
+use driftless_core::{Engine, Liveness};
 
 use super::{Engines, NODES, id};
 use crate::queue::MS;
@@ -44,6 +44,18 @@ pub(in crate::small) trait OfEngines {
         let span = pick.one_of(&[0, 0, 100, 1_000]) * MS;
         note!("disks and working links are quick for {} ms", span / MS);
         self.engines().run(span)?;
+        self.judge()
+    }
+
+    /// The other nodes go on for long enough to elect a leader, and this one does not notice.
+    fn pause(&mut self, pick: Pick) -> Verdict {
+        let engines = self.engines();
+        let leads = |at: usize| engines.hosts[at].engine.as_ref().is_some_and(Engine::leads);
+        let at = pick.node_that(NODES, leads).unwrap_or(pick.node(NODES));
+        note!("n{} is cut off and paused, while the others run for 1200 ms", at + 1);
+        engines.network.heal();
+        engines.network.cut_off(at);
+        engines.run_without(Some(at), 1_200 * MS)?;
         self.judge()
     }
 

@@ -114,7 +114,9 @@ impl Engines {
     }
 
     pub(super) fn step_clock(&mut self, at: usize, millis: i64) {
-        note!("the wall clock of n{} steps by {millis} ms", at + 1);
+        if millis != 0 {
+            note!("the wall clock of n{} steps by {millis} ms", at + 1);
+        }
         self.hosts[at].wall_ahead += millis;
     }
 
@@ -195,16 +197,22 @@ impl Engines {
 
     /// Lets time pass, in which disks and working links take none.
     pub(super) fn run(&mut self, span: u64) -> Verdict {
+        self.run_without(None, span)
+    }
+
+    /// The same while one node is `paused`. Its links have to be cut.
+    fn run_without(&mut self, paused: Option<usize>, span: u64) -> Verdict {
         let end = self.now + span;
         let mut turns = 0;
         loop {
             turns += 1;
             demand(turns < MOST_TURNS, "Progress", || "the nodes never come to rest".into())?;
-            let awake = (0..NODES).filter(|at| self.is_up(*at));
+            let awake = (0..NODES).filter(|at| self.is_up(*at) && Some(*at) != paused);
+            let with_work = awake.clone().find(|at| !self.hosts[*at].disk.is_idle());
             let first = awake.map(|at| (self.hosts[at].wake_at, at)).min();
             if let Some(message) = self.network.next() {
                 self.receive(&message);
-            } else if let Some(at) = self.hosts.iter().position(|it| !it.disk.is_idle()) {
+            } else if let Some(at) = with_work {
                 self.sync(at);
             } else if let Some((wake_at, at)) = first.filter(|(wake_at, _)| *wake_at <= end) {
                 if wake_at > self.now + MS {

@@ -66,10 +66,10 @@ impl Lifetime {
             Seen::Remaining(millis) => read.sent_at + millis * MS..=now + millis * MS,
         };
         demand(*ends.end() >= earliest, "NotEarly", || {
-            format!("a key is {seen:?}, but lives until {} ms or longer", earliest / MS)
+            format!("a key ends by {} ms, but lives until {} ms", ends.end() / MS, earliest / MS)
         })?;
         demand(*ends.start() <= latest, "NotLate", || {
-            format!("a key is {seen:?}, but ends by {} ms", latest / MS)
+            format!("a key lives until {} ms, but ends by {} ms", ends.start() / MS, latest / MS)
         })?;
         let is_missing = matches!(seen, Seen::Missing);
         self.is_gone |= is_missing;

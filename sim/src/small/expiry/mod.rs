@@ -68,6 +68,7 @@ impl World for ExpiryWorld {
         always(15, Self::time_out),
         maybe(2, Self::wait),
         always(3, Self::calm),
+        maybe(1, Self::pause),
         maybe(2, Self::hint),
         maybe(1, Self::crash),
         always(4, Self::start),
@@ -133,7 +134,10 @@ impl OfEngines for ExpiryWorld {
         }
         let views = self.engines.running().filter_map(|engine| engine.view(KEYS));
         self.terms = views.fold(self.terms, |terms, view| terms.max(view.term.0));
-        replies.iter().try_for_each(|reply| self.judge_reply(reply))
+        replies.iter().try_for_each(|reply| {
+            let named = |what| format!("by the reply to #{}, {what}", reply.command);
+            self.judge_reply(reply).map_err(|it| Finding { what: named(it.what), ..it })
+        })
     }
 }
 

@@ -71,8 +71,9 @@ impl World for RaftWorld {
         note!("{count} nodes, whose clocks run at {:?} percent", world.rates);
         quietly(|| (0..count).try_for_each(|node| world.restart(node)))?;
         if chance.chance(3, 4) {
-            note!("they elect a leader, and commit an entry");
             world.heal()?;
+            let leader = world.nodes.iter().position(Node::leads).expect("they have settled");
+            note!("n{} is elected, and commits an entry", leader + 1);
         }
         Ok(world)
     }
