@@ -42,7 +42,7 @@ impl Clients<'_> {
         if let Some(spec) = pending.sent.spec {
             self.connections.harm.closes.answered(self.machines.now, (node, client), spec, answer);
             if spec.name.ends_with("scan") || spec.name.starts_with("eval") || spec.name == "exec" {
-                self.check_cursors(pending.sent.at, answer);
+                self.check_cursors(pending.sent.at, answer, spec.name == "exec");
             }
         }
         let stale = self.staleness(client).unwrap_or_default();
@@ -70,8 +70,8 @@ impl Clients<'_> {
     }
 
     /// Checks the cursors in the reply to a command that was `sent` then.
-    pub(crate) fn check_cursors(&mut self, sent: Moment, reply: &[u8]) {
-        if let Some(what) = self.connections.cursors.judge(sent, reply) {
+    pub(crate) fn check_cursors(&mut self, sent: Moment, reply: &[u8], is_exec: bool) {
+        if let Some(what) = self.connections.cursors.judge(sent, reply, is_exec) {
             self.report_violation(short_cursors::NAME, what);
         }
     }

@@ -39,12 +39,16 @@ impl ShortCursors {
         }
     }
 
-    /// The violation in the reply to a command that was `sent` then, if any.
-    pub(crate) fn judge(&self, sent: Moment, reply: &[u8]) -> Option<String> {
+    /// The violation in the reply to a command that was `sent` then, if any. The reply to
+    /// `EXEC` may look like a page, but only its parts can be one.
+    pub(crate) fn judge(&self, sent: Moment, reply: &[u8], is_exec: bool) -> Option<String> {
         if self.long_until >= Some(sent) {
             return None;
         }
-        let cursor = long_cursor_in(decode(reply).ok()??.0)?;
+        let cursor = match decode(reply).ok()??.0 {
+            Value::Array(mut parts) if is_exec => parts.find_map(long_cursor_in)?,
+            reply => long_cursor_in(reply)?,
+        };
         Some(format!("a scan returns the cursor {cursor}"))
     }
 }
@@ -78,7 +82,9 @@ mod tests {
         for (sent, reply, is_wrong) in
             [(4, LONG, false), (6, SHORT, false), (6, LONG, true), (6, &in_exec, true)]
         {
-            assert_eq!(checker.judge(Moment(sent), reply).is_some(), is_wrong, "at {sent}");
+            assert_eq!(checker.judge(Moment(sent), reply, false).is_some(), is_wrong, "at {sent}");
         }
+        assert!(checker.judge(Moment(6), &in_exec, true).is_some());
+        assert!(checker.judge(Moment(6), LONG, true).is_none());
     }
 }

@@ -216,7 +216,7 @@ impl Dialog<'_> {
             at += length;
         };
         let reply: Vec<u8> = inbox.drain(at..at + length).collect();
-        self.world.clients().check_cursors(self.began, &reply);
+        self.world.clients().check_cursors(self.began, &reply, false);
         let (now, party) = (self.world.now(), Party::client(self.client));
         self.world.trace.tell(now, party, Kind::Routine, format_args!("gets {text:?}"));
         Some(text)
