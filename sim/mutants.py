@@ -42,6 +42,7 @@ PROTOCOLS = {
 }
 # The seeds of each small world. They take a few CPU seconds.
 SMALL_WORLDS = {"raft": 8_000, "gossip": 1_000, "expiry": 300, "repair": 300}
+STARTS = 500
 # A mutant may loop or allocate for ever. A seed takes a fraction of these.
 MOST_SECONDS, MOST_BYTES = 20, 4 << 30
 
@@ -231,6 +232,7 @@ def write(mutants: dict[int, Mutant], paths: set[Path]) -> dict[int, range]:
 
 def build(chosen: list[Mutant]) -> dict[int, Mutant]:
     """Builds the simulator with the mutants that compile, and returns those."""
+    shutil.rmtree(COPY / "scenarios", ignore_errors=True)
     shutil.copytree(ROOT, COPY, ignore=shutil.ignore_patterns("target", ".git"), dirs_exist_ok=True)
     with (COPY / "core/src/lib.rs").open("a") as root:
         root.write(SWITCH)
@@ -280,12 +282,12 @@ def hunt(number: int, plain: dict[str, Run], tries: int) -> tuple[str, str]:
     met = [arguments for arguments, run in plain.items() if number in run.met]
     seeds = [it for it in met if it.startswith("run")]
     scenarios = [it for it in met if it.startswith("replay")]
-    played = [it for it in met if it.startswith("small")] + seeds[:tries] + scenarios[:tries]
+    played = [it for it in met if it.startswith(("small", "starts"))] + seeds[:tries] + scenarios[:tries]
     changed = 0
     for count, arguments in enumerate(played, 1):
         run = play(arguments, number)
         if run.failure:
-            finder = {"small": "small world", "run": "seed", "replay": "scenario"}[arguments.split()[0]]
+            finder = {"run": "seed", "replay": "scenario"}.get(arguments.split()[0], "small world")
             return f"caught by a {finder}", f"{run.failure} in {arguments}, try {count}"
         changed += run.hash != plain[arguments].hash
     fate = "change runs unnoticed" if changed else "change no run" if met else "are never met"
@@ -311,6 +313,7 @@ def main() -> None:
         viable = build(sample(places, arguments.sample, of_protocols=arguments.protocols, since=arguments.since))
     mutants, fates = dict(list(viable.items())[: arguments.mutants]), Counter[str]()
     runs = [f"small {world} --seeds 0..{seeds} --brief --jobs 1" for world, seeds in SMALL_WORLDS.items()]
+    runs += [f"starts --seeds 0..{STARTS}"]
     runs += [f"run --seed {seed}" for seed in range(arguments.seeds)]
     scenarios = (it.relative_to(COPY) for it in sorted(COPY.glob("scenarios/**/*.scn")))
     runs += [f"replay {it}" for it in scenarios if it.parts[1] != "planted"]

@@ -6,7 +6,7 @@ use driftless_core::config::EngineConfig;
 use driftless_core::engine::EventualState;
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::rng::Chance;
-use driftless_core::{ClusterId, Engine, NodeId, Span};
+use driftless_core::{ClusterId, Engine, NodeId, PartitionId, Span};
 
 use super::Planted;
 use super::adversary::{Action, Pick, Verdict, World, always, demand, maybe, one_of};
@@ -209,7 +209,12 @@ impl RepairWorld {
             (facts.state == EventualState::Filled).then_some(facts.digest)
         };
         let digests: Vec<_> = self.engines.running().map(digest).collect();
+        // Consensus holds the ring and the users, so those replicas need their repair too.
+        let is_intact = |engine: &Engine| {
+            [0, 1].iter().all(|id| engine.view(PartitionId(*id)).is_some_and(|it| !it.damaged))
+        };
         digests.iter().all(|digest| digest.is_some() && *digest == digests[0])
+            && self.engines.running().all(is_intact)
     }
 }
 

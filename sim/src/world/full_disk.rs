@@ -100,9 +100,13 @@ impl Trial<'_> {
             return Ok(());
         }
         // The full node would be needed in place of a voter that lags.
-        for voter in self.voters() {
-            self.await_level(voter, "before a disk is full")?;
+        let voters = self.voters();
+        let are_level = voters.iter().try_for_each(|it| self.await_level(*it, "with room"));
+        // A late command of the operator may have moved the partition meanwhile.
+        if self.voters() != voters || !voters.contains(&self.node) {
+            return Ok(());
         }
+        are_level?;
         let mut judges = self.judges();
         // Whatever expires meanwhile, the keys of the trial keep it full.
         self.world.limit_disk(self.node, DISK);

@@ -6,6 +6,7 @@
 //! Finds: `CursorStaysLong`.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use driftless_core::resp::{Value, decode};
 use driftless_core::ring::Level;
@@ -15,7 +16,9 @@ use crate::check::Moment;
 /// The name in violations.
 pub(crate) const NAME: &str = "ShortCursors";
 
-const BOUND: u64 = 100_000_000_000_000;
+/// A larger number would name a partition that no run has. It is a value that a script returns
+/// beside an array.
+const LONG_CURSORS: Range<u64> = 100_000_000_000_000..1 << 62;
 
 /// Knows until when an engine may have made long cursors.
 #[derive(Debug, Default)]
@@ -59,7 +62,7 @@ fn long_cursor_in(reply: Value<'_>) -> Option<u64> {
     let mut page = parts.clone();
     match (page.next(), page.next(), page.next()) {
         (Some(Value::Bulk(cursor)), Some(Value::Array(_)), None) => {
-            str::from_utf8(cursor).ok()?.parse().ok().filter(|cursor| *cursor >= BOUND)
+            str::from_utf8(cursor).ok()?.parse().ok().filter(|cursor| LONG_CURSORS.contains(cursor))
         }
         _ => parts.find_map(long_cursor_in),
     }

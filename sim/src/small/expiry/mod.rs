@@ -22,6 +22,8 @@ const KEYS: PartitionId = PartitionId(1);
 /// The TTLs of the keys, in milliseconds.
 const TTLS: [u64; 5] = [5, 50, 400, 2_000, 1_000_000_000];
 const MAX_STALENESS: u64 = 200 * MS;
+/// A Unix time is converted in steps of this length.
+const CONVERSION: u64 = 100 * MS;
 /// How long a cluster without faults may take to reply to all commands.
 const RECOVERY: u64 = 20 * SECOND;
 
@@ -284,8 +286,7 @@ impl ExpiryWorld {
     /// a TTL after a restart of all nodes.
     fn check_calm_clock(&mut self) -> Verdict {
         let (key, millis) = (self.keys.len(), 60_000);
-        // A Unix time is converted in tenths of a second.
-        self.allowance = Some(Allowance { early: 100 * MS, late: 100 * MS });
+        self.allowance = Some(Allowance { early: CONVERSION, late: CONVERSION });
         let ends_at = self.engines.wall(0).0 + millis;
         self.ask(|world| world.send_set(0, millis, &format!("PXAT {ends_at}")))?;
         self.ask(|world| world.send_read(1, key, true))?;
@@ -294,7 +295,8 @@ impl ExpiryWorld {
         self.engines.run(3 * SECOND)?;
         self.engines.heal();
         // The log notes its offset in steps of a second. Only its author trusts one that hastens.
-        self.allowance = Some(Allowance { early: SECOND, late: SECOND + self.clock_steps });
+        let early = CONVERSION + SECOND;
+        self.allowance = Some(Allowance { early, late: early + self.clock_steps });
         self.ask(|world| world.send_read(2, key, true))
     }
 }
