@@ -27,8 +27,9 @@ pub(in crate::world) fn mount_late(world: &mut World) {
     let count = if chance.chance(1, 3) { 1 } else { nodes / 2 + 1 };
     let first = chance.index(nodes);
     let late: Vec<usize> = (first..first + count).map(|node| node % nodes).collect();
-    // Founders that are all empty begin a cluster of their own, so their lives are no substitutes.
-    if (0..world.options.founders()).all(|founder| late.contains(&founder)) {
+    // If all voters of the first ring are empty, they found it again. In a node, the machines of
+    // `start` prevent that, and those have a world of their own.
+    if (0..world.options.founders().min(3)).all(|founder| late.contains(&founder)) {
         return;
     }
     stop_amid_writes(world, &late, chance);
