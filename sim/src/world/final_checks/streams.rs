@@ -28,6 +28,8 @@ pub(super) fn check_stream(world: &mut World) {
     let read = |id: &str| format!("XREADGROUP GROUP g last BLOCK 0 STREAMS {STREAM} {id}");
     for _ in 0..TRIES {
         if world.workloads.queues.delivered.missing().is_some() && !world.waits(reader) {
+            // A node closes a connection whose reply it has lost.
+            world.connect(reader, core[0]);
             world.workloads.queues.send_to_stream(
                 reader,
                 &format!("XREADGROUP GROUP g last STREAMS {STREAM} >"),
