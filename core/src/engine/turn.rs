@@ -119,6 +119,9 @@ impl Turn<'_> {
     }
 
     /// A connection to a node was made or lost; its bytes in flight are lost.
+    ///
+    /// Call this before the first bytes of a new connection. Safety rests on it: that node may have
+    /// restarted, and would then refuse forwarded writes that its last run has taken.
     pub fn peer_reset(&mut self, node: NodeId) {
         self.engine.meet(node);
         let Engine { shared, partitions, heartbeats, .. } = &mut *self.engine;

@@ -230,6 +230,10 @@ impl Engines {
     fn start(&mut self, at: usize) {
         note!("n{} starts at {} ms", at + 1, self.now / MS);
         self.network.forget(at);
+        // A new process has new connections, and a driver reports each before it uses it.
+        for other in (0..NODES).filter(|other| *other != at) {
+            self.turn(other, |turn| turn.peer_reset(id(at)));
+        }
         let now = self.read_clocks(at);
         let files = &self.hosts[at].disk.files;
         let listing: Vec<_> = files.iter().map(|(file, it)| (*file, it.len() as u64)).collect();
