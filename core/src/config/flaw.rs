@@ -258,6 +258,12 @@ pub enum Flaw {
     SilentPeerCountsAsRemoved,
     /// Wiped founders found anew while they still check the call of a survivor.
     SurvivorHoldsNothing,
+    /// A member gives the number of a new node away again before that node has joined.
+    ReservationForgotten,
+    /// A node takes the node at an address for one of its cluster, whatever its secret.
+    ForeignNodeUnnoticed,
+    /// A node that lacks files begins although no member can replace them.
+    RepairersNotAwaited,
     /// One full disk stops the growing writes of a majority with room.
     FullFollowerStopsWrites,
     /// A follower that is out of disk gets the writes that go on without it.

@@ -17,13 +17,13 @@
 //! theirs.
 //!
 //! **`KnowsItsCluster`**: after a handshake, a node takes no member of its cluster for a stranger,
-//! and no node with another secret for a member.
+//! and no node with another secret for a member. Finds: `ForeignNodeUnnoticed`.
 //!
 //! **`OneNumberEach`**: a member gives no new node the number of a member, nor one that it has
-//! given away in the last 10 s.
+//! given away in the last 10 s. Finds: `ReservationForgotten`.
 //!
 //! **`BeginsWhenFit`**: a removed node begins only with `--rejoin`, and one that lacks a file only
-//! while a member serves that can replace it.
+//! while a member serves that can replace it. Finds: `RepairersNotAwaited`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
