@@ -2,11 +2,10 @@
 
 use alloc::vec::Vec;
 
-use crate::command::dump::{Skew, put_value};
+use crate::command::dump::{Skew, put_payload};
 use crate::command::scripts::texts::Shelf;
 use crate::command::users::kept_users;
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::rdb;
 use crate::store::{EVENTS, EVENTS_SETTING, Store};
 use crate::time::WallTime;
 
@@ -49,9 +48,7 @@ pub fn each_key<E>(
         store.scan(keyspace, 0, usize::MAX, &mut |name, value| {
             if outcome.is_ok() && value.ends_at().is_none_or(|at| at > now) {
                 payload.clear();
-                rdb::put_payload(&mut payload, |out| {
-                    put_value(value.content, (now, skew), |_| true, out)
-                });
+                put_payload(value, (now, skew), |_| true, &mut payload);
                 let expires_at = value.expires_at.map(|at| skew.unix_time(at));
                 outcome =
                     visit(Dumped { key: Key { keyspace, name }, payload: &payload, expires_at });

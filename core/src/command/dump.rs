@@ -8,10 +8,11 @@ use crate::command::run::{Done, Run, Stop, View};
 use crate::command::spec::flag::READONLY;
 use crate::command::spec::{ONLY_KEY, Spec, TAKE};
 use crate::command::stream_payload::put_stream;
+use crate::command::types::ModuleType;
 use crate::rdb::{self, Form, HashField};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::{Content, Field, Items, Kind, Store, Stream, score_of};
+use crate::store::{Content, Field, Items, Store, Stream, Type, Value, score_of};
 use crate::time::WallTime;
 
 /// The rows, by name.
@@ -57,9 +58,7 @@ fn dump<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
     if reply.takes(value.content.bytes()) {
         let mut payload = Vec::new();
         let time = (view.reading.log, Skew::of(view.store));
-        rdb::put_payload(&mut payload, |out| {
-            put_value(value.content, time, |bytes| reply.takes(bytes), out)
-        });
+        put_payload(value, time, |bytes| reply.takes(bytes), &mut payload);
         reply.bulk(&payload);
     }
     Ok(())
@@ -70,14 +69,29 @@ fn afford(content: Content<'_>, view: &View<'_>) -> Result<(), Stop<'static>> {
     let Content::Items(items) = content else { return view.afford(items_for(content.bytes())) };
     let log = view.reading.log;
     let clock = view.reading.clock;
-    if items.kind() == Kind::Hash && items.len_ended(clock) > items.len_ended(log) {
+    if items.value_type() == Type::Hash && items.len_ended(clock) > items.len_ended(log) {
         return Err(Stop::Overdue);
     }
     view.afford(items.len() + items_for(items.bytes()))
 }
 
-/// Appends the body of a payload. A stream ends early once the receiver no longer `takes` it.
-pub(super) fn put_value(
+/// Appends the payload of a value. A stream ends early once the receiver no longer `takes` it.
+pub(super) fn put_payload(
+    value: Value<'_>,
+    time: (WallTime, Skew),
+    takes: impl FnMut(usize) -> bool,
+    out: &mut Vec<u8>,
+) {
+    match ModuleType::of(value.content.value_type()) {
+        Some(row) => {
+            let text = value.module_text(row.value_type).expect("it has this type");
+            rdb::put_module_payload(out, row.id, text);
+        }
+        None => rdb::put_payload(out, |out| put_body(value.content, time, takes, out)),
+    }
+}
+
+fn put_body(
     content: Content<'_>,
     (now, skew): (WallTime, Skew),
     takes: impl FnMut(usize) -> bool,
@@ -87,13 +101,14 @@ pub(super) fn put_value(
         Content::Text(text) => return rdb::put_text(out, text.len(), text.pieces()),
         Content::Items(items) => items,
     };
-    match items.kind() {
-        Kind::String => unreachable!("a string has no items"),
-        Kind::Stream => put_stream(Stream::of(items), skew, takes, out),
-        Kind::List => rdb::put_list(out, items.len(), items.iter()),
-        Kind::Set => rdb::put_members(out, items.len(), items.read()),
-        Kind::Hash => rdb::put_hash(out, || fields(items, now, skew)),
-        Kind::SortedSet => {
+    match items.value_type() {
+        Type::String => unreachable!("a string has no items"),
+        Type::Json => unreachable!("the value of a module has no form"),
+        Type::Stream => put_stream(Stream::of(items), skew, takes, out),
+        Type::List => rdb::put_list(out, items.len(), items.iter()),
+        Type::Set => rdb::put_members(out, items.len(), items.read()),
+        Type::Hash => rdb::put_hash(out, || fields(items, now, skew)),
+        Type::SortedSet => {
             let members = items.iter().map(score_of).map(|(score, name)| (name, score.number()));
             rdb::put_sorted_set(out, items.len(), members)
         }

@@ -32,7 +32,8 @@ impl Keys<'_> {
             return self.note_removal(key);
         }
         self.note_creation(key, false);
-        self.note(with.items().kind().into(), self.spec.event, key);
+        let value_type = with.items().value_type();
+        self.store.note_event_of(value_type, self.spec.event, key, self.applying.version);
     }
 
     /// A key is about to get a value. `anew`: Redis removes the old value first.

@@ -11,7 +11,7 @@ use crate::command::spec::flag::{ADMIN, LOADING, NOSCRIPT, READONLY, STALE};
 use crate::command::spec::{Argument, KeySpec, ONLY_KEY, Spec};
 use crate::command::texts;
 use crate::resp::{Args, ArgsBuffer, Reply};
-use crate::store::{Content, Field, Kind, Text, Value, score_of};
+use crate::store::{Content, Field, Text, Type, Value, score_of};
 
 /// Redis stores strings up to this length together with their object.
 const EMBEDDED_MOST: usize = 44;
@@ -161,10 +161,10 @@ fn encoding_of(content: Content<'_>) -> &'static str {
         items.len() <= most && items.read().all(|item| short(&item))
     };
     let is_number = |item: &[u8]| parse_integer(item).is_some();
-    match items.kind() {
-        Kind::Set if listed(512, is_number) => "intset",
-        Kind::Set if listed(128, short) => "listpack",
-        Kind::Hash
+    match items.value_type() {
+        Type::Set if listed(512, is_number) => "intset",
+        Type::Set if listed(128, short) => "listpack",
+        Type::Hash
             if listed(512, |item| {
                 let Field { name, value, .. } = Field::of(item);
                 name.len().max(value.len()) <= LISTED_ITEM
@@ -173,12 +173,13 @@ fn encoding_of(content: Content<'_>) -> &'static str {
             let ends = items.iter().any(|item| Field::of(item).expires_at.is_some());
             if ends { "listpackex" } else { "listpack" }
         }
-        Kind::Set | Kind::Hash => "hashtable",
-        Kind::SortedSet if listed(128, |item| score_of(item).1.len() <= LISTED_ITEM) => "listpack",
-        Kind::SortedSet => "skiplist",
-        Kind::Stream => "stream",
-        Kind::List if items.bytes() <= LISTED_LIST => "listpack",
-        Kind::List | Kind::String => "quicklist",
+        Type::Set | Type::Hash => "hashtable",
+        Type::SortedSet if listed(128, |item| score_of(item).1.len() <= LISTED_ITEM) => "listpack",
+        Type::SortedSet => "skiplist",
+        Type::Stream => "stream",
+        Type::Json => "raw",
+        Type::List if items.bytes() <= LISTED_LIST => "listpack",
+        Type::List | Type::String => "quicklist",
     }
 }
 

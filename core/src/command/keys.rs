@@ -275,6 +275,6 @@ fn move_key(args: &Args<'_>, keys: &mut Keys<'_>) -> Result<(), &'static str> {
 /// TYPE key.
 fn type_of<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let value = view.look(args.at(1))?;
-    reply.simple(value.map_or("none", |value| value.content.kind().name()));
+    reply.simple(value.map_or("none", |value| value.content.value_type().name()));
     Ok(())
 }

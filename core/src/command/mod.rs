@@ -77,6 +77,7 @@ mod tables;
 mod tests;
 mod texts;
 mod transaction;
+pub mod types;
 mod users;
 mod uses;
 mod watch;
@@ -134,6 +135,7 @@ pub(crate) use operation::{
 pub use planted::{half_of, spoil};
 pub(crate) use quota::{Built, EXEC_OOM, Grant, OOM, Quota};
 pub(crate) use reading_transaction::{EXEC_RO, resolve_sent};
+pub(crate) use restore::{needs_module, restoring_modules};
 pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};
 pub use run::{Applying, Found, Outcome, Reading, Refusal, read};
 pub(crate) use run::{Stop, read_within};

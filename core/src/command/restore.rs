@@ -17,36 +17,70 @@ use crate::command::spec::category::DANGEROUS;
 use crate::command::spec::flag::{DENYOOM, WRITE};
 use crate::command::spec::{Argument, KEY, REPLACE, Spec};
 use crate::command::stream_payload::StreamFilling;
+use crate::command::table::{CommandId, code_of};
 use crate::command::texts;
-use crate::rdb::{HashField, Payload, Piece, Sink};
+use crate::command::types::ModuleType;
+use crate::rdb::{self, HashField, ModuleId, Payload, Piece, Sink, Source};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::{Collection, Edit, EventClass, Field, Kind, Score, StreamEdit};
+use crate::store::{Collection, Edit, EventClass, Field, Kind, Score, StreamEdit, Type};
 use crate::time::WallTime;
 
 /// The rows, by name.
-pub(super) const ROWS: &[Spec] = &[generic("restore", -4, Run::Write(restore), WRITE | DENYOOM)
-    .level(Level::STREAMS)
-    .revised(|_| false)
-    .amplifying()
-    .merges(Merging::Refused(Reason::Copies))
-    .categories(DANGEROUS)
-    .keys(REPLACE)
-    .docs(
-        "generic",
-        "2.6.0",
-        "Creates a key from a payload of DUMP.",
-        "O(N) where N is the size of the value.",
-    )
-    .arguments(&[
-        KEY,
-        Argument::integer("ttl"),
-        Argument::string("serialized-value"),
-        Argument::word("replace", "REPLACE").optional(),
-        Argument::word("absttl", "ABSTTL").optional(),
-        Argument::integer("seconds").after("IDLETIME").optional(),
-        Argument::integer("frequency").after("FREQ").optional(),
-    ])];
+pub(super) const ROWS: &[Spec] =
+    &[generic("restore", -4, Run::Write(restore::<false>), WRITE | DENYOOM)
+        .level(Level::STREAMS)
+        .revised(|_| false)
+        .amplifying()
+        .merges(Merging::Refused(Reason::Copies))
+        .categories(DANGEROUS)
+        .keys(REPLACE)
+        .docs(
+            "generic",
+            "2.6.0",
+            "Creates a key from a payload of DUMP.",
+            "O(N) where N is the size of the value.",
+        )
+        .arguments(&[
+            KEY,
+            Argument::integer("ttl"),
+            Argument::string("serialized-value"),
+            Argument::word("replace", "REPLACE").optional(),
+            Argument::word("absttl", "ABSTTL").optional(),
+            Argument::integer("seconds").after("IDLETIME").optional(),
+            Argument::integer("frequency").after("FREQ").optional(),
+        ])];
+
+const RESTORE: CommandId = CommandId::named("restore");
+
+/// The row for the value of a module. Earlier logs hold such commands too, which have failed. So
+/// this row has its own code, its own mark in a transaction, and its own name in a call across
+/// partitions.
+pub(super) static RESTORE_MODULE: Spec =
+    Spec { run: Run::Write(restore::<true>), code: code_of(NAME_FOR_MODULES), ..*RESTORE.spec() };
+pub(super) const NAME_FOR_MODULES: &str = "restore module";
+
+pub(super) fn is_of_module(spec: &Spec) -> bool {
+    spec.code == RESTORE_MODULE.code
+}
+
+/// The level that a command needs because it restores the value of a module.
+#[inline]
+pub(crate) fn needs_module(spec: &Spec, args: &Args<'_>) -> Option<Level> {
+    let payload = (spec.id == RESTORE).then(|| args.get(3))??;
+    let (id, _) = rdb::id_in(payload).ok()?;
+    ModuleType::of_id(id).map(|row| row.level)
+}
+
+/// The row with which a cluster of this level runs a command.
+#[inline]
+pub(crate) fn restoring_modules<'s>(spec: &'s Spec, args: &Args<'_>, level: Level) -> &'s Spec {
+    if needs_module(spec, args).is_some_and(|needed| needed <= level) {
+        &RESTORE_MODULE
+    } else {
+        spec
+    }
+}
 
 const BUSY: &str = "BUSYKEY Target key name already exists.";
 const NEGATIVE_TTL: &str = "ERR Invalid TTL value, must be >= 0";
@@ -61,7 +95,11 @@ const STRING_MOST: usize = 512 << 20;
 const EXPANDED_PER_ITEM: usize = 128;
 
 /// RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency].
-fn restore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+fn restore<'a, const TAKES_MODULES: bool>(
+    args: &Args<'a>,
+    apply: Apply<'_>,
+    reply: &mut Reply<'_>,
+) -> Done<'a> {
     let name = args.at(1);
     let options = Options::parse(args)?;
     let mut keys = apply.keys()?;
@@ -74,7 +112,11 @@ fn restore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
         millis => Some(WallTime(keys.now().0.saturating_add(millis))),
     };
     let payload = Payload::open(args.at(3)).map_err(|_| WRONG_FOOTER)?;
-    let value = Restored::read(payload, &keys).map_err(|Refused(stop)| stop)?;
+    let value = match payload.module().filter(|_| TAKES_MODULES) {
+        Some((id, fields)) => Restored::of_module(id, fields, &keys),
+        None => Restored::read(payload, &keys),
+    };
+    let value = value.map_err(|Refused(stop)| stop)?;
     if value.is_empty() || deadline.is_some_and(|at| at <= keys.now()) {
         keys.remove(name);
     } else {
@@ -138,6 +180,7 @@ impl From<Malformed> for Refused {
 enum Restored {
     String(Vec<u8>),
     Collection(Collection),
+    Module { value_type: Type, text: Vec<u8> },
 }
 
 impl Restored {
@@ -169,6 +212,20 @@ impl Restored {
         Ok(done.map(|()| Self::Collection(collection))?)
     }
 
+    fn of_module(id: ModuleId, mut fields: Source<'_>, keys: &Keys<'_>) -> Result<Self, Refused> {
+        let row = ModuleType::of_id(id).ok_or(Malformed)?;
+        let mut survey = Survey { keys, kind: None };
+        let string = fields.module_string(&mut survey)?;
+        if !fields.rest().is_empty() {
+            return Err(Malformed.into());
+        }
+        survey.claim(string.len() / EXPANDED_PER_ITEM, 0)?;
+        let mut text = Vec::new();
+        (row.normalize)(&string, &mut text)?;
+        survey.claim(0, text.len().saturating_sub(string.len()))?;
+        Ok(Self::Module { value_type: row.value_type, text })
+    }
+
     /// Whether it is a hash whose fields have all ended.
     fn is_empty(&self) -> bool {
         matches!(self, Self::Collection(collection) if collection.items().is_empty())
@@ -182,6 +239,9 @@ impl Restored {
         }
         match self {
             Self::String(string) => keys.store.set(key, &string, deadline, version),
+            Self::Module { value_type, text } => {
+                keys.store.set_module_text(key, value_type, &text, deadline, version);
+            }
             Self::Collection(collection) => {
                 keys.store.set_items(key, &collection, version);
                 if deadline.is_some() {

@@ -15,7 +15,7 @@ use crate::command::spec::{Argument, KEY, Spec};
 use crate::command::texts;
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Proto, Reply, put_decimal};
-use crate::store::{Content, Field, Grain, Kind, Store, Value};
+use crate::store::{Content, Field, Grain, Kind, Store, Type, Value};
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
@@ -92,7 +92,7 @@ impl<'a> ScanOptions<'a> {
     }
 
     pub(super) fn wants(&self, name: &[u8], value: Value<'_>) -> bool {
-        let kind = value.content.kind().name().as_bytes();
+        let kind = value.content.value_type().name().as_bytes();
         self.kind.is_none_or(|wanted| wanted.eq_ignore_ascii_case(kind))
             && self.pattern.is_none_or(|glob| glob::matches(glob, name, false))
     }
@@ -366,9 +366,9 @@ pub(super) fn work_of_scan(
         store.scan(keyspace, cursor, filter.count, &mut |name, _| visit(name));
     } else if let Some(value) = store.get(Key { keyspace, name: args.at(1) })
         && let Content::Items(items) = value.content
-        && matches!(items.kind(), Kind::Set | Kind::Hash | Kind::SortedSet)
+        && matches!(items.value_type(), Type::Set | Type::Hash | Type::SortedSet)
     {
-        let is_hash = items.kind() == Kind::Hash;
+        let is_hash = items.value_type() == Type::Hash;
         items.read_step(cursor, filter.count, &mut |item| {
             visit(if is_hash { Field::of(item).name } else { item });
         });

@@ -19,7 +19,7 @@ use crate::ids::PartitionId;
 use crate::placement::{Partitioning, tag_of};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::{Content, Field, Item, Kind, Score, Text, Value};
+use crate::store::{Content, Field, Item, Kind, Score, Text, Type, Value};
 
 /// SORT and `SORT_RO`.
 const fn row(name: &'static str, run: Run, flags: u32) -> Spec {
@@ -140,25 +140,25 @@ impl<'a> Options<'a> {
     ) -> Result<Vec<Item<'s>>, Stop<'static>> {
         let Some(value) = source.value(name)? else { return Ok(Vec::new()) };
         let items = match value.content {
-            Content::Items(items) if !matches!(items.kind(), Kind::Hash | Kind::Stream) => items,
+            Content::Items(items) if is_sortable(items.value_type()) => items,
             _ => return Err(texts::WRONG_TYPE.into()),
         };
         if (self.by.is_none() && self.gets.is_empty()) || source.may_borrow_for(items.len()) {
             source.afford(items.len())?;
         }
-        let kind = items.kind();
+        let kind = items.value_type();
         let mut elements: Vec<_> = items.read().map(|item| item.name(kind)).collect();
         if self.by.is_none_or(has_star) {
             elements = self.order(&elements, source)?;
-        } else if kind == Kind::Set && source.edition() == Edition::Current {
+        } else if kind == Type::Set && source.edition() == Edition::Current {
             // Redis uses this order in scripts and for STORE, and leaves it open otherwise.
             elements.sort_unstable();
             if self.descending {
                 elements.reverse();
             }
-        } else if kind == Kind::Set && self.store.is_some() {
+        } else if kind == Type::Set && self.store.is_some() {
             elements.sort_unstable();
-        } else if kind != Kind::Set && self.descending {
+        } else if kind != Type::Set && self.descending {
             elements.reverse();
         }
         let Range { start, end } = self.range(elements.len());
@@ -300,6 +300,13 @@ impl Source for View<'_> {
     }
 }
 
+fn is_sortable(value_type: Type) -> bool {
+    match value_type {
+        Type::List | Type::Set | Type::SortedSet => true,
+        Type::String | Type::Hash | Type::Stream | Type::Json => false,
+    }
+}
+
 /// The value that a pattern finds for an element, which takes the place of the star: a string, or
 /// the field of a hash that follows an arrow. `#` is the element itself.
 fn follow<'s>(
@@ -355,9 +362,9 @@ pub(super) fn formed_names<'s>(
 ) -> impl Iterator<Item = Vec<u8>> {
     let of_pattern = move |(_, pattern)| {
         let Content::Items(items) = source()?.content else { return None };
-        let has_scores = items.kind() == Kind::SortedSet;
+        let has_scores = items.value_type() == Type::SortedSet;
         let members =
-            items.read().map(move |it| if has_scores { it.name(Kind::SortedSet) } else { it });
+            items.read().map(move |it| if has_scores { it.name(Type::SortedSet) } else { it });
         Some(members.filter_map(move |member| Some(form(pattern, &member)?.0)))
     };
     patterns(spec, args).into_iter().filter_map(of_pattern).flatten()

@@ -411,7 +411,8 @@ pub(super) fn write_of(code: u32) -> Option<&'static Spec> {
     loop {
         let (there, id) = CODES[place];
         if there == 0 {
-            return Some(&scripts::FUNCTION_VIA).filter(|spec| spec.code == code);
+            let unlisted = [&scripts::FUNCTION_VIA, &restore::RESTORE_MODULE];
+            return unlisted.into_iter().find(|spec| spec.code == code);
         }
         if there == code {
             let spec = &TABLE[id.at()];

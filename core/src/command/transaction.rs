@@ -25,6 +25,7 @@ use crate::command::notes::Notes;
 use crate::command::operation::names_its_keys;
 use crate::command::quota::EXEC_OOM;
 use crate::command::reading_transaction;
+use crate::command::restore::{RESTORE_MODULE, is_of_module};
 use crate::command::run::{Apply, Applying, Done, Found, Keys, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::spec::access::RO;
@@ -80,6 +81,8 @@ pub(super) const ROWS: &[Spec] = &[
 const COMPARES: u8 = 1;
 /// The same for XREADGROUP with CLAIM.
 const CLAIMS: u8 = 2;
+/// The same for RESTORE with the value of a module.
+const RESTORES_MODULE: u8 = 3;
 /// Set in the keyspace of a revised command that runs in its current edition.
 const CURRENT: u8 = 128;
 /// Set there if the command replies in the other protocol than EXEC, because it follows a HELLO.
@@ -160,7 +163,7 @@ impl Collected {
         let edition = if spec.is_some_and(|spec| spec.revision.is_some()) { CURRENT } else { 0 };
         self.commands += 1;
         let [a, b, c, d] = (args.len() as u32).to_le_bytes();
-        let mark = mark(args);
+        let mark = if spec.is_some_and(is_of_module) { Some(RESTORES_MODULE) } else { mark(args) };
         let switched = if self.is_switched { SWITCHED } else { 0 };
         let head = [keyspace.0 | edition | switched, a, b, c, d, mark.unwrap_or(0)];
         self.push(&head[..5 + usize::from(mark.is_some())]);
@@ -335,6 +338,7 @@ impl<'a> Transaction<'a> {
             let spec = match (head.rest(), mark(&args)) {
                 ([], Some(COMPARES)) => &SET_WITHOUT_COMPARISONS,
                 ([], Some(CLAIMS)) => spec.at(Level::RELEASE_0_4),
+                ([RESTORES_MODULE], _) if spec.id == RESTORE_MODULE.id => &RESTORE_MODULE,
                 (found, mark) if found == mark.as_slice() => spec,
                 _ => return Err(Malformed),
             };

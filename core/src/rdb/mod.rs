@@ -1,15 +1,16 @@
 //! Values in the format of Redis: the payloads of DUMP and RESTORE, and the values of RDB files.
 //!
 //! A value is a byte that names its [`Form`], and a body. In a file, the key lies between the two.
-//! [`Source`] reads all forms up to Redis 8.8 and Valkey 9, except those of modules and arrays. It
-//! passes a value to a [`Sink`] piece by piece. The `put_` functions write the oldest form that
-//! holds a value, so that old servers can read it too.
+//! [`Source`] reads all forms up to Redis 8.8 and Valkey 9, except arrays. It passes a value to a
+//! [`Sink`] piece by piece. The `put_` functions write the oldest form that holds a value, so that
+//! old servers can read it too. The value of a module has a [`ModuleId`] in place of a form.
 //!
 //! **Invariant: no length is believed before its bytes are there.** This module knows no store.
 
 mod form;
 mod libraries;
 mod lzf;
+mod module;
 mod packed;
 mod payload;
 mod source;
@@ -22,6 +23,8 @@ mod write;
 
 pub use form::{Form, Version};
 pub use libraries::{libraries, put_libraries};
+pub(crate) use module::id_in;
+pub use module::{MODULE, ModuleId, put_module_payload};
 pub use payload::{Payload, checksum, put_payload};
 pub use source::Source;
 pub use stream::{

@@ -30,7 +30,12 @@ pub fn put_payload(out: &mut Vec<u8>, put_body: impl FnOnce(&mut Vec<u8>) -> For
     out.push(0);
     let form = put_body(out);
     out[start] = form.byte();
-    put_u16(out, form.version().0);
+    end_payload(out, start, form.version());
+}
+
+/// Appends the footer of the payload that begins at `start`.
+pub(super) fn end_payload(out: &mut Vec<u8>, start: usize, version: Version) {
+    put_u16(out, version.0);
     let sum = checksum(0, &out[start..]);
     put_u64(out, sum);
 }

@@ -26,7 +26,7 @@ use crate::bytes::{Malformed, Reader};
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::store::text::Block;
-use crate::store::{Content, KeySet, Kind, Text, Version};
+use crate::store::{Content, KeySet, Text, Type, Version};
 use crate::time::WallTime;
 
 /// The memory is divided into this many chunks.
@@ -212,7 +212,7 @@ impl Changes {
                 let kind = ChangeKind::Set;
                 self.put(Change { version, kind, key, value: None, expires_at }, Some(text));
             }
-            Content::Items(items) => self.note_edit(key, items.kind(), expires_at, version),
+            Content::Items(items) => self.note_edit(key, items.value_type(), expires_at, version),
         }
     }
 
@@ -220,7 +220,7 @@ impl Changes {
     pub(super) fn note_edit(
         &mut self,
         key: Key<'_>,
-        collection: Kind,
+        collection: Type,
         expires_at: Option<WallTime>,
         version: Version,
     ) {

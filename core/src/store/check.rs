@@ -8,7 +8,7 @@ use crate::store::deadline::Deadline;
 use crate::store::segment::{Footprint, Segment};
 use crate::store::slots::prefix;
 use crate::store::table::Table;
-use crate::store::{Content, Kind, Store, Version};
+use crate::store::{Content, Store, Type, Version};
 
 impl Store {
     /// The digest, recomputed from all entries.
@@ -68,7 +68,7 @@ impl Store {
             let other_value = change.value.is_some_and(|remembered| {
                 now.is_none_or(|current| match current.content {
                     Content::Text(text) => text != remembered.into(),
-                    Content::Items(items) => items.kind().name().as_bytes() != remembered,
+                    Content::Items(items) => items.value_type().name().as_bytes() != remembered,
                 })
             });
             if remembered != current || other_value {
@@ -129,7 +129,7 @@ fn check_directory(table: &Table) {
 
 fn check_entries(table: &Table) {
     let mut deadlines = [BTreeSet::new(), BTreeSet::new()];
-    let mut by_kind = [0; Kind::ALL.len()];
+    let mut by_kind = [0; Type::ALL.len()];
     let mut expiring = 0;
     for segment in table.directory.segments.iter() {
         segment.check();
@@ -143,7 +143,7 @@ fn check_entries(table: &Table) {
             );
             let found = segment.find(hash, entry.key);
             assert_eq!(found, Some(slot), "a key exists twice or cannot be found");
-            by_kind[entry.content.kind() as usize] += 1;
+            by_kind[entry.content.value_type() as usize] += 1;
             expiring += u64::from(entry.deadline != Deadline::NEVER);
             for (deadlines, deadline) in deadlines.iter_mut().zip(entry.deadlines()) {
                 if deadline != Deadline::NEVER {

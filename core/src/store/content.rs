@@ -4,64 +4,30 @@ use crate::store::collection::{Collection, Items};
 use crate::store::deadline::Deadline;
 use crate::store::text::Block;
 use crate::store::text::{Blocks, Text};
+use crate::store::{Kind, Type};
 use alloc::sync::Arc;
-
-/// The type of a value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
-    /// Bytes.
-    String,
-    /// Elements in the order of a client's choice.
-    List,
-    /// Different members.
-    Set,
-    /// Fields with a value each.
-    Hash,
-    /// Different members, ordered by their scores.
-    SortedSet,
-    /// Entries in the order of their ids.
-    Stream,
-}
-
-impl Kind {
-    /// All types, in the order of their numbers.
-    pub const ALL: [Self; 6] =
-        [Self::String, Self::List, Self::Set, Self::Hash, Self::SortedSet, Self::Stream];
-
-    /// The name that TYPE replies with.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::String => "string",
-            Self::List => "list",
-            Self::Set => "set",
-            Self::Hash => "hash",
-            Self::SortedSet => "zset",
-            Self::Stream => "stream",
-        }
-    }
-
-    /// The kind of this number: the inverse of `as u8`.
-    pub(super) fn numbered(number: u8) -> Option<Self> {
-        Self::ALL.get(usize::from(number)).copied()
-    }
-}
 
 /// The value of a key, without deadline and version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content<'a> {
     /// A string.
     Text(Text<'a>),
-    /// A list, set, hash, sorted set or stream.
+    /// A value of any other type.
     Items(Items<'a>),
 }
 
 impl<'a> Content<'a> {
     /// The type of the value.
-    pub fn kind(self) -> Kind {
+    pub fn value_type(self) -> Type {
         match self {
-            Self::Text(_) => Kind::String,
-            Self::Items(items) => items.kind(),
+            Self::Text(_) => Type::String,
+            Self::Items(items) => items.value_type(),
         }
+    }
+
+    /// The same as a [`Kind`]. Panics for the type of a module, which no kind names.
+    pub fn kind(self) -> Kind {
+        self.value_type().kind().expect("only `value_type` names the types of modules")
     }
 
     /// Bytes of the string, or of all items.
@@ -99,9 +65,9 @@ impl<'a> Content<'a> {
 
     /// The content whose contiguous bytes are these.
     #[inline]
-    pub(super) fn from_bytes(kind: Kind, bytes: &'a [u8]) -> Self {
+    pub(super) fn from_bytes(kind: Type, bytes: &'a [u8]) -> Self {
         match kind {
-            Kind::String => Self::Text(Text::Whole(bytes)),
+            Type::String => Self::Text(Text::Whole(bytes)),
             _ => Self::Items(Items::from_packed(kind, bytes)),
         }
     }
@@ -112,7 +78,7 @@ impl<'a> Content<'a> {
 pub(super) enum Body {
     /// A string.
     Text(Blocks),
-    /// A list, set, hash, sorted set or stream.
+    /// A value of any other type.
     Items(Collection),
 }
 

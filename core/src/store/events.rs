@@ -12,7 +12,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::store::{Kind, Store, Text, Version};
+use crate::store::{Kind, Store, Text, Type, Version};
 
 /// The name of the setting.
 pub const EVENTS: &str = "notify-keyspace-events";
@@ -23,6 +23,8 @@ pub const EVENTS_SETTING: Key<'_> = Key { keyspace: Keyspace::SETTINGS, name: EV
 const LETTERS: &str = "g$lshzxetdnKEm";
 /// The classes of the letter `A`: the first ten letters.
 const ALL: u16 = (1 << 10) - 1;
+/// The class of the letter `d`: commands of modules.
+const OF_MODULES: u16 = 1 << 9;
 /// Events in the channel of their key.
 const BY_KEY: u16 = 1 << 11;
 /// Events in the channel of their name.
@@ -86,10 +88,6 @@ impl EventClasses {
         let letters = LETTERS.char_indices().filter(|(at, _)| self.0 & 1 << at != 0);
         let single = letters.filter(|(at, _)| !all || 1 << at & ALL == 0).map(|(_, letter)| letter);
         all.then_some('A').into_iter().chain(single).collect()
-    }
-
-    fn has(self, class: EventClass) -> bool {
-        self.0 & 1 << class as u16 != 0
     }
 
     /// Whether events go to the channel of their key.
@@ -167,21 +165,30 @@ impl Store {
         version: Version,
     ) {
         if self.has_event_setting() {
-            self.note_wanted(class, event, key, version);
+            self.note_wanted(1 << class as u16, event, key, version);
         }
     }
 
-    #[cold]
-    fn note_wanted(
+    /// The same for the class of the commands of a type.
+    pub(crate) fn note_event_of(
         &mut self,
-        class: EventClass,
+        value_type: Type,
         event: &'static str,
         key: Key<'_>,
         version: Version,
     ) {
+        match value_type.kind() {
+            Some(kind) => self.note_event(kind.into(), event, key, version),
+            None => self.note_wanted(OF_MODULES, event, key, version),
+        }
+    }
+
+    /// `class` is the bit of a letter.
+    #[cold]
+    fn note_wanted(&mut self, class: u16, event: &'static str, key: Key<'_>, version: Version) {
         let classes = self.event_classes();
         // Users and settings have no events.
-        if !classes.has(class) || key.keyspace.0 >= KEYSPACES {
+        if classes.0 & class == 0 || key.keyspace.0 >= KEYSPACES {
             return;
         }
         let keyspace = key.keyspace;

@@ -3,7 +3,7 @@
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed, xxh3_128_with_seed};
 
 use crate::ids::Keyspace;
-use crate::store::content::Kind;
+use crate::store::Type;
 
 /// Hash functions of one keyspace. The cluster's secret seeds them, so that clients cannot choose
 /// keys that collide. The keyspace does as well, so that the same key hashes differently in each
@@ -38,17 +38,17 @@ impl Hasher {
 
     /// The hash of an entry whose header, key and value are contiguous.
     #[inline(never)]
-    pub(super) fn hash_entry(&self, kind: Kind, key_len: usize, whole: &[u8]) -> u128 {
+    pub(super) fn hash_entry(&self, kind: Type, key_len: usize, whole: &[u8]) -> u128 {
         xxh3_128_with_seed(whole, self.seed_for(kind, key_len))
     }
 
     /// The same hash for an entry in separate parts.
-    pub(super) fn hash_parts(&self, kind: Kind, header: &[u8], key: &[u8], value: &[u8]) -> u128 {
+    pub(super) fn hash_parts(&self, kind: Type, header: &[u8], key: &[u8], value: &[u8]) -> u128 {
         hash_joined(self.seed_for(kind, key.len()), [header, key, value])
     }
 
     /// The hash of an entry with a large collection, from the hash of its items.
-    pub(super) fn hash_items(&self, kind: Kind, header: &[u8], key: &[u8], items: u128) -> u128 {
+    pub(super) fn hash_items(&self, kind: Type, header: &[u8], key: &[u8], items: u128) -> u128 {
         hash_joined(!self.seed_for(kind, key.len()), [header, key, &items.to_le_bytes()])
     }
 
@@ -56,7 +56,7 @@ impl Hasher {
     /// change does not hash the whole value again.
     pub(super) fn hash_large(
         &self,
-        kind: Kind,
+        kind: Type,
         header: &[u8],
         key: &[u8],
         hashes: impl Iterator<Item = [u8; 16]>,
@@ -71,7 +71,7 @@ impl Hasher {
     /// The header holds only 16 bits of the key's length; higher bits go into the seed. So moving
     /// the boundary between key and value always changes the hash. So does another kind.
     #[inline]
-    fn seed_for(&self, kind: Kind, key_len: usize) -> u64 {
+    fn seed_for(&self, kind: Type, key_len: usize) -> u64 {
         let other = (key_len as u64 >> 16) << 3 | kind as u64;
         self.entry_seed.wrapping_add(other.wrapping_mul(0x9E37_79B9_7F4A_7C15))
     }

@@ -18,7 +18,7 @@ use crate::ids::{Key, Keyspace};
 use crate::store::collection::Earlier;
 use crate::store::deadline::Deadline;
 use crate::store::segment;
-use crate::store::{Blocks, Content, Edit, Edited, KeyEvent, Kind, Layout, Store, Text, Version};
+use crate::store::{Blocks, Content, Edit, Edited, KeyEvent, Layout, Store, Text, Type, Version};
 use crate::time::WallTime;
 
 /// The patches of one write may cost as much as this many pages. That bounds the time of its undo.
@@ -126,7 +126,7 @@ impl Store {
     pub(super) fn edit_in_journal(
         &mut self,
         key: Key<'_>,
-        kind: Kind,
+        kind: Type,
         now: Option<WallTime>,
         version: Version,
         edit: &mut dyn FnMut(&mut Edit<'_>),

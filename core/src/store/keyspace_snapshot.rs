@@ -13,9 +13,10 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
 use crate::ids::{Keyspace, NodeId};
+use crate::store::Type;
 use crate::store::Version;
 use crate::store::collection::{Layout, verify};
-use crate::store::content::{Body, Content, Kind};
+use crate::store::content::{Body, Content};
 use crate::store::deadline::Deadline;
 use crate::store::pieces::{Partial, Place};
 use crate::store::record::INLINE_MOST;
@@ -333,7 +334,7 @@ impl LargeEntry {
             None if !chunk.fits(FIXED + DEADLINE + LEAST_PIECE) => return false,
             None => {
                 let flags = IS_LARGE | if self.value.has_trees() { HAS_TREES } else { 0 };
-                let flags = flags | (self.value.content().kind() as u8) << KIND_SHIFT;
+                let flags = flags | (self.value.content().value_type() as u8) << KIND_SHIFT;
                 put_header(chunk.out, keyspace, flags, self.deadline, self.version);
                 put_u32(chunk.out, self.key.len() as u32);
                 put_u64(chunk.out, self.len as u64);
@@ -375,7 +376,7 @@ fn put_header(
 
 /// Writes a small entry: header, key and value, the last two with their lengths.
 fn put_entry(out: &mut Vec<u8>, keyspace: Keyspace, entry: &Entry<'_>) {
-    let kind = (entry.content.kind() as u8) << KIND_SHIFT;
+    let kind = (entry.content.value_type() as u8) << KIND_SHIFT;
     put_header(out, keyspace, kind, entry.deadline, entry.version);
     put_bytes(out, entry.key);
     put_bytes(out, entry.content.contiguous().expect("short values are contiguous"));
@@ -439,7 +440,7 @@ impl PartialEntry {
 pub(super) fn take_entry<'a>(reader: &mut Reader<'a>) -> Result<SnapshotItem<'a>, Malformed> {
     let keyspace = Keyspace(reader.u8()?);
     let flags = reader.u8()?;
-    let kind = Kind::numbered(flags >> KIND_SHIFT).ok_or(Malformed)?;
+    let kind = Type::numbered(flags >> KIND_SHIFT).ok_or(Malformed)?;
     let has_trees = flags & HAS_TREES != 0;
     if keyspace > Keyspace::SCRIPTS || (has_trees && flags & IS_LARGE == 0) {
         return Err(Malformed);
@@ -466,7 +467,7 @@ pub(super) fn take_entry<'a>(reader: &mut Reader<'a>) -> Result<SnapshotItem<'a>
     }
     let key = reader.bytes()?;
     let value = reader.bytes()?;
-    if kind != Kind::String {
+    if kind != Type::String {
         verify(kind, value)?;
     }
     let content = Content::from_bytes(kind, value);

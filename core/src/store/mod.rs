@@ -44,6 +44,7 @@ mod tests;
 mod text;
 mod transfer;
 mod tree;
+mod types;
 mod unlisted;
 mod verify;
 mod waste;
@@ -57,7 +58,7 @@ pub use closed::CLOSED;
 pub(crate) use collection::Item;
 pub use collection::{Collection, Edit, Field, Items, Layout, Score, score_of};
 use content::Body;
-pub use content::{Content, Kind, WrongType};
+pub use content::{Content, WrongType};
 pub(crate) use defrag::Pass;
 pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};
 pub(crate) use eviction::Candidate;
@@ -80,6 +81,7 @@ pub(crate) use swap::Swap;
 pub use table::Edited;
 pub use text::{Blocks, Text};
 pub use transfer::{Exported, ITEM_COST, KeySet};
+pub use types::{Kind, Type};
 pub(crate) use unlisted::{AUDIENCE, BUILT, SCRIPT_TIME};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -130,7 +132,18 @@ impl<'a> Value<'a> {
     #[inline]
     pub fn items(self, kind: Kind) -> Result<Items<'a>, WrongType> {
         match self.content {
-            Content::Items(items) if items.kind() == kind => Ok(items),
+            Content::Items(items) if items.value_type() == kind.into() => Ok(items),
+            _ => Err(WrongType),
+        }
+    }
+
+    /// The text of a value that has this type of a module.
+    pub fn module_text(self, value_type: Type) -> Result<&'a [u8], WrongType> {
+        assert!(value_type.kind().is_none(), "only the type of a module has a text");
+        match self.content {
+            Content::Items(items) if items.value_type() == value_type => {
+                Ok(items.at(0).expect("no collection is empty"))
+            }
             _ => Err(WrongType),
         }
     }
@@ -310,10 +323,23 @@ impl Store {
 
     /// Changes the collection of a key. A missing one begins empty, and an empty one is removed.
     /// With `now`, a key that has ended by then stays as it is.
+    #[inline]
     pub fn edit(
         &mut self,
         key: Key<'_>,
         kind: Kind,
+        now: Option<WallTime>,
+        version: Version,
+        edit: &mut dyn FnMut(&mut Edit<'_>),
+    ) -> Edited {
+        self.edit_items(key, kind.into(), now, version, edit)
+    }
+
+    /// The same for every type.
+    fn edit_items(
+        &mut self,
+        key: Key<'_>,
+        kind: Type,
         now: Option<WallTime>,
         version: Version,
         edit: &mut dyn FnMut(&mut Edit<'_>),
@@ -338,6 +364,10 @@ impl Store {
 
     /// A new collection, in no key yet. `fill` adds its items.
     pub fn collect(&self, kind: Kind, fill: impl FnOnce(&mut Edit<'_>)) -> Collection {
+        self.collect_items(kind.into(), fill)
+    }
+
+    fn collect_items(&self, kind: Type, fill: impl FnOnce(&mut Edit<'_>)) -> Collection {
         let mut new = Collection::new(kind);
         let mut waste = Waste::default();
         fill(&mut Edit::new(&mut new, self.tables[0].layout, &mut waste));
@@ -351,6 +381,20 @@ impl Store {
         } else {
             self.set_content(key, Content::Items(collection.items()), None, version);
         }
+    }
+
+    /// Sets a key to a value that has the type of a module.
+    pub(crate) fn set_module_text(
+        &mut self,
+        key: Key<'_>,
+        value_type: Type,
+        text: &[u8],
+        expires_at: Option<WallTime>,
+        version: Version,
+    ) {
+        assert!(value_type.kind().is_none(), "only the type of a module has a text");
+        let value = self.collect_items(value_type, |new| new.push(text));
+        self.set_content(key, Content::Items(value.items()), expires_at, version);
     }
 
     /// Copies the value of a key that exists to another key. Large values are shared, not copied.
@@ -467,6 +511,11 @@ impl Store {
 
     /// Keys of one type, in all keyspaces that clients can select.
     pub fn len_of(&self, kind: Kind) -> u64 {
+        self.len_of_type(kind.into())
+    }
+
+    /// The same for every type.
+    pub fn len_of_type(&self, kind: Type) -> u64 {
         let tables = self.tables.iter().take(KEYSPACES.into());
         tables.map(|table| table.len_by_kind[kind as usize]).sum()
     }

@@ -13,7 +13,7 @@ use crate::ids::{Key, Keyspace};
 use crate::store::collection::Comparison;
 use crate::store::content::{Body, Content};
 use crate::store::transfer::{Part, Record};
-use crate::store::{Edited, ITEM_COST, Kind, Store, Text, Version};
+use crate::store::{Edited, ITEM_COST, Store, Text, Type, Version};
 use crate::time::WallTime;
 
 /// A value as another store has it. It shares its blocks or pages with later versions.
@@ -62,12 +62,12 @@ impl Store {
     /// Applies the body of a record of a patch. Returns the number of its items.
     pub(super) fn import_patch(
         &mut self,
-        (key, kind): (Key<'_>, Kind),
+        (key, kind): (Key<'_>, Type),
         body: &[u8],
         expires_at: Option<WallTime>,
         version: Version,
     ) -> Result<usize, Malformed> {
-        if kind == Kind::String {
+        if kind == Type::String {
             let text = self.get(key).and_then(|value| value.text().ok()).ok_or(Malformed)?;
             let offset = Reader::new(body).u64().ok().filter(|it| *it <= text.len() as u64);
             self.splice(key, offset.ok_or(Malformed)? as usize, &body[8..], expires_at, version);
@@ -78,7 +78,8 @@ impl Store {
             return Err(Malformed);
         }
         let mut count = Err(Malformed);
-        let edited = self.edit(key, kind, None, version, &mut |edit| count = edit.patch(body));
+        let edited =
+            self.edit_items(key, kind, None, version, &mut |edit| count = edit.patch(body));
         if !matches!(edited, Edited::WrongType) {
             self.set_expiry(key, expires_at, version);
         }
@@ -97,7 +98,7 @@ impl Patch {
             self.offset = record.rest.unwrap_or(self.offset);
             return (record.cost, record.rest.is_none());
         }
-        let record = Record::begin(key, Part::Patch, self.new.content().kind(), out);
+        let record = Record::begin(key, Part::Patch, self.new.content().value_type(), out);
         let (work, is_last) = match (&self.old, &self.new) {
             (Body::Text(old), Body::Text(new)) => {
                 let changed = new.next_unshared(old, self.offset);
@@ -120,7 +121,7 @@ mod tests {
 
     use super::*;
     use crate::rng::{Chance, Seed};
-    use crate::store::{Edit, Field, Score};
+    use crate::store::{Edit, Field, Kind, Score};
 
     const KEY: Key<'_> = Key { keyspace: Keyspace(0), name: b"k" };
 

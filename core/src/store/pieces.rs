@@ -6,8 +6,9 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
+use crate::store::Type;
 use crate::store::collection::{Collection, Edit, Items, Layout, verify};
-use crate::store::content::{Body, Content, Kind};
+use crate::store::content::{Body, Content};
 use crate::store::text::{Blocks, Text};
 use crate::store::waste::Waste;
 
@@ -91,9 +92,9 @@ pub(super) struct Partial {
 }
 
 impl Partial {
-    pub(super) fn new(kind: Kind, has_trees: bool) -> Self {
+    pub(super) fn new(kind: Type, has_trees: bool) -> Self {
         let body = match kind {
-            Kind::String => Body::default(),
+            Type::String => Body::default(),
             _ => Body::Items(Collection::new(kind)),
         };
         Self { body, has_trees, rest: Vec::new() }
@@ -140,7 +141,7 @@ impl Partial {
                 if whole { Ok(Body::Items(items)) } else { Err(Malformed) }
             }
             Body::Items(items) => {
-                let kind = items.items().kind();
+                let kind = items.items().value_type();
                 verify(kind, &self.rest)?;
                 Ok(Body::Items(Collection::from_packed(kind, self.rest)))
             }

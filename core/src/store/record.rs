@@ -11,7 +11,7 @@
 //!
 //! Version, deadline, key length, key and value are contiguous, so that one call hashes them.
 
-use crate::store::{Deadline, Kind, Version};
+use crate::store::{Deadline, Type, Version};
 
 /// Bytes before the key.
 pub(super) const HEADER: usize = 20;
@@ -36,7 +36,7 @@ const _: () = assert!(INLINE_MOST + INLINE_MOST / 4 < 1 << ROOM_BITS);
 pub(super) struct Header {
     pub(super) large: bool,
     /// The kind of the value; for a large entry, the value itself has it.
-    pub(super) kind: Kind,
+    pub(super) kind: Type,
     pub(super) room: u16,
     pub(super) value_len: u16,
     pub(super) version: Version,
@@ -52,7 +52,7 @@ impl Header {
         let large = value_len == LARGE;
         Self {
             large,
-            kind: Kind::numbered((room >> ROOM_BITS) as u8).expect("a record has a kind"),
+            kind: Type::numbered((room >> ROOM_BITS) as u8).expect("a record has a kind"),
             room: room & ((1 << ROOM_BITS) - 1),
             value_len: if large { 0 } else { value_len },
             version: Version(u64::from_le_bytes([

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_short, put_u8};
 use crate::store::transfer::{Parsed, Part, Record};
-use crate::store::{Field, Kind, stream};
+use crate::store::{Field, Type, stream};
 use crate::time::WallTime;
 
 /// The same records with other deadlines, and with the times of streams `shift` ms later.
@@ -21,7 +21,7 @@ pub(crate) fn retime(
         let Parsed { key, part, kind, expires_at, body } = Parsed::take(&mut reader)?;
         let record = Record::begin(key, part, kind, &mut out);
         let mut items = Reader::new(body);
-        while !items.is_empty() && (kind == Kind::Hash || kind == Kind::Stream && shift != 0) {
+        while !items.is_empty() && (kind == Type::Hash || kind == Type::Stream && shift != 0) {
             let mark = if part == Part::Patch { Some(items.u8()?) } else { None };
             let item = items.short()?;
             mark.inspect(|mark| put_u8(&mut out, *mark));
@@ -29,7 +29,7 @@ pub(crate) fn retime(
             match (mark, kind) {
                 // A patch removes an item by its name.
                 (Some(0), _) => moved.extend_from_slice(item),
-                (_, Kind::Hash) => {
+                (_, Type::Hash) => {
                     let field = Field::parse(item).ok_or(Malformed)?;
                     Field { expires_at: field.expires_at.map(&deadline), ..field }.put(&mut moved);
                 }

@@ -15,7 +15,7 @@ use crate::store::record::{HASHED_FROM, HEADER, Header, INLINE_MOST, LARGE_INDEX
 use crate::store::segment::arena::{KEPT_WHEN_EMPTY, arena_size};
 use crate::store::slots::{OFFSET_LIMIT, Slot, Slots};
 use crate::store::waste::Waste;
-use crate::store::{Kind, Value, Version};
+use crate::store::{Type, Value, Version};
 
 /// A key with its value, deadline and version.
 #[derive(Clone, Copy, Debug)]
@@ -138,8 +138,8 @@ impl Segment {
     }
 
     #[inline(always)]
-    pub(super) fn kind(&self, offset: usize) -> Kind {
-        self.large_body(offset).map_or(self.header(offset).kind, |body| body.content().kind())
+    pub(super) fn kind(&self, offset: usize) -> Type {
+        self.large_body(offset).map_or(self.header(offset).kind, |body| body.content().value_type())
     }
 
     pub(super) fn version(&self, offset: usize) -> Version {
@@ -150,7 +150,7 @@ impl Segment {
     #[inline]
     pub(super) fn deadlines(&self, offset: usize) -> [Deadline; 2] {
         let header = self.header(offset);
-        let has_fields = header.large || header.kind == Kind::Hash;
+        let has_fields = header.large || header.kind == Type::Hash;
         let field = if has_fields { self.field_deadline(offset) } else { Deadline::NEVER };
         [header.deadline, field]
     }
@@ -195,7 +195,7 @@ impl Segment {
         let LargeEntry { key, value } = self.large.get(self.large_index(offset));
         let fixed = &self.arena[offset + HASHED_FROM..offset + HEADER];
         let content = value.content();
-        let kind = content.kind();
+        let kind = content.value_type();
         // A short entry may be stored here too; its hash must be the same as in an arena.
         let short = content.contiguous().filter(|value| key.len() + value.len() <= INLINE_MOST);
         match (short, value) {
@@ -469,7 +469,7 @@ impl Segment {
         }
         let start = offset + HEADER + header.key_len as usize;
         self.arena[start..start + value.len()].copy_from_slice(value);
-        let kind = entry.content.kind();
+        let kind = entry.content.value_type();
         let value_len = value.len() as u16;
         let deadline = entry.deadline;
         let version = entry.version;
@@ -481,7 +481,7 @@ impl Segment {
     fn append(&mut self, entry: Entry<'_>, slack: usize) -> usize {
         let Entry { key, content, deadline, version } = entry;
         let key_len = u16::try_from(key.len()).unwrap_or(u16::MAX);
-        let kind = content.kind();
+        let kind = content.value_type();
         let header =
             Header { large: true, kind, room: 0, value_len: 0, version, deadline, key_len };
         if let Some(value) = self.inline(entry) {

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use crate::ids::Keyspace;
 use crate::store::Version;
 use crate::store::collection::{Collection, Edit, Items, Layout};
-use crate::store::content::{Body, Content, Kind};
+use crate::store::content::{Body, Content};
 use crate::store::deadline::Deadline;
 use crate::store::hash::Hasher;
 use crate::store::keyspace_snapshot::{KeyspaceSnapshot, Owner};
@@ -17,6 +17,7 @@ use crate::store::segment::{Entry, Footprint, Segment};
 use crate::store::slots::Slot;
 use crate::store::verify::Verified;
 use crate::store::waste::Waste;
+use crate::store::{Kind, Type};
 use crate::time::WallTime;
 
 /// A segment also splits beyond this many bytes of records, because a split copies them.
@@ -136,7 +137,7 @@ pub(super) struct Table {
     pub(super) snapshots: Vec<KeyspaceSnapshot>,
     pub(super) len: u64,
     pub(super) len_expiring: u64,
-    pub(super) len_by_kind: [u64; Kind::ALL.len()],
+    pub(super) len_by_kind: [u64; Type::ALL.len()],
     /// The sum of the hashes of all entries but [`Table::unhashed`].
     pub(super) digest: u128,
     /// The large value that has changed last. Commands of one turn often change the same one, so
@@ -195,7 +196,7 @@ impl Table {
             Ok(place) => {
                 let old = self.directory.segments[place.at].kind(place.slot.offset);
                 self.len_by_kind[old as usize] -= 1;
-                self.len_by_kind[entry.content.kind() as usize] += 1;
+                self.len_by_kind[entry.content.value_type() as usize] += 1;
                 self.change(place, |segment, slot, waste| segment.overwrite(slot, entry, waste));
             }
             Err(hash) => self.insert(hash, entry),
@@ -213,7 +214,7 @@ impl Table {
         self.segment_bytes.replace(before, segment.memory());
         self.change_digest(hash, entry_hash);
         self.len += 1;
-        self.len_by_kind[entry.content.kind() as usize] += 1;
+        self.len_by_kind[entry.content.value_type() as usize] += 1;
         self.change_deadlines(hash, [Deadline::NEVER; 2], entry.deadlines());
     }
 
@@ -237,7 +238,7 @@ impl Table {
     pub(super) fn edit_items(
         &mut self,
         key: &[u8],
-        kind: Kind,
+        kind: Type,
         now: Option<WallTime>,
         version: Version,
         edit: &mut dyn FnMut(&mut Edit<'_>),
@@ -261,7 +262,7 @@ impl Table {
         if now.is_some_and(|now| value.ends_at().is_some_and(|at| at <= now)) {
             return Edited::Ended;
         }
-        if value.items(kind).is_err() {
+        if value.content.value_type() != kind {
             return Edited::WrongType;
         }
         let expires_at = value.expires_at;

@@ -10,7 +10,7 @@ use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::rng::{Chance, Seed};
 use crate::store::record::INLINE_MOST;
 use crate::store::slots::{Slots, prefix};
-use crate::store::{Kind, Store, Value, Version};
+use crate::store::{Kind, Store, Type, Value, Version};
 use crate::time::WallTime;
 
 type Model = BTreeMap<(Keyspace, Vec<u8>), (Vec<u8>, Option<WallTime>, Version)>;
@@ -528,8 +528,8 @@ fn the_hash_of_an_entry_does_not_depend_on_its_storage() {
     for len in [16, 17, 100, 250, 3000] {
         let (header, body) = whole[..len].split_at(16);
         let (key, value) = body.split_at(body.len().min(9));
-        let parts = table.hasher.hash_parts(Kind::String, header, key, value);
-        assert_eq!(parts, table.hasher.hash_entry(Kind::String, key.len(), &whole[..len]));
+        let parts = table.hasher.hash_parts(Type::String, header, key, value);
+        assert_eq!(parts, table.hasher.hash_entry(Type::String, key.len(), &whole[..len]));
     }
 }
 

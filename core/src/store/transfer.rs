@@ -14,7 +14,7 @@ use crate::ids::{Epoch, Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::store::collection::is_item;
 use crate::store::deadline::Deadline;
-use crate::store::{CLOSED, Content, Kind, Store, Text, Version};
+use crate::store::{CLOSED, Content, Store, Text, Type, Version};
 use crate::time::WallTime;
 
 /// The work for one item or key, in bytes that take as long to copy.
@@ -55,7 +55,7 @@ pub(super) struct Record {
 }
 
 impl Record {
-    pub(super) fn begin(key: Key<'_>, part: Part, kind: Kind, out: &mut Vec<u8>) -> Self {
+    pub(super) fn begin(key: Key<'_>, part: Part, kind: Type, out: &mut Vec<u8>) -> Self {
         let start = out.len();
         put_u8(out, key.keyspace.0);
         put_short(out, key.name);
@@ -80,7 +80,7 @@ impl Record {
 pub(super) struct Parsed<'a> {
     pub(super) key: Key<'a>,
     pub(super) part: Part,
-    pub(super) kind: Kind,
+    pub(super) kind: Type,
     pub(super) expires_at: Option<WallTime>,
     pub(super) body: &'a [u8],
 }
@@ -90,7 +90,7 @@ impl<'a> Parsed<'a> {
         let key = Key { keyspace: Keyspace(reader.u8()?), name: reader.short()? };
         let parts = [Part::Later, Part::First, Part::Patch, Part::Blocks];
         let part = parts.get(usize::from(reader.u8()?)).copied().unwrap_or(Part::First);
-        let kind = Kind::numbered(reader.u8()?).ok_or(Malformed)?;
+        let kind = Type::numbered(reader.u8()?).ok_or(Malformed)?;
         let deadline = Deadline::from_bytes(reader.take(6)?.try_into().map_err(|_| Malformed)?);
         Ok(Self { key, part, kind, expires_at: deadline.time(), body: reader.bytes()? })
     }
@@ -106,7 +106,7 @@ impl Store {
     pub fn export(&self, key: Key<'_>, from: usize, most: usize, out: &mut Vec<u8>) -> Exported {
         let value = self.get(key);
         let part = if from == 0 { Part::First } else { Part::Later };
-        let kind = value.map_or(Kind::Set, |value| value.content.kind());
+        let kind = value.map_or(Type::Set, |value| value.content.value_type());
         let mut most = most;
         if let Some(blocks) = value.and_then(|value| value.text().ok()?.sparse()) {
             if from > 0 && from.is_multiple_of(Text::WHOLE_MOST) {
@@ -167,8 +167,8 @@ impl Store {
                 _ if part == Part::Blocks => {
                     self.import_blocks(key, body, deadline, version)?;
                 }
-                Kind::String if first => self.set(key, body, deadline, version),
-                Kind::String => {
+                Type::String if first => self.set(key, body, deadline, version),
+                Type::String => {
                     let text = self.get(key).and_then(|value| value.text().ok());
                     self.splice(key, text.ok_or(Malformed)?.len(), body, deadline, version);
                 }
@@ -188,7 +188,7 @@ impl Store {
         &mut self,
         key: Key<'_>,
         first: bool,
-        kind: Kind,
+        kind: Type,
         body: &[u8],
         version: Version,
     ) -> Result<usize, Malformed> {
@@ -202,9 +202,9 @@ impl Store {
         if first {
             self.remove(key, version);
         }
-        self.edit(key, kind, None, version, &mut |edit| {
+        self.edit_items(key, kind, None, version, &mut |edit| {
             for item in &items {
-                if kind == Kind::List { edit.push(item) } else { edit.put(item) }
+                if kind.is_sequence() { edit.push(item) } else { edit.put(item) }
             }
         });
         Ok(items.len())

@@ -10,12 +10,14 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::bytes::{Malformed, Reader, put_bytes};
 use crate::command::accessed::accessed_by;
+use crate::command::across::rounds::encode;
 use crate::command::across::{copies, derived, excerpt, may_cross};
 use crate::command::budget::Budget;
 use crate::command::flush::FLUSHALL;
 use crate::command::long::keys_of;
 use crate::command::moments::{may_name_moment, shift_moments};
 use crate::command::operation::items_for;
+use crate::command::restore::{NAME_FOR_MODULES, RESTORE_MODULE, is_of_module};
 use crate::command::run::{Applying, Run, Stop};
 use crate::command::spec::Spec;
 use crate::command::table::resolve;
@@ -127,7 +129,9 @@ impl<'a> Call<'a> {
         let is_allowed = |spec: &&Spec| {
             may_join(spec) && !spec.runs_script() && may_cross(spec, &args, Level::RELEASE_0_4)
         };
-        let spec = resolve(&args).ok().filter(is_allowed).ok_or(Malformed)?;
+        let is_of_module = args.get(0) == Some(NAME_FOR_MODULES.as_bytes());
+        let of_module = Some(&RESTORE_MODULE).filter(|it| is_of_module && it.accepts(args.len()));
+        let spec = resolve(&args).ok().or(of_module).filter(is_allowed).ok_or(Malformed)?;
         Ok(Queued { spec, keyspace: self.keyspace, args })
     }
 
@@ -213,7 +217,12 @@ pub(in crate::command) struct Command {
 
 impl Command {
     pub(in crate::command) fn new(command: &Queued<'_>, proto: Proto) -> Self {
-        let words = command.args.encoded();
+        let words = if is_of_module(command.spec) {
+            let name = [NAME_FOR_MODULES.as_bytes()];
+            encode(&name.into_iter().chain(command.args.iter().skip(1)).collect::<Vec<_>>())
+        } else {
+            command.args.encoded()
+        };
         Self { spec: command.spec, keyspace: command.keyspace, proto, words }
     }
 
@@ -300,7 +309,9 @@ impl Runner {
         let skew = may_name_moment(spec, &args).then(|| store.skew()).filter(|skew| *skew != 0);
         if let Some(words) = skew.and_then(|skew| shift_moments(spec, &command.args, skew)) {
             args = places.compose(&mut bytes, &words.iter().map(AsRef::as_ref).collect::<Vec<_>>());
-            spec = resolve(&args).map_err(|_| Malformed)?;
+            if !is_of_module(spec) {
+                spec = resolve(&args).map_err(|_| Malformed)?;
+            }
         }
         let is_kept = call.action == Action::Run && matches!(spec.run, Run::Write(_));
         let seed = Version(self.seed.0.wrapping_add(u64::from(is_kept) << 40));

@@ -14,7 +14,7 @@ use crate::command::across::call::{Action, Unrun, take_keyspace};
 use crate::command::run::Applying;
 use crate::ids::Key;
 use crate::rope::{Bytes, Rope};
-use crate::store::{Content, Kind, Store, Version, retime};
+use crate::store::{Content, Kind, Store, Type, Version, retime};
 use crate::time::WallTime;
 
 /// Two logs agree on the time if their locks are at most this much further apart than the *gap*,
@@ -74,7 +74,7 @@ pub(super) fn make(
     let mut stub = store.scratch();
     let version = Version(1);
     match value.content {
-        Content::Items(list) if list.kind() == Kind::List => {
+        Content::Items(list) if list.value_type() == Type::List => {
             let element = match action {
                 Action::CopyLeft => list.at(0),
                 Action::CopyRight => list.at(list.len() - 1),
@@ -83,7 +83,7 @@ pub(super) fn make(
             let list = stub.collect(Kind::List, |new| new.push(element.unwrap_or_default()));
             stub.set_items(key, &list, version);
         }
-        Content::Items(set) if set.kind() == Kind::Set => {
+        Content::Items(set) if set.value_type() == Type::Set => {
             let other: &[u8] = if member.is_empty() { b"-" } else { b"" };
             let set = stub.collect(Kind::Set, |new| new.put(set.find(member).unwrap_or(other)));
             stub.set_items(key, &set, version);

@@ -41,7 +41,7 @@ use crate::command::spec::Spec;
 use crate::command::spec::flag::{ADMIN, BLOCKING, DENYOOM, NOSCRIPT};
 use crate::command::table::{Unresolved, resolve};
 use crate::command::transaction::{Queued, may_join};
-use crate::command::{exceeds_level, keyspaces_of, refuses_locked};
+use crate::command::{exceeds_level, keyspaces_of, refuses_locked, restoring_modules};
 use crate::ids::Keyspace;
 use crate::resp::{self, Args, ArgsBuffer, Proto, Reply};
 use crate::ring::Level;
@@ -306,8 +306,9 @@ impl Caller {
     /// The row of a command. One of a later level is unknown, as it is to replicas of this level.
     fn resolve(&self, args: &Args<'_>) -> Result<&'static Spec, &'static str> {
         let is_known = |spec: &Spec| !exceeds_level(spec, args, self.envelope.level);
+        let level = self.envelope.level;
         match resolve(args) {
-            Ok(spec) if is_known(spec) => Ok(spec.at(self.envelope.level)),
+            Ok(spec) if is_known(spec) => Ok(restoring_modules(spec.at(level), args, level)),
             Err(Unresolved::Arity(spec)) if is_known(spec) => Err(ARITY),
             Ok(_) | Err(_) => Err(UNKNOWN),
         }

@@ -14,7 +14,7 @@ use crate::command::spec::flag::{DENYOOM, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Item, Items, Kind, Score, Value, WrongType, score_of};
+use crate::store::{Item, Items, Kind, Score, Type, Value, WrongType, score_of};
 
 const NUMKEYS: Argument = Argument::integer("numkeys");
 const DESTINATION: Argument = Argument::key("destination", 0);
@@ -165,13 +165,13 @@ impl<'s> Input<'s> {
 
     fn members(self) -> impl Iterator<Item = (Item<'s>, f64)> {
         self.items.into_iter().flat_map(move |items| {
-            items.read().map(move |item| (item.name(items.kind()), self.weigh(&item)))
+            items.read().map(move |item| (item.name(items.value_type()), self.weigh(&item)))
         })
     }
 
     /// The weighted score of an item. A plain set gives each member the score 1.
     fn weigh(self, item: &[u8]) -> f64 {
-        if self.only_counts || self.items.is_some_and(|items| items.kind() == Kind::Set) {
+        if self.only_counts || self.items.is_some_and(|items| items.value_type() == Type::Set) {
             return self.weight;
         }
         zero_if_nan(score_of(item).0.number() * self.weight)

@@ -16,7 +16,7 @@ use crate::command::connection::{
 };
 use crate::command::spec::flag::{NO_AUTH, NO_MULTI};
 use crate::command::{
-    Collected, EXEC_RO, Merge, Retry, SWAPDB, Scope, Spec, answers_most, answers_too_long,
+    self, Collected, EXEC_RO, Merge, Retry, SWAPDB, Scope, Spec, answers_most, answers_too_long,
     home_of_swap, may_cross, may_join,
 };
 use crate::config::Flaw;
@@ -71,7 +71,8 @@ impl Clients {
         {
             return connection(ticket, context).fail_transaction();
         }
-        let spec = spec.at(context.ring.level());
+        let level = context.ring.level();
+        let spec = command::restoring_modules(spec.at(level), args, level);
         let transaction = connection(ticket, context).transaction.as_mut();
         let transaction = transaction.expect("the command belongs to it");
         let before = transaction.memory();
@@ -257,7 +258,7 @@ impl Clients {
                 _ => {
                     return end_unapplied(
                         asked,
-                        |reply| reply.error(crate::command::SEALED),
+                        |reply| reply.error(command::SEALED),
                         context,
                     );
                 }

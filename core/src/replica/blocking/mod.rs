@@ -473,7 +473,7 @@ fn has_other_kind(
     context: &Context<'_>,
 ) -> bool {
     let content = |name| live_content(base, Key { keyspace, name }, context);
-    names.iter().any(|name| content(name).is_some_and(|it| it.kind() != kind))
+    names.iter().any(|name| content(name).is_some_and(|it| it.value_type() != kind.into()))
 }
 
 /// Whether a transaction has locked one of these keys.

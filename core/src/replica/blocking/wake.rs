@@ -10,7 +10,7 @@ use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::ids::{Key, Keyspace};
 use crate::replica::base::Base;
-use crate::store::{Content, Kind, Stream};
+use crate::store::{Content, Kind, Stream, Type};
 
 impl Blocked {
     /// Whether a command could see or change an element that a woken client is about to take. A
@@ -92,8 +92,9 @@ impl Blocked {
     fn lacks_elements(&self, base: &Base, key: Key<'_>, context: &Context<'_>) -> bool {
         let queue = self.queue(key).filter(|queue| !queue.waiters.is_empty());
         queue.is_some_and(|queue| match live_content(base, key, context) {
-            Some(Content::Items(items)) if self.first(key, items.kind()).is_some() => {
-                items.len() <= queue.told
+            Some(Content::Items(items)) => {
+                let kind = items.value_type().kind();
+                kind.and_then(|kind| self.first(key, kind)).is_none() || items.len() <= queue.told
             }
             _ => true,
         })
@@ -117,7 +118,8 @@ impl Blocked {
         let waiter = self.first(key, kind)?;
         // Before the first commit of this leader, the questions of other nodes are on their way.
         base.raft.lease_age(context.now.mono)?;
-        let fits = live_content(base, key, context).is_none_or(|content| content.kind() == kind);
+        let fits = live_content(base, key, context)
+            .is_none_or(|content| content.value_type() == kind.into());
         let is_sure = fits && !self.claims.has_write(key.name);
         (is_sure && self.lacks_elements(base, key, context)).then_some(waiter)
     }
@@ -178,7 +180,7 @@ impl Blocked {
     fn serve_key(&mut self, base: &Base, key: Key<'_>, claims: bool, context: &mut Context<'_>) {
         let Some(Content::Items(items)) = live_content(base, key, context) else { return };
         let told = self.queue(key).map_or(0, |queue| queue.told);
-        let kind = items.kind();
+        let Some(kind) = items.value_type().kind() else { return };
         for _ in told..items.len() {
             let Some(waiter) = self.next_waiter(key, kind, context) else { return };
             self.offer(key, waiter, claims, context.now.mono);
@@ -204,7 +206,7 @@ pub(super) fn live_stream<'a>(
     context: &Context<'_>,
 ) -> Option<Stream<'a>> {
     match live_content(base, key, context)? {
-        Content::Items(items) if items.kind() == Kind::Stream => Some(Stream::of(items)),
+        Content::Items(items) if items.value_type() == Type::Stream => Some(Stream::of(items)),
         _ => None,
     }
 }

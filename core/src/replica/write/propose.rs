@@ -583,6 +583,7 @@ pub(in crate::replica) fn encode_write(
     let claims_idle = || ring.level() < Level::RELEASE_0_3 && command::claims_idle(args);
     let has_risen = shows_new_options || claims_idle();
     let spec = if has_risen { spec } else { spec.at(ring.level()) };
+    let spec = command::restoring_modules(spec, args, ring.level());
     let multiplies_on_fixed_ring = || command::multiplies(spec, args) && ring.is_fixed();
     if ring.level() >= Level::BOUNDED || multiplies_on_fixed_ring() {
         command::encode_bounded(spec, keyspace, args, context.config.limits.result_bytes, op);

@@ -4,11 +4,11 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::bytes::{Malformed, put_short};
+use crate::store::Type;
 use crate::store::collection::large::Large;
 use crate::store::collection::list::List;
 use crate::store::collection::undo::{Earlier, Undo};
 use crate::store::collection::{Collection, Form, Items, Layout, is_item, name_of, packed};
-use crate::store::content::Kind;
 use crate::store::waste::{SPARE_MOST, Waste};
 use crate::time::WallTime;
 
@@ -125,7 +125,7 @@ impl<'c> Edit<'c> {
         if bytes.len() - old.len() + packed::size_of(item) > self.layout.packed {
             return self.large().push(item);
         }
-        if !matches!(kind, Kind::SortedSet | Kind::Stream) {
+        if !matches!(kind, Type::SortedSet | Type::Stream) {
             return packed::put(bytes, old, item);
         }
         bytes.drain(old);
@@ -229,7 +229,7 @@ impl<'c> Edit<'c> {
             let items = self.collection.items();
             items
                 .range(ranks.clone())
-                .for_each(|item| put_short(names, name_of(items.kind(), item)));
+                .for_each(|item| put_short(names, name_of(items.value_type(), item)));
         }
         if let Form::Packed(bytes) = &mut self.collection.form {
             let range = packed::start_of(bytes, ranks.start)..packed::start_of(bytes, ranks.end);

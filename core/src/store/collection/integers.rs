@@ -9,10 +9,10 @@ use core::cmp::Ordering;
 use once_cell::race::OnceBox;
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::store::Type;
 use crate::store::collection::large::key_of;
 use crate::store::collection::medium::Medium;
 use crate::store::collection::{Item, Layout};
-use crate::store::content::Kind;
 use crate::store::tree::{Hashed, Sequence, Sorted as _, expected};
 
 /// A search guesses this often before it bisects, because the hashes may be spread unevenly.
@@ -93,7 +93,7 @@ impl Integers {
     pub(super) fn to_medium(&self) -> Medium {
         let layout = Layout { seed: self.seed, page: self.page, packed: 0 };
         // A new sum would hide corrupt members from the next scrub.
-        let mut medium = Medium { sum: self.sum, ..Medium::new(Kind::Set, layout) };
+        let mut medium = Medium { sum: self.sum, ..Medium::new(Type::Set, layout) };
         for (rank, stored) in self.numbers.few().enumerate() {
             medium.items.insert_at(rank, &text_of(stored));
         }

@@ -3,8 +3,8 @@
 use core::cmp::Ordering;
 use core::ops::Deref;
 
+use crate::store::Type;
 use crate::store::collection::name_of;
-use crate::store::content::Kind;
 
 /// The digits of the largest `u64`.
 const MOST_DIGITS: usize = 20;
@@ -37,7 +37,7 @@ impl Item<'_> {
 
     /// The name of the item in a collection of this kind.
     #[inline]
-    pub(crate) fn name(self, kind: Kind) -> Self {
+    pub(crate) fn name(self, kind: Type) -> Self {
         match self {
             Self::Stored(item) => Self::Stored(name_of(kind, item)),
             Self::Number { .. } => self,

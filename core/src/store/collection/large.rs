@@ -8,12 +8,13 @@ use core::ops::Range;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use crate::store::Pass;
+use crate::store::Type;
 use crate::store::collection::integers::Integers;
 use crate::store::collection::list::List;
 use crate::store::collection::medium::Medium;
 use crate::store::collection::records::Records;
 use crate::store::collection::{DEADLINE_SHIFT, Layout, name_of, order_of};
-use crate::store::content::{Kind, Parts};
+use crate::store::content::Parts;
 use crate::store::tree::{ByHash, Found, Hashed, Keyed, Ordered, Sorted};
 use crate::store::waste::Waste;
 use crate::time::WallTime;
@@ -23,8 +24,8 @@ const ITEM_COST: usize = 32;
 
 /// The size of pages with named items, as a multiple of those of a list. Larger pages waste less
 /// memory, but insertions into them take longer. Sorted sets hold items twice, and save most.
-const fn larger(kind: Kind) -> usize {
-    if matches!(kind, Kind::SortedSet) { 2 } else { 1 }
+const fn larger(kind: Type) -> usize {
+    if matches!(kind, Type::SortedSet) { 2 } else { 1 }
 }
 
 /// The items of a large collection.
@@ -38,12 +39,13 @@ pub(super) enum Large {
 }
 
 impl Large {
-    pub(super) fn new(kind: Kind, layout: Layout) -> Self {
+    pub(super) fn new(kind: Type, layout: Layout) -> Self {
         match kind {
-            Kind::List => Self::List(List::new(layout.page)),
-            Kind::Stream => Self::Records(Records::new(layout.page)),
-            Kind::Set => Self::Integers(Integers::new(layout)),
-            _ => Self::Medium(Medium::new(kind, layout)),
+            Type::List | Type::Json => Self::List(List::new(layout.page)),
+            Type::Stream => Self::Records(Records::new(layout.page)),
+            Type::Set => Self::Integers(Integers::new(layout)),
+            Type::Hash | Type::SortedSet => Self::Medium(Medium::new(kind, layout)),
+            Type::String => unreachable!("a string is no collection"),
         }
     }
 
@@ -295,7 +297,7 @@ impl Large {
 /// Items with unique names: those of a set, a hash or a sorted set.
 #[derive(Clone, Debug)]
 pub(super) struct Named {
-    kind: Kind,
+    kind: Type,
     layout: Layout,
     /// The items by the hash of their names.
     items: ByHash,
@@ -307,10 +309,10 @@ pub(super) struct Named {
 }
 
 impl Named {
-    fn new(kind: Kind, layout: Layout) -> Self {
+    fn new(kind: Type, layout: Layout) -> Self {
         let room = larger(kind) * layout.page;
         let items = ByHash::new(room);
-        let index = (kind == Kind::SortedSet).then(|| Ordered::new(room));
+        let index = (kind == Type::SortedSet).then(|| Ordered::new(room));
         Self { kind, layout, items, index, sum: 0 }
     }
 
@@ -409,7 +411,7 @@ impl Named {
         assert!(found.item.is_none(), "an item is in the index once");
         let place = found.place;
         let key = order >> (u64::BITS - Keyed::KEY_BITS);
-        if self.kind == Kind::SortedSet {
+        if self.kind == Type::SortedSet {
             index.insert(place, key, item);
         } else {
             index.insert(place, key, &[&order.to_be_bytes(), name].concat());

@@ -12,15 +12,15 @@ use core::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::store::Type;
 use crate::store::collection::large::key_of;
 use crate::store::collection::{Layout, Score, name_of, order_of, score_of};
-use crate::store::content::Kind;
 use crate::store::tree::{Found, Sequence};
 
 /// Items with unique names and no deadlines.
 #[derive(Clone, Debug)]
 pub(super) struct Medium {
-    pub(super) kind: Kind,
+    pub(super) kind: Type,
     pub(super) layout: Layout,
     pub(super) items: Sequence,
     /// The sum of the hashes of all items.
@@ -28,7 +28,7 @@ pub(super) struct Medium {
 }
 
 impl Medium {
-    pub(super) fn new(kind: Kind, layout: Layout) -> Self {
+    pub(super) fn new(kind: Type, layout: Layout) -> Self {
         Self { kind, layout, items: Sequence::new(2 * layout.page), sum: 0 }
     }
 
@@ -37,14 +37,14 @@ impl Medium {
     /// collection grows before it is trimmed.
     pub(super) fn takes(&self, item: &[u8]) -> bool {
         let page = self.layout.page;
-        let most = if self.kind == Kind::SortedSet { page / 32 } else { page / 8 };
-        let expires = self.kind == Kind::Hash && order_of(self.kind, item).is_some();
+        let most = if self.kind == Type::SortedSet { page / 32 } else { page / 8 };
+        let expires = self.kind == Type::Hash && order_of(self.kind, item).is_some();
         self.items.len() <= most && self.items.bytes() + item.len() <= 4 * page && !expires
     }
 
     /// Searches the item with this name. In a sorted set, the place is valid only if it exists.
     pub(super) fn find(&self, name: &[u8]) -> Found<'_> {
-        if self.kind == Kind::SortedSet {
+        if self.kind == Type::SortedSet {
             // Ids mostly differ at their ends, and one byte is compared without a call.
             let is_wanted = |other: &[u8]| other.last() == name.last() && other == name;
             let rank = self.items.few().position(|item| is_wanted(score_of(item).1));
@@ -57,7 +57,7 @@ impl Medium {
 
     /// The number of items of a sorted set that come before this score and member.
     pub(super) fn rank_of(&self, order: u64, name: &[u8]) -> usize {
-        if self.kind != Kind::SortedSet {
+        if self.kind != Type::SortedSet {
             return 0;
         }
         self.items.rank(&self.items.find(0, |item| score_of(item).cmp(&(Score(order), name))).place)
@@ -68,7 +68,7 @@ impl Medium {
         let hashed = |item| (self.hash_and_name(item), item);
         let mut sorted = Vec::new();
         let mut ranks = 0..0;
-        if self.kind == Kind::SortedSet {
+        if self.kind == Type::SortedSet {
             sorted.extend(self.items.few().map(hashed).filter(|((hash, _), _)| *hash >= from));
             sorted.sort_unstable();
         } else {
@@ -91,7 +91,7 @@ impl Medium {
         }
         let exists = old.is_some();
         self.sum = self.sum.wrapping_add(xxh3_128(item)).wrapping_sub(old.map_or(0, xxh3_128));
-        if self.kind == Kind::SortedSet {
+        if self.kind == Type::SortedSet {
             if exists {
                 self.items.remove(&place);
             }
@@ -122,7 +122,7 @@ impl Medium {
     pub(super) fn check(&self) {
         self.items.check();
         let is_sorted = match self.kind {
-            Kind::SortedSet => self.items.items().is_sorted(),
+            Type::SortedSet => self.items.items().is_sorted(),
             _ => self.items.items().is_sorted_by_key(|item| self.hash_and_name(item)),
         };
         assert!(is_sorted, "items are out of order");

@@ -1,4 +1,4 @@
-//! Lists, sets, hashes, sorted sets and streams.
+//! The values of all types but strings.
 //!
 //! A collection consists of items, which are byte strings:
 //!
@@ -9,6 +9,7 @@
 //! | hash | see [`hash`] |
 //! | sorted set | the score in 8 bytes that sort as the scores do, then the member |
 //! | stream | a record: see [`stream`] |
+//! | document | the whole text |
 //!
 //! The items of a small collection are packed: they follow one another, each after its length. A
 //! collection that outgrows [`Layout::packed`] moves into trees of pages and stays there. Trees are
@@ -49,8 +50,9 @@ pub use sorted::{Score, score_of};
 pub(super) use undo::Earlier;
 
 use crate::store::Pass;
+use crate::store::Type;
 use crate::store::collection::large::Large;
-use crate::store::content::{Kind, Parts};
+use crate::store::content::Parts;
 use crate::store::stream;
 use crate::store::waste::Waste;
 use crate::time::WallTime;
@@ -73,7 +75,7 @@ pub struct Layout {
 /// The items of one key.
 #[derive(Clone, Debug)]
 pub struct Collection {
-    kind: Kind,
+    kind: Type,
     form: Form,
 }
 
@@ -85,26 +87,26 @@ enum Form {
 
 impl Collection {
     /// An empty collection.
-    pub(super) fn new(kind: Kind) -> Self {
+    pub(super) fn new(kind: Type) -> Self {
         Self::from_packed(kind, Vec::new())
     }
 
     /// A copy of packed items for one edit, with room for most additions. A key keeps only a copy
     /// of the result.
-    pub(super) fn draft(kind: Kind, packed: &[u8]) -> Self {
+    pub(super) fn draft(kind: Type, packed: &[u8]) -> Self {
         let mut bytes = Vec::with_capacity(packed.len() + DRAFT_ROOM);
         bytes.extend_from_slice(packed);
         Self::from_packed(kind, bytes)
     }
 
     /// A collection of packed items.
-    pub(super) fn from_packed(kind: Kind, bytes: Vec<u8>) -> Self {
-        assert!(kind != Kind::String, "a string is no collection");
+    pub(super) fn from_packed(kind: Type, bytes: Vec<u8>) -> Self {
+        assert!(kind != Type::String, "a string is no collection");
         Self { kind, form: Form::Packed(bytes) }
     }
 
     /// A collection in trees.
-    fn from_large(kind: Kind, large: Large) -> Self {
+    fn from_large(kind: Type, large: Large) -> Self {
         Self { kind, form: Form::Large(Box::new(large)) }
     }
 
@@ -147,11 +149,11 @@ impl Collection {
     pub(super) fn spoil(&mut self, rehash: bool) -> bool {
         let last = self.items().len() - 1;
         let item = self.items().read_at(last).map(|item| item.to_vec());
-        let Some(mut item) = item.filter(|_| self.kind != Kind::SortedSet) else { return false };
-        if self.kind == Kind::Stream && !stream::ends_with_value(&item) {
+        let Some(mut item) = item.filter(|_| self.kind != Type::SortedSet) else { return false };
+        if self.kind == Type::Stream && !stream::ends_with_value(&item) {
             return false;
         }
-        let kept = if self.kind == Kind::Hash { Field::of(&item).value.len() } else { item.len() };
+        let kept = if self.kind == Type::Hash { Field::of(&item).value.len() } else { item.len() };
         let Some(byte) = item.last_mut().filter(|_| kept > 0) else { return false };
         *byte ^= 1;
         match &mut self.form {
@@ -180,12 +182,12 @@ impl Collection {
 }
 
 /// Whether bytes of unknown origin are an item.
-pub(super) fn is_item(kind: Kind, item: &[u8]) -> bool {
+pub(super) fn is_item(kind: Type, item: &[u8]) -> bool {
     match kind {
-        Kind::String | Kind::List | Kind::Set => true,
-        Kind::Hash => Field::parse(item).is_some(),
-        Kind::Stream => stream::is_record(item),
-        Kind::SortedSet => {
+        Type::String | Type::List | Type::Set | Type::Json => true,
+        Type::Hash => Field::parse(item).is_some(),
+        Type::Stream => stream::is_record(item),
+        Type::SortedSet => {
             let score = item.first_chunk().map(|score| Score(u64::from_be_bytes(*score)));
             score.is_some_and(|score| !score.number().is_nan())
         }
@@ -194,12 +196,12 @@ pub(super) fn is_item(kind: Kind, item: &[u8]) -> bool {
 
 /// The name of an item. No other item of its collection has the same.
 #[inline(always)]
-fn name_of(kind: Kind, item: &[u8]) -> &[u8] {
+fn name_of(kind: Type, item: &[u8]) -> &[u8] {
     match kind {
-        Kind::Hash => Field::of(item).name,
-        Kind::SortedSet => score_of(item).1,
-        Kind::Stream => stream::name_of(item).expect("records are well formed"),
-        Kind::String | Kind::List | Kind::Set => item,
+        Type::Hash => Field::of(item).name,
+        Type::SortedSet => score_of(item).1,
+        Type::Stream => stream::name_of(item).expect("records are well formed"),
+        Type::String | Type::List | Type::Set | Type::Json => item,
     }
 }
 
@@ -213,10 +215,10 @@ fn last_order(now: WallTime) -> u64 {
 
 /// What the index of a collection sorts an item by, if at all.
 #[inline(always)]
-fn order_of(kind: Kind, item: &[u8]) -> Option<u64> {
+fn order_of(kind: Type, item: &[u8]) -> Option<u64> {
     match kind {
-        Kind::Hash => Field::of(item).expires_at.map(|at| at.0 << DEADLINE_SHIFT),
-        Kind::SortedSet => Some(score_of(item).0.0),
-        Kind::String | Kind::List | Kind::Set | Kind::Stream => None,
+        Type::Hash => Field::of(item).expires_at.map(|at| at.0 << DEADLINE_SHIFT),
+        Type::SortedSet => Some(score_of(item).0.0),
+        Type::String | Type::List | Type::Set | Type::Stream | Type::Json => None,
     }
 }

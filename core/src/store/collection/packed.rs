@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::bytes::Malformed;
+use crate::store::Type;
 use crate::store::collection::{is_item, name_of};
-use crate::store::content::Kind;
 
 /// The longest item whose length can be written. No packed collection has room for a longer one.
 const LONGEST: usize = (1 << 14) - 1;
@@ -82,7 +82,7 @@ pub(super) fn remove_each(bytes: &mut Vec<u8>, ranks: &[usize]) {
 }
 
 /// Checks packed items of unknown origin.
-pub(in crate::store) fn verify(kind: Kind, bytes: &[u8]) -> Result<(), Malformed> {
+pub(in crate::store) fn verify(kind: Type, bytes: &[u8]) -> Result<(), Malformed> {
     let mut at = 0;
     while let Some(&first) = bytes.get(at) {
         let (len, from) = if first < 128 {
@@ -98,7 +98,7 @@ pub(in crate::store) fn verify(kind: Kind, bytes: &[u8]) -> Result<(), Malformed
         }
     }
     let names = fields(bytes).map(|(_, item)| name_of(kind, item));
-    if kind == Kind::Stream && !names.is_sorted_by(|one, next| one < next) {
+    if kind == Type::Stream && !names.is_sorted_by(|one, next| one < next) {
         return Err(Malformed);
     }
     if bytes.is_empty() { Err(Malformed) } else { Ok(()) }

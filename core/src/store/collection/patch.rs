@@ -9,9 +9,9 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u64};
+use crate::store::Type;
 use crate::store::collection::large::Large;
 use crate::store::collection::{Collection, Edit, Form, is_item, name_of};
-use crate::store::content::Kind;
 use crate::store::tree::{Sequence, Slot, Tree};
 use crate::store::{ITEM_COST, stream};
 
@@ -90,7 +90,7 @@ impl Comparison {
 
     fn put_named<S: Slot>(
         &mut self,
-        kind: Kind,
+        kind: Type,
         [old, new]: [&Tree<S>; 2],
         most: usize,
         out: &mut Vec<u8>,
@@ -152,9 +152,9 @@ impl Edit<'_> {
     /// Applies a body, up to its first malformed part. Returns the number of its items.
     pub(in crate::store) fn patch(&mut self, body: &[u8]) -> Result<usize, Malformed> {
         let mut reader = Reader::new(body);
-        let kind = self.items().kind();
+        let kind = self.items().value_type();
         let mut count = 0;
-        if kind == Kind::List {
+        if kind.is_sequence() {
             let rank = reader.u64()?;
             let removed = reader.u64()?;
             let mut elements = Vec::new();
@@ -168,7 +168,7 @@ impl Edit<'_> {
         }
         while !reader.is_empty() {
             match (reader.u8()?, reader.short()?) {
-                (0, name) if kind != Kind::Stream || stream::name_of(name) == Some(name) => {
+                (0, name) if kind != Type::Stream || stream::name_of(name) == Some(name) => {
                     self.remove(name);
                 }
                 (1, item) if is_item(kind, item) => self.put(item),

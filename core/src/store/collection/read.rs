@@ -11,9 +11,9 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::store::collection::integers::text_of;
 use crate::store::collection::large::{Large, key_of};
 use crate::store::collection::{Collection, Field, Item, last_order, name_of, order_of, packed};
-use crate::store::content::Kind;
 use crate::store::stream::is_entry;
 use crate::store::tree::{self, Hashed, Keyed, Sorted as _, Unkeyed};
+use crate::store::{Kind, Type};
 use crate::time::WallTime;
 
 /// The items of a collection.
@@ -22,7 +22,7 @@ use crate::time::WallTime;
 /// makes a copy as text, which lasts until the set changes and is not counted as its memory.
 #[derive(Clone, Copy, Debug)]
 pub struct Items<'a> {
-    kind: Kind,
+    kind: Type,
     form: Form<'a>,
 }
 
@@ -34,17 +34,22 @@ enum Form<'a> {
 
 impl<'a> Items<'a> {
     #[inline]
-    pub(in crate::store) fn from_packed(kind: Kind, bytes: &'a [u8]) -> Self {
+    pub(in crate::store) fn from_packed(kind: Type, bytes: &'a [u8]) -> Self {
         Self { kind, form: Form::Packed(bytes) }
     }
 
-    pub(super) fn from_large(kind: Kind, large: &'a Large) -> Self {
+    pub(super) fn from_large(kind: Type, large: &'a Large) -> Self {
         Self { kind, form: Form::Large(large) }
     }
 
     /// The type of the collection.
-    pub fn kind(self) -> Kind {
+    pub fn value_type(self) -> Type {
         self.kind
+    }
+
+    /// The same as a [`Kind`]. Panics for the type of a module, which no kind names.
+    pub fn kind(self) -> Kind {
+        self.kind.kind().expect("only `value_type` names the types of modules")
     }
 
     /// The number of items.
@@ -84,7 +89,7 @@ impl<'a> Items<'a> {
     /// The item with this name. For all but lists.
     pub fn get(self, name: &[u8]) -> Option<&'a [u8]> {
         match self.form {
-            Form::Packed(bytes) if self.kind == Kind::Stream => {
+            Form::Packed(bytes) if self.kind == Type::Stream => {
                 packed::fields(bytes).map(|(_, item)| item).find(|item| item.starts_with(name))
             }
             Form::Packed(bytes) => {
@@ -136,7 +141,7 @@ impl<'a> Items<'a> {
                 Walk(Source::Sequence(records.items.walk(clamp(records.items.len()))))
             }
             Form::Large(Large::Named(named)) => {
-                match named.index().filter(|_| self.kind == Kind::SortedSet) {
+                match named.index().filter(|_| self.kind == Type::SortedSet) {
                     Some(index) => Walk(Source::Ordered(index.walk(clamp(index.len())))),
                     None => Walk(Source::Hashed(named.items().walk(clamp(named.items().len())))),
                 }
@@ -284,7 +289,7 @@ impl<'a> Items<'a> {
     #[inline(always)]
     pub(in crate::store) fn first_deadline(self) -> Option<WallTime> {
         match self.form {
-            _ if self.kind != Kind::Hash => None,
+            _ if self.kind != Type::Hash => None,
             Form::Packed(bytes) => deadlines(bytes).flatten().min(),
             Form::Large(large) => large.deadline(0),
         }
@@ -294,7 +299,7 @@ impl<'a> Items<'a> {
     #[inline(always)]
     pub(in crate::store) fn last_deadline(self) -> Option<WallTime> {
         match self.form {
-            _ if self.kind != Kind::Hash => None,
+            _ if self.kind != Type::Hash => None,
             Form::Packed(bytes) => {
                 deadlines(bytes).try_fold(WallTime(0), |last, at| Some(last.max(at?)))
             }

@@ -8,8 +8,8 @@ use core::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::store::Type;
 use crate::store::collection::name_of;
-use crate::store::content::Kind;
 use crate::store::stream::is_entry;
 use crate::store::tree::{Found, Sequence};
 
@@ -49,7 +49,7 @@ impl Records {
         item: &[u8],
         wanted: impl FnOnce(Option<&[u8]>) -> bool,
     ) -> bool {
-        let name = name_of(Kind::Stream, item);
+        let name = name_of(Type::Stream, item);
         let len = self.items.len();
         // New entries come last, and need no search.
         let is_last = self.items.get(len.saturating_sub(1)).is_none_or(|last| last < name);
@@ -96,7 +96,7 @@ impl Records {
         self.items.check();
         let others = self.items.items().take_while(|item| !is_entry(item));
         assert_eq!(others.count(), self.before_entries, "a count of records is wrong");
-        let names = self.items.items().map(|item| name_of(Kind::Stream, item));
+        let names = self.items.items().map(|item| name_of(Type::Stream, item));
         assert!(names.is_sorted_by(|one, next| one < next), "records are out of order");
     }
 }

@@ -13,9 +13,9 @@ use core::ops::Range;
 
 use crate::bytes::put_short;
 use crate::store::ITEM_COST;
+use crate::store::Type;
 use crate::store::collection::patch::{put_change, put_ranks};
 use crate::store::collection::{Collection, Edit, Form, Items, Layout, name_of};
-use crate::store::content::Kind;
 use crate::store::waste::Waste;
 
 /// The patches of most edits fit into a buffer of this size.
@@ -84,7 +84,7 @@ impl<'c> Undo<'c> {
     }
 
     /// Notes that an item is about to be added, or to replace an `old` one with its name.
-    pub(super) fn note_put(&mut self, kind: Kind, item: &[u8], old: Option<&[u8]>) {
+    pub(super) fn note_put(&mut self, kind: Type, item: &[u8], old: Option<&[u8]>) {
         let bytes = old.unwrap_or_else(|| name_of(kind, item));
         self.note(1, |patch| put_change(patch, old.is_some(), bytes));
     }
@@ -107,7 +107,7 @@ impl<'c> Undo<'c> {
         ranks: Range<usize>,
         added: usize,
     ) -> bool {
-        let is_list = items.kind() == Kind::List;
+        let is_list = items.value_type().is_sequence();
         let old = items.range(ranks.clone());
         // If elements move within a list, up to half of it is hashed again.
         let is_slow = is_list && ranks.len() != added && 0 < ranks.start && ranks.end < items.len();

@@ -6,7 +6,7 @@ use crate::store::stream::record::{
     self, CONSUMER, CONSUMER_NAME, END, GROUP, OWNED, PENDING, Parts, Record, WITHIN_GROUP,
 };
 use crate::store::stream::{Consumer, ConsumerGroup, Pending, StreamHead, StreamId, Word};
-use crate::store::{Items, Kind};
+use crate::store::{Items, Type};
 
 const SOUND: &str = "the records of a stream are well formed";
 
@@ -40,7 +40,7 @@ impl<'a> StreamEntry<'a> {
 impl<'a> Stream<'a> {
     /// The stream whose records these items are.
     pub fn of(items: Items<'a>) -> Self {
-        assert!(items.kind() == Kind::Stream, "only a stream has records");
+        assert!(items.value_type() == Type::Stream, "only a stream has records");
         Self(items)
     }
 

@@ -22,7 +22,7 @@ use crate::store::deadline::Deadline;
 use crate::store::text::block::{BLOCK, Block};
 use crate::store::text::{Blocks, Text};
 use crate::store::transfer::{Part, Record};
-use crate::store::{Exported, ITEM_COST, Kind, Store, Version};
+use crate::store::{Exported, ITEM_COST, Store, Type, Version};
 use crate::time::WallTime;
 
 /// Bytes before the content of an encoded block.
@@ -150,7 +150,7 @@ impl Blocks {
         most: usize,
         out: &mut Vec<u8>,
     ) -> Exported {
-        let record = Record::begin(key, Part::Blocks, Kind::String, out);
+        let record = Record::begin(key, Part::Blocks, Type::String, out);
         let mut next = from;
         let mut cost = 0;
         for (number, head, content) in self.encoded(old, from / BLOCK) {

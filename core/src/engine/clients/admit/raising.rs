@@ -91,6 +91,7 @@ impl Raising {
             _ if spec.id == UPGRADE => Level::SPOKEN,
             "acl|setuser" => command::access::level_of_rules(args),
             _ if command::claims_idle(args) => Level::RELEASE_0_5,
+            _ if let Some(level) = command::needs_module(spec, args) => level,
             _ if spec.has_new_options(args, context.ring.level()) => Level::RELEASE_0_3,
             _ if command::needs_its_level(spec, args, context.ring) => spec.level,
             _ => Level::FIRST,
@@ -189,6 +190,7 @@ fn may_stop(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
     command::exceeds_level(spec, args, level)
         || spec.has_new_options(args, level)
         || level < Level::RELEASE_0_5 && command::claims_idle(args)
+        || command::needs_module(spec, args).is_some_and(|needed| level < needed)
         || spec.scope == Scope::WriteUsers
         || spec.id == UPGRADE
 }

@@ -1,0 +1,81 @@
+//! The types that Redis has as modules. Each is a row here, and a folder with its commands.
+//!
+//! The store keeps such a value as one byte string, its *text*, and never looks into it. So
+//! snapshots, digests, copies and rollbacks need nothing new for a type. Code that handles keys of
+//! every type asks the row for the rest.
+
+pub(super) mod json;
+
+use alloc::vec::Vec;
+
+use crate::bytes::Malformed;
+use crate::command::run::{Keys, Stop, View};
+use crate::rdb::ModuleId;
+use crate::ring::Level;
+use crate::store::{Type, WrongType};
+
+/// All rows.
+pub const MODULE_TYPES: &[ModuleType] = &[json::TYPE];
+
+/// A type of a module.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ModuleType {
+    /// The type in the store.
+    pub value_type: Type,
+    /// No key has the type below this level.
+    pub level: Level,
+    /// The encoding in which RDB files and DUMP hold the text, as one string.
+    pub id: ModuleId,
+    /// The command that returns the text of a key.
+    pub reads: &'static str,
+    /// Checks a text of unknown origin, and appends it in the form that the store has.
+    pub normalize: fn(&[u8], &mut Vec<u8>) -> Result<(), Malformed>,
+}
+
+impl ModuleType {
+    /// The row of a type. `None` for the six types that need no module.
+    pub fn of(value_type: Type) -> Option<&'static Self> {
+        MODULE_TYPES.iter().find(|row| row.value_type == value_type)
+    }
+
+    /// The row that reads an encoding.
+    pub fn of_id(id: ModuleId) -> Option<&'static Self> {
+        MODULE_TYPES.iter().find(|row| row.id == id)
+    }
+}
+
+impl<'s> View<'s> {
+    /// The text of a key of this type, by the time of the log. Counts a hit or a miss.
+    pub(super) fn look_module_text(
+        &self,
+        name: &[u8],
+        value_type: Type,
+    ) -> Result<Option<&'s [u8]>, Stop<'static>> {
+        Ok(self.look(name)?.map(|value| value.module_text(value_type)).transpose()?)
+    }
+}
+
+impl Keys<'_> {
+    /// The text of a key of this type that has not ended.
+    pub(super) fn module_text(
+        &self,
+        name: &[u8],
+        value_type: Type,
+    ) -> Result<Option<&[u8]>, WrongType> {
+        self.get(name).map(|value| value.module_text(value_type)).transpose()
+    }
+
+    /// Gives a key this text, and leaves the event of the command. The key keeps its deadline.
+    pub(super) fn set_module_text(&mut self, name: &[u8], value_type: Type, text: &[u8]) {
+        assert!(self.notes.is_none(), "eventual keyspaces refuse the types of modules");
+        let key = self.key(name);
+        let version = self.applying.version;
+        let deadline = self.get(name).and_then(|value| value.expires_at);
+        if self.store.has_event_setting() {
+            self.note_creation(key, false);
+            self.store.note_event_of(value_type, self.spec.event, key, version);
+        }
+        self.store.set_module_text(key, value_type, text, deadline, version);
+    }
+}
