@@ -256,11 +256,7 @@ impl Clients {
                     None
                 }
                 _ => {
-                    return end_unapplied(
-                        asked,
-                        |reply| reply.error(command::SEALED),
-                        context,
-                    );
+                    return end_unapplied(asked, |reply| reply.error(command::SEALED), context);
                 }
             }
         };
