@@ -122,6 +122,9 @@ pub struct LogClock {
     since: Instant,
     /// Whether this process knows how much time has passed since `last`.
     running: bool,
+    /// Whether no leader has told the time since `last` came. This clock may be ahead then, because
+    /// the log may have waited for a wall clock meanwhile.
+    is_guess: bool,
 }
 
 /// The clock does not approach a wall clock that is further off: that would take days.
@@ -133,7 +136,7 @@ impl LogClock {
     /// The clock of a log that ends with the stamp `last`.
     #[must_use]
     pub const fn new(last: Stamp, now: Instant) -> Self {
-        Self { last, base: last, since: now, running: false }
+        Self { last, base: last, since: now, running: false, is_guess: false }
     }
 
     /// The last stamp in the log.
@@ -173,7 +176,7 @@ impl LogClock {
     /// Takes the stamp of the leader's next entry, when this clock shows `time`.
     pub fn stamp(&mut self, time: Stamp, now: Instant) -> Stamp {
         let last = time.max(Stamp(self.last.0 + 1));
-        *self = Self { last, base: last, since: now, running: true };
+        *self = Self { last, base: last, since: now, running: true, is_guess: false };
         last
     }
 
@@ -182,8 +185,9 @@ impl LogClock {
         let base = last.plus(age);
         // For a new stamp, the leader's clock decides even if this one is ahead; else their drift
         // would accumulate. For a known one, the latest time is that of the fastest message.
-        if last != self.last || !self.running || base > self.slowest(now) {
-            *self = Self { last, base, since: now, running: true };
+        let is_new = last != self.last || self.is_guess;
+        if is_new || !self.running || base > self.slowest(now) {
+            *self = Self { last, base, since: now, running: true, is_guess: false };
         }
     }
 
@@ -197,7 +201,8 @@ impl LogClock {
 
     /// Goes on with another log, which ends with the stamp `last`.
     pub fn replace(&mut self, last: Stamp, now: Instant) {
-        *self = Self { last, base: last.max(self.slowest(now)), since: now, ..*self };
+        let is_guess = self.is_guess || last != self.last;
+        *self = Self { last, base: last.max(self.slowest(now)), since: now, is_guess, ..*self };
     }
 
     fn slowest(&self, now: Instant) -> Stamp {
@@ -254,6 +259,17 @@ mod tests {
             clock.follow(Stamp::at(WallTime(2_000)), Span::millis(age), at(2_100, 0).mono);
             assert_eq!(shows(&clock, at(3_100, 0)), 5_999);
         }
+    }
+
+    #[test]
+    fn after_a_snapshot_the_leader_sets_the_log_clock() {
+        let mut clock = clock_at(1_000);
+        clock.follow(Stamp::at(WallTime(1_000)), Span(0), Instant(0));
+        // The log has waited for 8 s, which this follower has missed.
+        let (last, now) = (Stamp::at(WallTime(2_000)), at(10_000, 11_000));
+        clock.replace(last, now.mono);
+        clock.follow(last, Span::millis(1_000), now.mono);
+        assert_eq!(shows(&clock, now), 3_000);
     }
 
     #[test]
