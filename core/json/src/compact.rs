@@ -4,41 +4,96 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Range;
 
+use crate::limit::DEPTH_MAX;
+use crate::value::Value;
 use crate::{number, string};
-
-/// How many arrays and objects may lie inside each other.
-pub const DEPTH_MAX: usize = 128;
 
 /// Up to this many members, comparing all pairs of names is faster than sorting them.
 const FEW_MEMBERS: usize = 16;
 
-/// Why a text is not JSON.
+/// Why a text is not JSON, or not a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Invalid {
     reason: &'static str,
-    offset: usize,
+    offset: u32,
+    is_path: bool,
+}
+
+impl Invalid {
+    fn text(reason: &'static str, offset: usize) -> Self {
+        Self { reason, offset: offset as u32, is_path: false }
+    }
+
+    pub(crate) fn path(reason: &'static str, offset: usize) -> Self {
+        Self { is_path: true, ..Self::text(reason, offset) }
+    }
 }
 
 impl fmt::Display for Invalid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "invalid JSON at offset {}: {}", self.offset, self.reason)
+        let subject = if self.is_path { "path" } else { "JSON" };
+        write!(f, "invalid {subject} at offset {}: {}", self.offset, self.reason)
     }
 }
 
 impl core::error::Error for Invalid {}
 
+/// A client's text in canonical form.
+#[derive(Clone, Debug)]
+pub struct Document {
+    text: Vec<u8>,
+    /// Its levels of arrays and objects.
+    pub(crate) depth: usize,
+}
+
+impl Document {
+    /// Checks a text, and makes it canonical.
+    pub fn parse(text: &[u8]) -> Result<Self, Invalid> {
+        let mut out = Vec::new();
+        let depth = parse(text, &mut out)?;
+        Ok(Self { text: out, depth })
+    }
+
+    /// An array of several texts. Its levels are one more than theirs.
+    pub fn parse_all<'t>(texts: impl Iterator<Item = &'t [u8]>) -> Result<Self, Invalid> {
+        let mut array = Self { text: b"[".into(), depth: 1 };
+        for text in texts {
+            array.text.extend((array.text.len() > 1).then_some(b','));
+            array.depth = array.depth.max(1 + parse(text, &mut array.text)?);
+        }
+        array.text.push(b']');
+        Ok(array)
+    }
+
+    /// Its root.
+    pub fn value(&self) -> Value<'_> {
+        Value::root(&self.text)
+    }
+
+    /// The canonical text.
+    pub fn into_text(self) -> Vec<u8> {
+        self.text
+    }
+}
+
 /// Appends the canonical form of `text` to `out`. After an error, `out` is as it was.
 pub fn compact(text: &[u8], out: &mut Vec<u8>) -> Result<(), Invalid> {
+    parse(text, out).map(drop)
+}
+
+/// The same, and returns the number of levels.
+fn parse(text: &[u8], out: &mut Vec<u8>) -> Result<usize, Invalid> {
     if let Err(error) = core::str::from_utf8(text) {
-        return Err(Invalid { reason: "the text is not UTF-8", offset: error.valid_up_to() });
+        return Err(Invalid::text("it is not UTF-8", error.valid_up_to()));
     }
     let before = out.len();
     out.reserve(text.len());
-    let mut parser = Parser { rest: text, out, members: Vec::new() };
-    parser.document().map_err(|reason| {
+    let mut parser = Parser { rest: text, out, members: Vec::new(), deepest: 0 };
+    if let Err(reason) = parser.document() {
         parser.out.truncate(before);
-        Invalid { reason, offset: text.len() - parser.rest.len() }
-    })
+        return Err(Invalid::text(reason, text.len() - parser.rest.len()));
+    }
+    Ok(parser.deepest)
 }
 
 type Parsed = Result<(), &'static str>;
@@ -55,6 +110,7 @@ struct Parser<'a> {
     out: &'a mut Vec<u8>,
     /// The members of all open objects. Those of the innermost come last.
     members: Vec<Member>,
+    deepest: usize,
 }
 
 impl Parser<'_> {
@@ -86,6 +142,7 @@ impl Parser<'_> {
     }
 
     fn array(&mut self, depth: usize) -> Parsed {
+        self.deepest = self.deepest.max(depth);
         self.copy(b'[');
         if self.copy(b']') {
             return Ok(());
@@ -99,6 +156,7 @@ impl Parser<'_> {
     }
 
     fn object(&mut self, depth: usize) -> Parsed {
+        self.deepest = self.deepest.max(depth);
         self.copy(b'{');
         if self.copy(b'}') {
             return Ok(());

@@ -5,8 +5,22 @@
 extern crate alloc;
 
 mod compact;
+mod compare;
+mod edit;
+mod layout;
+mod limit;
+mod merge;
 mod number;
+mod path;
+mod select;
 mod string;
+mod value;
 
-pub use compact::{DEPTH_MAX, Invalid, compact};
+pub use compact::{Document, Invalid, compact};
+pub use edit::Edit;
+pub use layout::Layout;
+pub use limit::{DEPTH_MAX, Limit, MATCHES_MAX, PATH_BYTES_MAX, Steps};
 pub use number::Number;
+pub use path::{Path, Place};
+pub use string::quote;
+pub use value::{Children, Kind, Value};

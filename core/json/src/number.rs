@@ -2,6 +2,7 @@
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 
 /// A number of a document.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -22,6 +23,39 @@ impl Number {
         }
     }
 
+    /// The sum. `None` if it overflows: two integers never give a float.
+    pub fn checked_add(self, other: Number) -> Option<Number> {
+        match (self, other) {
+            (Number::Integer(a), Number::Integer(b)) => a.checked_add(b).map(Number::Integer),
+            _ => Number::finite(self.to_float() + other.to_float()),
+        }
+    }
+
+    /// The product. `None` if it overflows.
+    pub fn checked_mul(self, other: Number) -> Option<Number> {
+        match (self, other) {
+            (Number::Integer(a), Number::Integer(b)) => a.checked_mul(b).map(Number::Integer),
+            _ => Number::finite(self.to_float() * other.to_float()),
+        }
+    }
+
+    /// The nearest float.
+    #[expect(clippy::cast_precision_loss, reason = "it is documented")]
+    pub fn to_float(self) -> f64 {
+        match self {
+            Number::Integer(integer) => integer as f64,
+            Number::Float(float) => float,
+        }
+    }
+
+    /// Two integers compare exactly, and any other pair as floats.
+    pub(crate) fn order(self, other: Number) -> Option<Ordering> {
+        match (self, other) {
+            (Number::Integer(a), Number::Integer(b)) => Some(a.cmp(&b)),
+            _ => self.to_float().partial_cmp(&other.to_float()),
+        }
+    }
+
     fn finite(float: f64) -> Option<Number> {
         float.is_finite().then_some(Number::Float(float))
     }
@@ -31,7 +65,7 @@ impl Number {
         match self {
             Number::Integer(integer) => out.extend_from_slice(integer.to_string().as_bytes()),
             Number::Float(float) => {
-                out.extend_from_slice(ryu::Buffer::new().format(float).as_bytes())
+                out.extend_from_slice(ryu::Buffer::new().format(float).as_bytes());
             }
         }
     }

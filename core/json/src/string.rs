@@ -3,7 +3,47 @@
 //! The canonical form escapes only what it must: the quote, the backslash and control characters.
 //! So two strings are equal exactly if their texts are.
 
+use alloc::borrow::Cow;
 use alloc::vec::Vec;
+
+/// Appends the canonical text of a string.
+pub fn quote(string: &str, out: &mut Vec<u8>) {
+    out.push(b'"');
+    string.chars().for_each(|character| put_char(character, out));
+    out.push(b'"');
+}
+
+/// The bytes that a canonical text stands for.
+pub(crate) fn unquote(text: &[u8]) -> Cow<'_, [u8]> {
+    let [_, inside @ .., _] = text else { return Cow::Borrowed(&[]) };
+    if !inside.contains(&b'\\') {
+        return Cow::Borrowed(inside);
+    }
+    let mut rest = inside;
+    let mut bytes = Vec::with_capacity(rest.len());
+    loop {
+        let (plain, special) = rest.split_at(plain_len(rest, b'"'));
+        bytes.extend_from_slice(plain);
+        rest = special;
+        // Canonical text escapes only ASCII. The end of the text is no escape either.
+        let Ok(character) = take_escape(&mut rest, b'"') else { return Cow::Owned(bytes) };
+        bytes.push(character as u8);
+    }
+}
+
+/// The position behind the canonical string that begins at `start`, or the end of the text.
+#[inline]
+pub(crate) fn end(text: &[u8], start: usize) -> usize {
+    let mut at = start + 1;
+    while let Some(rest) = text.get(at..) {
+        at += plain_len(rest, b'"');
+        if text.get(at) == Some(&b'"') {
+            return at + 1;
+        }
+        at += 2;
+    }
+    text.len()
+}
 
 /// Moves the string at the start of `rest` to `out`, in canonical form. Its first byte is the quote.
 pub(crate) fn compact(rest: &mut &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {

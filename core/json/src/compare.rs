@@ -1,0 +1,60 @@
+//! Equality and order of values.
+
+use alloc::vec::Vec;
+use core::cmp::Ordering;
+
+use crate::limit::{Limit, Steps, VALUE_STEPS};
+use crate::value::{Kind, Value};
+
+impl<'a> Value<'a> {
+    /// Whether two values are the same, apart from the order of members. `2` is not `2.0`.
+    pub fn equals(self, other: Value<'_>, steps: &mut Steps) -> Result<bool, Limit> {
+        // The order of members does not change the length of the text.
+        if self.text().len() != other.text().len() || self.kind() != other.kind() {
+            return Ok(false);
+        }
+        steps.take(self.text().len())?;
+        if self.text() == other.text() {
+            return Ok(true);
+        }
+        let ours = self.sorted_children(steps)?;
+        let theirs = other.sorted_children(steps)?;
+        if ours.is_empty() || ours.len() != theirs.len() {
+            return Ok(false);
+        }
+        for (ours, theirs) in ours.into_iter().zip(theirs) {
+            if ours.quoted_name() != theirs.quoted_name() || !ours.equals(theirs, steps)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Members in the order of their names, or elements in their own order.
+    pub(crate) fn sorted_children(self, steps: &mut Steps) -> Result<Vec<Value<'a>>, Limit> {
+        let mut children = self.children().collect(steps)?;
+        steps.take(children.len() * VALUE_STEPS)?;
+        children.sort_by_key(|child| child.quoted_name());
+        Ok(children)
+    }
+}
+
+/// How a filter compares. Numbers and strings have an order. Other values can only be equal.
+pub(crate) fn order(
+    left: Value<'_>,
+    right: Value<'_>,
+    steps: &mut Steps,
+) -> Result<Option<Ordering>, Limit> {
+    steps.take(VALUE_STEPS)?;
+    match (left.kind(), right.kind()) {
+        (Kind::Number, Kind::Number) => {
+            steps.take(left.text().len() + right.text().len())?;
+            Ok(left.number().zip(right.number()).and_then(|(left, right)| left.order(right)))
+        }
+        (Kind::String, Kind::String) => {
+            steps.take(left.text().len() + right.text().len())?;
+            Ok(Some(left.string().cmp(&right.string())))
+        }
+        _ => Ok(left.equals(right, steps)?.then_some(Ordering::Equal)),
+    }
+}

@@ -1,0 +1,89 @@
+//! The limits, and the count of steps that bounds all work on stored text.
+
+use core::fmt;
+
+/// How many arrays and objects may lie inside each other.
+pub const DEPTH_MAX: usize = 128;
+/// The length of a path. It is enough for a filter that lists a thousand identifiers.
+pub const PATH_BYTES_MAX: usize = 64 << 10;
+/// The values that one path may match. Each takes about 100 bytes during a write.
+pub const MATCHES_MAX: usize = 1 << 22;
+
+/// The steps for visiting or comparing a value, beside one for each of its bytes.
+pub(crate) const VALUE_STEPS: usize = 16;
+/// The steps that any work may take: about a tenth of a second.
+const BASE_STEPS: u64 = 1 << 26;
+/// The further steps for each byte of a document. `..` takes two for each level above the byte.
+const STEPS_PER_BYTE: u64 = 64;
+/// Copying is faster than scanning.
+pub(crate) const COPIED_BYTES_PER_STEP: usize = 4;
+
+/// Why work on a document has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Limit {
+    /// It has reached the pause of its [`Steps`]. Without the pause, it might succeed.
+    Pause,
+    /// It takes more steps than the size of its documents allows.
+    Steps,
+    /// A path matches more than [`MATCHES_MAX`] values.
+    Matches,
+    /// The result would have more than [`DEPTH_MAX`] levels.
+    Depth,
+}
+
+impl fmt::Display for Limit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Pause | Self::Steps => f.write_str("the path visits the document too many times"),
+            Self::Matches => write!(f, "the path matches more than {MATCHES_MAX} values"),
+            Self::Depth => write!(f, "the document would have more than {DEPTH_MAX} levels"),
+        }
+    }
+}
+
+impl core::error::Error for Limit {}
+
+/// Counts work. A step is about the time to scan one byte. The count depends only on the texts and
+/// the paths, so work that fails on one machine fails on all.
+#[derive(Debug)]
+pub struct Steps {
+    taken: u64,
+    allowed: u64,
+    pause: u64,
+}
+
+impl Steps {
+    /// A count that stops with [`Limit::Pause`] after `pause` steps. The caller can then begin again
+    /// in a place where it has more time.
+    pub fn new(pause: u64) -> Self {
+        Self { taken: 0, allowed: BASE_STEPS, pause }
+    }
+
+    /// Allows the steps for one more document of this size.
+    pub fn allow(&mut self, bytes: usize) {
+        self.allowed += bytes as u64 * STEPS_PER_BYTE;
+    }
+
+    /// The steps so far.
+    pub fn taken(&self) -> u64 {
+        self.taken
+    }
+
+    /// Counts steps.
+    #[inline]
+    pub fn take(&mut self, steps: usize) -> Result<(), Limit> {
+        self.taken += steps as u64;
+        if self.taken > self.allowed {
+            return Err(Limit::Steps);
+        }
+        if self.taken > self.pause { Err(Limit::Pause) } else { Ok(()) }
+    }
+
+    /// Counts the writing of bytes that the caller bounds itself. Only the pause can stop that.
+    pub fn write(&mut self, bytes: usize) -> Result<(), Limit> {
+        let steps = bytes / COPIED_BYTES_PER_STEP;
+        self.allowed += steps as u64;
+        self.take(steps)
+    }
+}

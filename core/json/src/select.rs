@@ -1,0 +1,207 @@
+//! Finds the values that a path matches.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::compare::order;
+use crate::limit::{Limit, MATCHES_MAX, Steps, VALUE_STEPS};
+use crate::path::{Comparison, Filter, Operand, Path, Segment, Selector};
+use crate::value::{Kind, Value};
+
+impl Path {
+    /// The values of a canonical text that the path matches, in the order of Redis. A union can
+    /// match a value twice, and `..` can match one that lies inside another.
+    pub fn select<'a>(&self, text: &'a [u8], steps: &mut Steps) -> Result<Vec<Value<'a>>, Limit> {
+        let root = Value::root(text);
+        let absolute = BTreeMap::new();
+        let mut search = Search { root, steps, found: Vec::new(), absolute, kept: 0 };
+        search.follow(&self.segments, root)?;
+        Ok(search.found)
+    }
+}
+
+struct Search<'a, 's> {
+    root: Value<'a>,
+    steps: &'s mut Steps,
+    /// The matches so far. Those of a filter's operands lie behind them, until it has decided.
+    found: Vec<Value<'a>>,
+    /// The matches of operands that begin with `$`. They are the same for each candidate.
+    absolute: BTreeMap<usize, Vec<Value<'a>>>,
+    /// The number of those matches.
+    kept: usize,
+}
+
+impl<'a> Search<'a, '_> {
+    /// Adds the matches of `segments`, beginning at `value`.
+    fn follow(&mut self, segments: &[Segment], value: Value<'a>) -> Result<(), Limit> {
+        self.steps.take(VALUE_STEPS)?;
+        let Some((segment, rest)) = segments.split_first() else {
+            self.found.push(value);
+            let held = self.found.len() + self.kept;
+            return if held > MATCHES_MAX { Err(Limit::Matches) } else { Ok(()) };
+        };
+        match (&segment.selector, value.kind()) {
+            (Selector::Names(names), Kind::Object) => self.names(names, rest, value)?,
+            (Selector::Indexes(indexes), Kind::Array) => self.indexes(indexes, rest, value)?,
+            (&Selector::Slice { start, end, step }, Kind::Array) => {
+                self.slice([start, end], step, rest, value)?;
+            }
+            (Selector::All, _) => self.children(None, rest, value)?,
+            (Selector::Filter(filter), _) => self.children(Some(filter), rest, value)?,
+            (Selector::Names(_) | Selector::Indexes(_) | Selector::Slice { .. }, _) => {}
+        }
+        if segment.descends { self.children(None, segments, value) } else { Ok(()) }
+    }
+
+    fn names(&mut self, names: &[Vec<u8>], rest: &[Segment], of: Value<'a>) -> Result<(), Limit> {
+        for name in names {
+            self.steps.take(VALUE_STEPS)?;
+            let mut members = of.children();
+            while let Some(member) = members.next(self.steps)? {
+                if member.quoted_name() == name {
+                    self.follow(rest, member)?;
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn indexes(&mut self, indexes: &[i64], rest: &[Segment], of: Value<'a>) -> Result<(), Limit> {
+        let len = self.len_if_needed(indexes, of)?;
+        let mut elements = of.children();
+        let mut passed = 0;
+        for index in indexes {
+            self.steps.take(VALUE_STEPS)?;
+            let Some(position) = position(*index, len) else { continue };
+            if position < passed {
+                elements = of.children();
+                passed = 0;
+            }
+            elements.skip(position - passed, self.steps)?;
+            passed = position + 1;
+            if let Some(element) = elements.next(self.steps)? {
+                self.follow(rest, element)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn slice(
+        &mut self,
+        bounds: [i64; 2],
+        step: usize,
+        rest: &[Segment],
+        of: Value<'a>,
+    ) -> Result<(), Limit> {
+        let len = self.len_if_needed(&bounds, of)?;
+        let [start, end] = bounds.map(|bound| position(bound, len).unwrap_or(0));
+        let mut elements = of.children();
+        for position in 0..end {
+            let Some(element) = elements.next(self.steps)? else { break };
+            if position >= start && (position - start).is_multiple_of(step) {
+                self.follow(rest, element)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Counting costs a pass over the array, and only negative indexes need it.
+    fn len_if_needed(&mut self, indexes: &[i64], array: Value<'a>) -> Result<usize, Limit> {
+        self.steps.take(indexes.len())?;
+        if indexes.iter().any(|index| *index < 0) { array.count(self.steps) } else { Ok(0) }
+    }
+
+    fn children(
+        &mut self,
+        filter: Option<&Filter>,
+        rest: &[Segment],
+        of: Value<'a>,
+    ) -> Result<(), Limit> {
+        let mut children = of.children();
+        while let Some(child) = children.next(self.steps)? {
+            if filter.map_or(Ok(true), |filter| self.passes(filter, child))? {
+                self.follow(rest, child)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn passes(&mut self, filter: &Filter, candidate: Value<'a>) -> Result<bool, Limit> {
+        let before = self.found.len();
+        let passes = match filter {
+            Filter::Any(filters) => self.has_outcome(true, filters, candidate)?,
+            Filter::All(filters) => !self.has_outcome(false, filters, candidate)?,
+            Filter::Compare(comparison) => self.compare(comparison, candidate)?,
+            Filter::Exists(operand) => {
+                self.add_values(operand, candidate)?;
+                self.found.len() > before
+            }
+        };
+        self.found.truncate(before);
+        Ok(passes)
+    }
+
+    /// Whether one of the filters has this outcome.
+    fn has_outcome(
+        &mut self,
+        outcome: bool,
+        filters: &[Filter],
+        candidate: Value<'a>,
+    ) -> Result<bool, Limit> {
+        for filter in filters {
+            self.steps.take(1)?;
+            if self.passes(filter, candidate)? == outcome {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Whether the comparison holds for any pair of the operands' values. `!=` means that none is
+    /// equal.
+    fn compare(&mut self, comparison: &Comparison, candidate: Value<'a>) -> Result<bool, Limit> {
+        let Comparison { left, operator, right } = comparison;
+        let start = self.found.len();
+        self.add_values(left, candidate)?;
+        let middle = self.found.len();
+        self.add_values(right, candidate)?;
+
+        let literals = [left, right].map(|operand| match operand {
+            Operand::Literal(text) => Some(Value::root(text)),
+            Operand::Relative(_) | Operand::Absolute { .. } => None,
+        });
+        for left in self.found[start..middle].iter().chain(&literals[0]) {
+            for right in self.found[middle..].iter().chain(&literals[1]) {
+                if order(*left, *right, self.steps)?.is_some_and(operator.accepts) {
+                    return Ok(!operator.is_negated);
+                }
+            }
+        }
+        Ok(operator.is_negated)
+    }
+
+    /// Adds the matches of an operand, if it is a path.
+    fn add_values(&mut self, operand: &Operand, candidate: Value<'a>) -> Result<(), Limit> {
+        match operand {
+            Operand::Literal(_) => Ok(()),
+            Operand::Relative(segments) => self.follow(segments, candidate),
+            Operand::Absolute { segments, offset } => {
+                if let Some(known) = self.absolute.get(offset) {
+                    self.found.extend(known);
+                    return self.steps.take(VALUE_STEPS + known.len());
+                }
+                let start = self.found.len();
+                self.follow(segments, self.root)?;
+                self.kept += self.found.len() - start;
+                self.absolute.insert(*offset, self.found[start..].to_vec());
+                Ok(())
+            }
+        }
+    }
+}
+
+/// The position that an index names. A negative index counts from the end.
+fn position(index: i64, len: usize) -> Option<usize> {
+    usize::try_from(index).ok().or_else(|| len.checked_add_signed(index as isize))
+}

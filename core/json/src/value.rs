@@ -1,0 +1,211 @@
+//! A value as a span of canonical text, and the walk over its children.
+//!
+//! **Invariant: no text makes this code panic or loop.** It trusts the text only for the meaning of
+//! its results. A child lies within its parent, and each one ends behind the one before it.
+
+use alloc::borrow::Cow;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use crate::limit::{DEPTH_MAX, Limit, Steps, VALUE_STEPS};
+use crate::number::Number;
+use crate::string;
+
+/// The type of a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "these are the types of JSON")]
+pub enum Kind {
+    Null,
+    Boolean,
+    Number,
+    String,
+    Array,
+    Object,
+}
+
+/// A value within a document.
+#[derive(Clone, Copy, Debug)]
+pub struct Value<'a> {
+    document: &'a [u8],
+    /// Where its name begins, if it is a member of an object. Otherwise the same as `start`.
+    name_start: u32,
+    start: u32,
+    end: u32,
+    /// The number of arrays and objects around it.
+    depth: u8,
+}
+
+impl<'a> Value<'a> {
+    /// The whole of a canonical text, which must be shorter than 4 GB.
+    pub fn root(document: &'a [u8]) -> Self {
+        let end = u32::try_from(document.len()).expect("a document is shorter than 4 GB");
+        Self { document, name_start: 0, start: 0, end, depth: 0 }
+    }
+
+    /// Its canonical text.
+    #[inline]
+    pub fn text(self) -> &'a [u8] {
+        &self.document[self.span()]
+    }
+
+    /// Its type.
+    #[inline]
+    pub fn kind(self) -> Kind {
+        match self.text() {
+            [b'{', _, ..] => Kind::Object,
+            [b'[', _, ..] => Kind::Array,
+            [b'"', _, ..] => Kind::String,
+            [b't' | b'f', ..] => Kind::Boolean,
+            [b'-' | b'0'..=b'9', ..] => Kind::Number,
+            _ => Kind::Null,
+        }
+    }
+
+    /// The number, if it is one.
+    pub fn number(self) -> Option<Number> {
+        (self.kind() == Kind::Number).then(|| Number::parse(self.text()))?
+    }
+
+    /// The string without quotes and escapes, if it is one.
+    pub fn string(self) -> Option<Cow<'a, [u8]>> {
+        (self.kind() == Kind::String).then(|| string::unquote(self.text()))
+    }
+
+    /// Its name without quotes and escapes. It is empty unless the value is a member of an object.
+    pub fn name(self) -> Cow<'a, [u8]> {
+        string::unquote(self.quoted_name())
+    }
+
+    /// Whether it is an array or an object without children.
+    pub fn is_empty(self) -> bool {
+        matches!(self.text(), b"[]" | b"{}")
+    }
+
+    /// The elements of an array, or the members of an object. Other values have none.
+    pub fn children(self) -> Children<'a> {
+        let has_children = matches!(self.kind(), Kind::Array | Kind::Object);
+        let rest = if has_children && self.depth() < DEPTH_MAX { self.inside() } else { 0..0 };
+        Children { parent: self, has_names: self.kind() == Kind::Object, rest }
+    }
+
+    /// The number of its children.
+    pub fn count(self, steps: &mut Steps) -> Result<usize, Limit> {
+        let mut children = self.children();
+        let mut count = 0;
+        while children.next(steps)?.is_some() {
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// The child at a position.
+    pub fn child(self, index: usize, steps: &mut Steps) -> Result<Option<Self>, Limit> {
+        let mut children = self.children();
+        children.skip(index, steps)?;
+        children.next(steps)
+    }
+
+    #[inline]
+    pub(crate) fn span(self) -> Range<usize> {
+        self.start as usize..self.end as usize
+    }
+
+    /// The span with the name, if it has one.
+    pub(crate) fn member_span(self) -> Range<usize> {
+        self.name_start as usize..self.end as usize
+    }
+
+    /// The span between the brackets or quotes of an array, an object or a string.
+    pub(crate) fn inside(self) -> Range<usize> {
+        self.start as usize + 1..self.end as usize - 1
+    }
+
+    /// The canonical text of its name.
+    #[inline]
+    pub(crate) fn quoted_name(self) -> &'a [u8] {
+        let with_colon = &self.document[self.name_start as usize..self.start as usize];
+        with_colon.split_last().map_or(&[], |(_, name)| name)
+    }
+
+    /// The same value, as a part of the text of `outer` alone.
+    pub(crate) fn within(self, outer: Self) -> Self {
+        let start = self.start - outer.start;
+        let end = self.end - outer.start;
+        Self { document: outer.text(), name_start: start, start, end, depth: 0 }
+    }
+
+    pub(crate) fn depth(self) -> usize {
+        self.depth.into()
+    }
+}
+
+/// The children of a value that have not been visited yet.
+#[derive(Clone, Debug)]
+pub struct Children<'a> {
+    parent: Value<'a>,
+    has_names: bool,
+    rest: Range<usize>,
+}
+
+impl<'a> Children<'a> {
+    /// The next child. Finding its end takes a step for each of its bytes.
+    #[inline]
+    pub fn next(&mut self, steps: &mut Steps) -> Result<Option<Value<'a>>, Limit> {
+        if self.rest.is_empty() {
+            return Ok(None);
+        }
+        let text = &self.parent.document[..self.rest.end];
+        let name_start = self.rest.start;
+        let start = if self.has_names { string::end(text, name_start) + 1 } else { name_start };
+        let start = start.min(text.len());
+        let end = end_of_value(text, start);
+        self.rest.start = end + 1;
+        steps.take(VALUE_STEPS + end - name_start)?;
+        Ok(Some(Value {
+            document: self.parent.document,
+            name_start: name_start as u32,
+            start: start as u32,
+            end: end as u32,
+            depth: self.parent.depth + 1,
+        }))
+    }
+
+    /// Passes over some children, or over all that are left.
+    pub fn skip(&mut self, count: usize, steps: &mut Steps) -> Result<(), Limit> {
+        for _ in 0..count {
+            if self.next(steps)?.is_none() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// All that are left.
+    pub(crate) fn collect(mut self, steps: &mut Steps) -> Result<Vec<Value<'a>>, Limit> {
+        let mut all = Vec::new();
+        while let Some(child) = self.next(steps)? {
+            all.push(child);
+        }
+        Ok(all)
+    }
+}
+
+/// The position of the comma behind the value that begins at `at`, or the end of the text.
+#[inline]
+fn end_of_value(text: &[u8], mut at: usize) -> usize {
+    let mut open = 0_usize;
+    while let Some(byte) = text.get(at) {
+        match byte {
+            b'"' => {
+                at = string::end(text, at);
+                continue;
+            }
+            b',' if open == 0 => break,
+            b'[' | b'{' => open += 1,
+            b']' | b'}' => open = open.saturating_sub(1),
+            _ => {}
+        }
+        at += 1;
+    }
+    at
+}
