@@ -13,9 +13,8 @@ use crate::limit::{COPIED_BYTES_PER_STEP, DEPTH_MAX, Limit, Steps};
 use crate::value::{Kind, Value};
 
 /// The changes to one document. The values that its methods take must lie in that document.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Edit<'a> {
-    document: &'a [u8],
     splices: Vec<Splice<'a>>,
 }
 
@@ -35,11 +34,6 @@ enum Comma {
 }
 
 impl<'a> Edit<'a> {
-    /// No change to a canonical text.
-    pub fn new(document: &'a [u8]) -> Self {
-        Self { document, splices: Vec::new() }
-    }
-
     /// Replaces a value with a client's.
     pub fn set(&mut self, old: Value<'_>, new: &'a Document) -> Result<(), Limit> {
         check_depth(old.depth(), new)?;
@@ -85,14 +79,27 @@ impl<'a> Edit<'a> {
         self.splice(end..end, new.value().text()[new.value().inside()].into(), Comma::None);
     }
 
-    /// Removes the elements of an array that lie before `first` or behind `last`.
-    pub fn keep(&mut self, array: Value<'_>, first: Value<'_>, last: Value<'_>) {
-        for span in [array.inside().start..first.span().start, last.span().end..array.inside().end]
-        {
+    /// Removes the elements of an array that lie outside of a range, which ends within the array.
+    pub fn keep(
+        &mut self,
+        array: Value<'_>,
+        range: Range<usize>,
+        steps: &mut Steps,
+    ) -> Result<(), Limit> {
+        let all = array.inside();
+        let mut kept = all.end..all.end;
+        if !range.is_empty() {
+            let first = array.child(range.start, steps)?;
+            let last = array.child(range.end - 1, steps)?;
+            kept =
+                first.zip(last).map_or(kept, |(first, last)| first.span().start..last.span().end);
+        }
+        for span in [all.start..kept.start, kept.end..all.end] {
             if !span.is_empty() {
                 self.splice(span, Cow::Borrowed(&[]), Comma::None);
             }
         }
+        Ok(())
     }
 
     /// Removes values from their arrays and objects. Returns how many they are, without those that
@@ -105,9 +112,10 @@ impl<'a> Edit<'a> {
         for run in values.chunk_by(are_neighbours) {
             // Each run takes one comma along, unless it leaves its parent empty.
             let mut span = run[0].member_span().start..run[run.len() - 1].span().end;
-            if self.document[span.end..].starts_with(b",") {
+            let document = run[0].document();
+            if document[span.end..].starts_with(b",") {
                 span.end += 1;
-            } else if self.document[..span.start].ends_with(b",") {
+            } else if document[..span.start].ends_with(b",") {
                 span.start -= 1;
             }
             self.splice(span, Cow::Borrowed(&[]), Comma::None);
@@ -122,29 +130,29 @@ impl<'a> Edit<'a> {
     }
 
     /// The size of the result.
-    pub fn result_len(&mut self) -> usize {
+    pub fn result_len(&mut self, document: &[u8]) -> usize {
         self.settle();
         let removed: usize = self.splices.iter().map(|splice| splice.span.len()).sum();
         let added =
             |splice: &Splice<'_>| splice.text.len() + usize::from(splice.comma != Comma::None);
-        self.document.len() - removed + self.splices.iter().map(added).sum::<usize>()
+        document.len() - removed + self.splices.iter().map(added).sum::<usize>()
     }
 
     /// Builds the result. The caller has to bound [`Edit::result_len`] first.
-    pub fn apply(mut self, steps: &mut Steps) -> Result<Vec<u8>, Limit> {
-        let len = self.result_len();
-        steps.take(self.document.len() / COPIED_BYTES_PER_STEP)?;
-        steps.write(len.saturating_sub(self.document.len()))?;
+    pub fn apply(mut self, document: &[u8], steps: &mut Steps) -> Result<Vec<u8>, Limit> {
+        let len = self.result_len(document);
+        steps.take(document.len() / COPIED_BYTES_PER_STEP)?;
+        steps.write(len.saturating_sub(document.len()))?;
         let mut result = Vec::with_capacity(len);
         let mut copied = 0;
         for Splice { span, text, comma } in self.splices {
-            result.extend_from_slice(&self.document[copied..span.start]);
+            result.extend_from_slice(&document[copied..span.start]);
             result.extend((comma == Comma::Before).then_some(b','));
             result.extend_from_slice(&text);
             result.extend((comma == Comma::Behind).then_some(b','));
             copied = span.end;
         }
-        result.extend_from_slice(&self.document[copied..]);
+        result.extend_from_slice(&document[copied..]);
         Ok(result)
     }
 

@@ -16,6 +16,9 @@ pub struct Layout<'a> {
 }
 
 impl Layout<'_> {
+    /// The steps for measuring and printing a byte of a text.
+    pub const STEPS_PER_BYTE: usize = 4;
+
     /// The size of the printed text. It can be far larger than `text`, but this takes one pass.
     pub fn printed_len(&self, text: &[u8]) -> usize {
         let mut len = 0_usize;

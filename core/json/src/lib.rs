@@ -22,5 +22,6 @@ pub use layout::Layout;
 pub use limit::{DEPTH_MAX, Limit, MATCHES_MAX, PATH_BYTES_MAX, Steps};
 pub use number::Number;
 pub use path::{Path, Place};
+pub use select::position;
 pub use string::quote;
 pub use value::{Children, Kind, Value};

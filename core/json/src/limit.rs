@@ -80,10 +80,14 @@ impl Steps {
         if self.taken > self.pause { Err(Limit::Pause) } else { Ok(()) }
     }
 
-    /// Counts the writing of bytes that the caller bounds itself. Only the pause can stop that.
-    pub fn write(&mut self, bytes: usize) -> Result<(), Limit> {
-        let steps = bytes / COPIED_BYTES_PER_STEP;
+    /// Counts work that the caller bounds itself. Only the pause can stop that.
+    pub fn spend(&mut self, steps: usize) -> Result<(), Limit> {
         self.allowed += steps as u64;
         self.take(steps)
+    }
+
+    /// The same for the writing of bytes.
+    pub fn write(&mut self, bytes: usize) -> Result<(), Limit> {
+        self.spend(bytes / COPIED_BYTES_PER_STEP)
     }
 }

@@ -16,7 +16,7 @@ impl<'a> Edit<'a> {
     /// Merges a patch into each of some values. Of nested values, the inner one comes first.
     pub fn merge(
         &mut self,
-        mut values: Vec<Value<'a>>,
+        mut values: Vec<Value<'_>>,
         patch: &'a Document,
         steps: &mut Steps,
     ) -> Result<(), Limit> {
@@ -26,16 +26,16 @@ impl<'a> Edit<'a> {
         values.sort_unstable_by_key(|value| Reverse(value.span().start));
         values.dedup_by_key(|value| value.span().start);
         // The values that are done, and their new texts. Those inside the next value come last.
-        let mut done: Vec<(Value<'a>, Vec<u8>)> = Vec::new();
+        let mut done: Vec<(Value<'_>, Vec<u8>)> = Vec::new();
         for value in values {
             check_depth(value.depth(), patch)?;
             steps.take(patch.value().text().len() * ADDED_BYTE_STEPS)?;
-            let mut inner = Edit::new(value.text());
+            let mut inner = Edit::default();
             while let Some((part, text)) = done.pop_if(|(it, _)| it.span().end <= value.span().end)
             {
                 inner.replace(part.within(value), text);
             }
-            let target = inner.apply(steps)?;
+            let target = inner.apply(value.text(), steps)?;
             let mut text = Vec::with_capacity(target.len());
             merge(Value::root(&target), patch.value(), &mut text, steps)?;
             done.push((value, text));

@@ -60,8 +60,14 @@ impl Number {
         float.is_finite().then_some(Number::Float(float))
     }
 
-    /// Appends the canonical text.
-    pub fn put(self, out: &mut Vec<u8>) {
+    /// The canonical text.
+    pub fn to_text(self) -> Vec<u8> {
+        let mut text = Vec::new();
+        self.put(&mut text);
+        text
+    }
+
+    fn put(self, out: &mut Vec<u8>) {
         match self {
             Number::Integer(integer) => out.extend_from_slice(integer.to_string().as_bytes()),
             Number::Float(float) => {

@@ -201,7 +201,7 @@ impl<'a> Search<'a, '_> {
     }
 }
 
-/// The position that an index names. A negative index counts from the end.
-fn position(index: i64, len: usize) -> Option<usize> {
+/// The position that an index names. A negative index counts from the end, and may name none.
+pub fn position(index: i64, len: usize) -> Option<usize> {
     usize::try_from(index).ok().or_else(|| len.checked_add_signed(index as isize))
 }

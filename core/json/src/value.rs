@@ -23,6 +23,20 @@ pub enum Kind {
     Object,
 }
 
+impl Kind {
+    /// Its name, in lower case.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Null => "null",
+            Self::Boolean => "boolean",
+            Self::Number => "number",
+            Self::String => "string",
+            Self::Array => "array",
+            Self::Object => "object",
+        }
+    }
+}
+
 /// A value within a document.
 #[derive(Clone, Copy, Debug)]
 pub struct Value<'a> {
@@ -40,6 +54,16 @@ impl<'a> Value<'a> {
     pub fn root(document: &'a [u8]) -> Self {
         let end = u32::try_from(document.len()).expect("a document is shorter than 4 GB");
         Self { document, name_start: 0, start: 0, end, depth: 0 }
+    }
+
+    /// Appends an array with elements of these texts.
+    pub fn put_array(elements: impl Iterator<Item: AsRef<[u8]>>, out: &mut Vec<u8>) {
+        out.push(b'[');
+        for (at, element) in elements.enumerate() {
+            out.extend((at > 0).then_some(b','));
+            out.extend_from_slice(element.as_ref());
+        }
+        out.push(b']');
     }
 
     /// Its canonical text.
@@ -108,6 +132,11 @@ impl<'a> Value<'a> {
     #[inline]
     pub(crate) fn span(self) -> Range<usize> {
         self.start as usize..self.end as usize
+    }
+
+    /// The text of the document around it.
+    pub(crate) fn document(self) -> &'a [u8] {
+        self.document
     }
 
     /// The span with the name, if it has one.

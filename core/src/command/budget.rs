@@ -158,6 +158,12 @@ impl Budget {
         if self.stores.get() { self.take_room(bytes) } else { Ok(()) }
     }
 
+    /// Fails as a claim of these bytes would. Otherwise it claims nothing.
+    pub(super) fn foresee(&self, bytes: usize) -> Result<(), Stop<'static>> {
+        let fits = bytes <= self.unclaimed() && (!self.stores.get() || bytes <= self.room.get());
+        if fits { Ok(()) } else { self.claim(bytes) }
+    }
+
     /// Claims room for bytes that a write stores beside those that it returns.
     pub(super) fn claim_room(&self, bytes: usize) -> Result<(), Stop<'static>> {
         if self.granted.covers_all { self.take_room(bytes) } else { Ok(()) }

@@ -68,7 +68,7 @@ impl Reason {
 pub struct Unmergeable {
     name: &'static str,
     option: Option<&'static str>,
-    reason: Reason,
+    reason: &'static str,
 }
 
 impl Unmergeable {
@@ -76,7 +76,7 @@ impl Unmergeable {
     #[cold]
     pub fn put(&self, reply: &mut Reply<'_>) {
         let name = self.name.to_ascii_uppercase().replace('|', " ");
-        let reason = self.reason.text();
+        let reason = self.reason;
         let (space, option) = self.option.map_or(("", ""), |option| (" ", option));
         reply.error_format(format_args!(
             "ERR {name}{space}{option} is not available in an eventual keyspace: {reason}"
@@ -98,9 +98,13 @@ impl Spec {
 pub fn refusal_in_eventual(spec: &'static Spec, args: &Args<'_>) -> Option<Unmergeable> {
     let name = spec.name;
     match spec.merging_of(args) {
-        Merging::Refused(reason) => Some(Unmergeable { name, option: None, reason }),
+        // `Reason` is closed, so it has no variant for them.
+        Merging::Refused(_) if spec.is_of_documents() => {
+            Some(Unmergeable { name, option: None, reason: "JSON documents cannot be merged" })
+        }
+        Merging::Refused(reason) => Some(Unmergeable { name, option: None, reason: reason.text() }),
         Merging::RefusedWith(option, reason) => {
-            Some(Unmergeable { name, option: Some(option), reason })
+            Some(Unmergeable { name, option: Some(option), reason: reason.text() })
         }
         _ if spec.scope == Scope::Exec => refusal_within(args),
         _ => None,
@@ -110,7 +114,7 @@ pub fn refusal_in_eventual(spec: &'static Spec, args: &Args<'_>) -> Option<Unmer
 fn refusal_within(args: &Args<'_>) -> Option<Unmergeable> {
     let Transaction { watched, commands, .. } = Transaction::parse(args).ok()?;
     if !watched.is_empty() {
-        return Some(Unmergeable { name: "watch", option: None, reason: Reason::Watches });
+        return Some(Unmergeable { name: "watch", option: None, reason: Reason::Watches.text() });
     }
     commands.iter().find_map(|command| refusal_in_eventual(command.spec, &command.args))
 }
@@ -164,6 +168,8 @@ mod tests {
             ("HSETEX k FIELDS 1 f v FNX", "HSETEX FNX", "two nodes could both say yes"),
             ("PFADD k a", "PFADD", "a merge would lose the bits that other nodes have set"),
             ("GEORADIUS k 0 0 1 m STORE d", "GEORADIUS STORE", "it copies a whole value"),
+            ("JSON.SET k $ 1", "JSON.SET", "JSON documents cannot be merged"),
+            ("JSON.MGET a b $", "JSON.MGET", "JSON documents cannot be merged"),
             ("CHANGES 1 $", "CHANGES", "replicas have no common order of changes"),
         ] {
             let wanted = alloc::format!(

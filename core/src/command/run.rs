@@ -9,6 +9,7 @@ use crate::command::notes::Notes;
 use crate::command::spec::Spec;
 use crate::command::texts;
 use crate::command::transaction::{Queued, chance_at};
+use crate::command::types::json::Fault;
 use crate::config::{Bug, planted};
 use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
@@ -62,6 +63,8 @@ pub enum Stop<'a> {
     NoInput,
     /// The write would build more than this many bytes.
     OverBudget(usize),
+    /// An error of a command on documents.
+    Document(Fault<'a>),
 }
 
 impl From<WrongType> for Stop<'_> {
@@ -109,6 +112,7 @@ impl Refusal<'_> {
                 "ERR the write would store or return more than {}; nothing was changed",
                 Size(most)
             )),
+            Stop::Document(fault) => fault.put(reply),
             Stop::Checked | Stop::Overdue | Stop::Long => unreachable!("this is no refusal"),
         }
     }
@@ -164,6 +168,17 @@ impl<'s> Apply<'s> {
     /// The rules by which the write runs.
     pub(super) fn edition(&self) -> Edition {
         self.0.as_ref().map_or(Edition::Current, |keys| keys.spec.edition)
+    }
+
+    /// Like [`Keys::afford`], for arguments that take long to read. The leader's first run has no
+    /// time for those, and leaves their errors to the second.
+    pub(super) fn afford_arguments(&self, items: usize) -> Result<(), Stop<'static>> {
+        const CHECKED_MOST: usize = 16;
+        match &self.0 {
+            Some(keys) => keys.afford(items),
+            None if items > CHECKED_MOST => Err(Stop::Checked),
+            None => Ok(()),
+        }
     }
 
     /// The keys to change, once all arguments are read.

@@ -462,6 +462,7 @@ pub mod category {
         "@connection",
         "@transaction",
         "@scripting",
+        "@json",
     ];
     /// Keys of any kind.
     pub const KEYSPACE: u32 = 1;
@@ -505,6 +506,8 @@ pub mod category {
     pub const TRANSACTION: u32 = 1 << 19;
     /// Scripts.
     pub const SCRIPTING: u32 = 1 << 20;
+    /// JSON documents.
+    pub const JSON: u32 = 1 << 21;
 }
 
 /// The use of a key by a command.

@@ -13,6 +13,7 @@ use crate::command::scripts;
 use crate::command::sorted_sets::{combine, geo, members, pop, range};
 use crate::command::spec::Spec;
 use crate::command::streams;
+use crate::command::types::json;
 use crate::command::{bitmaps, comparisons, field_values, hyperloglog};
 use crate::command::{
     blocking, changes, channels, expiry, field_expiry, hashes, inspect, keys, lists, numbers, ring,
@@ -44,6 +45,10 @@ const FAMILIES: &[&[Spec]] = &[
     info::ROWS,
     inspect::ROWS,
     introspect::ROWS,
+    json::facts::ROWS,
+    json::get::ROWS,
+    json::set::ROWS,
+    json::update::ROWS,
     key_range::ROWS,
     keys::ROWS,
     keyspaces::ROWS,

@@ -505,7 +505,9 @@ fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         reply.null_array();
         return Ok(());
     }
-    let may_take_long = args.len() + transaction.items(store) > applying.steps;
+    // The cost of a path does not show before it is followed.
+    let may_take_long = args.len() + transaction.items(store) > applying.steps
+        || transaction.commands.iter().any(|it| it.spec.is_of_documents());
     let may_lack_room =
         budget.has_quota() && transaction.commands.iter().any(|it| it.spec.builds());
     let keys = if may_take_long || may_lack_room { transaction.keys() } else { None };

@@ -2,7 +2,7 @@
 //! one is kept, and has no effect. Other unknown names are typos, which must not pass unnoticed.
 
 const NAMES: &str = "\
-    @array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk \
+    @array @bloom @cms @cuckoo @search @tdigest @timeseries @topk \
     arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget \
     armset arnext arop arring arscan arseek arset client|import-source clusterscan \
     cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|cancelslotmigrations \
@@ -18,6 +18,11 @@ const NAMES: &str = "\
 /// The commands of the modules that come with Redis, and the many subcommands of DEBUG.
 const PREFIXES: [&str; 9] =
     ["bf.", "cf.", "cms.", "debug|", "ft.", "json.", "tdigest.", "topk.", "ts."];
+
+/// Whether a name belongs to JSON. Rules on these were kept before the table had the commands.
+pub(super) fn is_of_json(name: &str) -> bool {
+    name == "@json" || name.starts_with("json.")
+}
 
 /// Whether one of them has a name that the command table lacks. It is in lower case.
 pub(super) fn is_of_redis(name: &str) -> bool {

@@ -5,6 +5,7 @@
 
 use alloc::vec::Vec;
 
+use crate::command::access::absent::is_of_json;
 use crate::command::access::{Commands, PIN, category_named, join_selectors};
 use crate::command::spec::Spec;
 use crate::command::table;
@@ -63,6 +64,9 @@ fn level_of_rule(rule: &[u8]) -> Option<Level> {
     let Some(name) = rule.strip_prefix(['+', '-']) else {
         return (rule == "alldbs").then_some(Level::RELEASE_0_3);
     };
+    if is_of_json(name) {
+        return Some(Level::RELEASE_0_3);
+    }
     if name == "@all" || name.strip_prefix('@').and_then(category_named).is_some() {
         return None;
     }

@@ -20,6 +20,7 @@ use crate::command::spec::KeySpec;
 use crate::command::spec::access::{ACCESS, DELETE, RO};
 use crate::command::streams::read::split_by_stream;
 use crate::command::transaction::Queued;
+use crate::command::types::json;
 use crate::ids::{Key, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::ring::Level;
@@ -99,6 +100,8 @@ pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) 
         _ if !patterns(spec, &args).is_empty() => spread.sort(probe, rounds)?,
         _ if spread.keys.iter().all(|named| named.home == first) => spread.run_at(first, rounds),
         (Scope::SplitRead(how) | Scope::SplitWrite(how), _) => spread.split(how, rounds),
+        _ if spec.id == json::MGET => spread.split(Merge::ByKey, rounds),
+        _ if spec.id == json::MSET => spread.set_documents(probe, rounds)?,
         _ if spec.may_wait_for_entries() => spread.read_streams(probe, rounds)?,
         (_, [keys]) if keys.access & DELETE != 0 => spread.pop_from_first(probe, rounds)?,
         _ => spread.run_with_copies(probe, rounds)?,
@@ -165,6 +168,11 @@ impl<'a> Spread<'a> {
             let words = parts.entry(*home).or_insert_with(|| [self.args.at(0)].into());
             words.extend((*at..at + spec.step()).map(|at| self.args.at(at)));
         }
+        // The path of JSON.MGET stands behind all keys.
+        let end = self.keys.last().map_or(0, |last| last.at + last.spec.step());
+        for words in parts.values_mut() {
+            words.extend(self.args.iter().skip(end));
+        }
         let homes: Vec<PartitionId> = parts.keys().copied().collect();
         let order = self.keys.iter().map(|it| homes.partition_point(|home| *home < it.home));
         let calls = rounds.collect(|rounds| {
@@ -174,6 +182,26 @@ impl<'a> Spread<'a> {
             }
         });
         Pending::Split(calls, how.into(), order.collect())
+    }
+
+    /// JSON.MSET: no document may change if another one fails, so each is tried first.
+    fn set_documents(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
+        let try_each = |rounds: &mut Rounds| {
+            let mut by_key: Vec<_> = self.keys.iter().collect();
+            by_key.sort_by_key(|named| named.key);
+            let mut groups: Vec<_> = by_key.chunk_by(|a, b| a.key == b.key).collect();
+            groups.sort_by_key(|group| group[0].at);
+            for group in groups {
+                let places = group.iter().flat_map(|it| it.at..it.at + it.spec.step());
+                let words: Vec<_> =
+                    [0].into_iter().chain(places).map(|at| self.args.at(at)).collect();
+                let call =
+                    Call { action: Action::Try, words: &encode(&words), ..self.command.call() };
+                rounds.add(group[0].home, &call, false);
+            }
+        };
+        let error = probe.ask(rounds, try_each)?.into_iter().find(|it| it.starts_with(b"-"));
+        Some(error.map_or_else(|| self.split(Merge::AllOk, rounds), |it| Pending::Ready(it.into())))
     }
 
     /// XREAD and XREADGROUP: one call for each stream. No stream may deliver if another one fails,

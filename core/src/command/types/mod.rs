@@ -78,4 +78,12 @@ impl Keys<'_> {
         }
         self.store.set_module_text(key, value_type, text, deadline, version);
     }
+
+    /// Removes a key that has this type, and leaves the event of the command.
+    pub(super) fn remove_module_text(&mut self, name: &[u8], value_type: Type) {
+        let key = self.key(name);
+        let version = self.applying.version;
+        self.store.note_event_of(value_type, self.spec.event, key, version);
+        self.store.remove(key, version);
+    }
 }

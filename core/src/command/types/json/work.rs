@@ -1,0 +1,196 @@
+//! The frames around each read and write of documents. They count its time and its memory.
+//!
+//! The cost of a path shows only while it is followed. So a command works until its steps exceed
+//! the time that the turn has left. Then it stops as a long command, and begins again elsewhere.
+//!
+//! **Invariant: a write changes no key until all its new texts are built and claimed.**
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use driftless_json::{Document, Edit, Limit, Path, Steps, Value};
+
+use crate::command::run::{Apply, Done, Keys, Stop, View};
+use crate::command::types::json::fault::NO_KEY;
+use crate::resp::{Args, Reply};
+use crate::store::Type;
+
+/// The steps that take as long as an item of a read, and as one of a write. Items count towards
+/// the limit of a script, so these numbers are part of the format of the log.
+const STEPS_OF_READ_ITEM: u64 = 128;
+const STEPS_OF_WRITE_ITEM: u64 = 1024;
+/// The steps for parsing a byte of an argument.
+const STEPS_OF_PARSED_BYTE: usize = 2;
+
+/// The size of a document: that of the longest string.
+const DOCUMENT_MOST: usize = 512 << 20;
+const TOO_LONG: &str = "ERR the document would have more than 512 MB";
+
+/// One read.
+pub(super) struct Read<'v> {
+    view: View<'v>,
+    pub(super) steps: Steps,
+}
+
+impl<'v> Read<'v> {
+    /// Lets `read` write the reply, and takes that back if it stops.
+    pub(super) fn run<'a>(
+        args: &Args<'a>,
+        view: &View<'v>,
+        reply: &mut Reply<'_>,
+        read: impl FnOnce(&mut Self, &mut Reply<'_>) -> Done<'a>,
+    ) -> Done<'a> {
+        let pause = (view.reading.steps as u64).saturating_mul(STEPS_OF_READ_ITEM);
+        let mut steps = Steps::new(pause);
+        steps.allow(bytes_of(args));
+        steps.take(bytes_of(args) * STEPS_OF_PARSED_BYTE)?;
+        let start = reply.bytes_len();
+        read(&mut Self { view: *view, steps }, reply).inspect_err(|_| reply.truncate(start))
+    }
+
+    /// The text of a document.
+    pub(super) fn document(&mut self, name: &[u8]) -> Result<Option<&'v [u8]>, Stop<'static>> {
+        let text = self.view.look_module_text(name, Type::Json)?;
+        self.steps.allow(text.map_or(0, <[u8]>::len));
+        Ok(text)
+    }
+
+    /// The matches of a path. `None` without the key.
+    pub(super) fn select(
+        &mut self,
+        name: &[u8],
+        path: &Path,
+    ) -> Result<Option<Vec<Value<'v>>>, Stop<'static>> {
+        let Some(text) = self.document(name)? else { return Ok(None) };
+        Ok(Some(path.select(text, &mut self.steps)?))
+    }
+}
+
+/// Counts the parsing of a write's arguments. Its function calls this first.
+pub(super) fn afford_arguments(args: &Args<'_>, apply: &Apply<'_>) -> Done<'static> {
+    apply.afford_arguments(bytes_of(args) * STEPS_OF_PARSED_BYTE / STEPS_OF_WRITE_ITEM as usize)
+}
+
+/// The bytes of the arguments, without the name of the command, which the log leaves out.
+fn bytes_of(args: &Args<'_>) -> usize {
+    args.iter().skip(1).map(<[u8]>::len).sum()
+}
+
+/// One write.
+pub(super) struct Write<'a, 'k> {
+    keys: Keys<'k>,
+    steps: Steps,
+    /// The new texts, by the names of their keys. `None` removes the key.
+    drafts: BTreeMap<&'a [u8], Option<Vec<u8>>>,
+    /// The bytes by which the documents grow, and those of the arguments, which need no claim.
+    grown: usize,
+    free: usize,
+    /// The bytes of the reply.
+    pub(super) returned: usize,
+}
+
+impl<'a, 'k> Write<'a, 'k> {
+    /// Lets `write` draft its changes, and stores them unless it fails.
+    pub(super) fn run<R>(
+        args: &Args<'a>,
+        apply: Apply<'k>,
+        write: impl FnOnce(&mut Self) -> Result<R, Stop<'a>>,
+    ) -> Result<R, Stop<'a>> {
+        let keys = apply.keys()?;
+        let items = keys.applying.steps.saturating_sub(keys.applying.visited.get());
+        let mut steps = Steps::new((items as u64).saturating_mul(STEPS_OF_WRITE_ITEM));
+        let free = bytes_of(args);
+        steps.allow(free);
+        let mut this = Self { keys, steps, drafts: BTreeMap::new(), grown: 0, free, returned: 0 };
+        let result = write(&mut this);
+        if !matches!(result, Err(Stop::Long)) {
+            this.keys.afford((this.steps.taken() / STEPS_OF_WRITE_ITEM) as usize)?;
+        }
+        let result = result?;
+        this.store()?;
+        Ok(result)
+    }
+
+    /// Whether a key has a document.
+    pub(super) fn exists(&self, name: &[u8]) -> Result<bool, Stop<'static>> {
+        Ok(text_of(name, &self.drafts, &self.keys)?.is_some())
+    }
+
+    /// The bytes that it may still store or return.
+    pub(super) fn unclaimed(&self) -> usize {
+        self.keys.budget.unclaimed()
+    }
+
+    /// Gives a key a whole document.
+    pub(super) fn replace(&mut self, name: &'a [u8], document: Document) -> Done<'static> {
+        let old = text_of(name, &self.drafts, &self.keys)?.map_or(0, <[u8]>::len);
+        let text = document.into_text();
+        self.grown = self.growth_with(old, text.len())?;
+        self.drafts.insert(name, Some(text));
+        Ok(())
+    }
+
+    /// Removes a key that has a document.
+    pub(super) fn remove(&mut self, name: &'a [u8]) {
+        self.drafts.insert(name, None);
+    }
+
+    /// Lets `edit` choose changes to the text of a document, which must exist.
+    pub(super) fn edit<'new, R>(
+        &mut self,
+        name: &'a [u8],
+        edit: impl FnOnce(&[u8], &mut Edit<'new>, &mut Steps) -> Result<R, Stop<'a>>,
+    ) -> Result<R, Stop<'a>> {
+        let old = text_of(name, &self.drafts, &self.keys)?.ok_or(NO_KEY)?;
+        self.steps.allow(old.len());
+        let mut changes = Edit::default();
+        let result = edit(old, &mut changes, &mut self.steps)?;
+        if changes.count() > 0 {
+            self.grown = self.growth_with(old.len(), changes.result_len(old))?;
+            let new = changes.apply(old, &mut self.steps)?;
+            self.drafts.insert(name, Some(new));
+        }
+        Ok(result)
+    }
+
+    /// The growth with one more change of size. Fails before a text is built that cannot be stored.
+    fn growth_with(&self, old: usize, new: usize) -> Result<usize, Stop<'static>> {
+        if new > DOCUMENT_MOST.max(old) {
+            return Err(TOO_LONG.into());
+        }
+        let grown = self.grown + new.saturating_sub(old);
+        self.keys.budget.foresee(grown.saturating_sub(self.free))?;
+        Ok(grown)
+    }
+
+    fn store(mut self) -> Done<'static> {
+        self.keys.budget.claim(self.grown.saturating_sub(self.free))?;
+        self.keys.budget.set_stores(false);
+        self.keys.budget.claim(self.returned)?;
+        for (name, text) in self.drafts {
+            match text {
+                Some(text) => self.keys.set_module_text(name, Type::Json, &text),
+                None => self.keys.remove_module_text(name, Type::Json),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The text of a document, with the earlier changes of the same write.
+fn text_of<'t>(
+    name: &[u8],
+    drafts: &'t BTreeMap<&[u8], Option<Vec<u8>>>,
+    keys: &'t Keys<'_>,
+) -> Result<Option<&'t [u8]>, Stop<'static>> {
+    match drafts.get(name) {
+        Some(draft) => Ok(draft.as_deref()),
+        None => Ok(keys.module_text(name, Type::Json)?),
+    }
+}
+
+/// The bytes of a string, without its quotes and escapes.
+pub(super) fn string_len(string: Value<'_>, steps: &mut Steps) -> Result<usize, Limit> {
+    steps.take(string.text().len())?;
+    Ok(string.string().map_or(0, |bytes| bytes.len()))
+}
