@@ -6,6 +6,7 @@ mod crdt;
 mod entries;
 mod files;
 mod format1;
+mod json;
 mod lua;
 mod recording;
 mod restore;
@@ -39,6 +40,7 @@ pub use crdt::{batches, comparisons, records};
 pub use entries::entries;
 pub use files::files;
 pub use format1::format1;
+pub use json::{json, json_paths};
 pub use lua::{cjson, cmsgpack, lua, structs};
 pub use recording::recording;
 pub use restore::restore;
@@ -49,7 +51,7 @@ pub use texts::{answers, greeting, settings, stories};
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
 /// All decoders.
-pub const DECODERS: [Decoder; 27] = [
+pub const DECODERS: [Decoder; 29] = [
     ("resp", resp, resp_samples),
     ("arguments", arguments, arguments_samples),
     ("frames", frames, frames_samples),
@@ -73,6 +75,8 @@ pub const DECODERS: [Decoder; 27] = [
     ("cjson", cjson, lua::cjson_samples),
     ("cmsgpack", cmsgpack, lua::cmsgpack_samples),
     ("structs", structs, lua::structs_samples),
+    ("json", json, json::text_samples),
+    ("json_paths", json_paths, json::path_samples),
     ("answers", answers, texts::answers_samples),
     ("greeting", greeting, texts::greeting_samples),
     ("settings", settings, texts::settings_samples),

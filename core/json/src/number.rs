@@ -14,6 +14,9 @@ pub enum Number {
 }
 
 impl Number {
+    /// The steps for reading a number and printing one, which take longer than their bytes.
+    pub const STEPS: usize = 128;
+
     /// Reads a text that has the grammar of a number. Returns `None` if it is too large.
     pub(crate) fn parse(text: &[u8]) -> Option<Number> {
         let text = core::str::from_utf8(text).ok()?;

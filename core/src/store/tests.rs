@@ -10,7 +10,7 @@ use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::rng::{Chance, Seed};
 use crate::store::record::INLINE_MOST;
 use crate::store::slots::{Slots, prefix};
-use crate::store::{Kind, Store, Type, Value, Version};
+use crate::store::{Store, Type, Value, Version};
 use crate::time::WallTime;
 
 type Model = BTreeMap<(Keyspace, Vec<u8>), (Vec<u8>, Option<WallTime>, Version)>;

@@ -248,9 +248,10 @@ fn the_layer_rule_can_fail() {
 type Ban = (&'static [&'static str], &'static str, &'static str, &'static [&'static str]);
 
 /// The crates without a standard library.
-const CORES: &[&str] = &["core/src", "core/lua/src"];
+const CORES: &[&str] = &["core/src", "core/json/src", "core/lua/src"];
 /// The crates that must be deterministic.
-const PURE: &[&str] = &["core/src", "core/lua/src", "core/recording/src", "sim/src"];
+const PURE: &[&str] =
+    &["core/src", "core/json/src", "core/lua/src", "core/recording/src", "sim/src"];
 
 /// The checks of commands, and the owners of parked ones.
 const CLIENT_PARTS: &[&str] = &["core/src/engine/clients/admit", "core/src/engine/clients/parked"];

@@ -146,6 +146,16 @@ fn sources_of_scripts() {
 }
 
 #[test]
+fn texts_of_documents() {
+    check("json");
+}
+
+#[test]
+fn paths_in_documents() {
+    check("json_paths");
+}
+
+#[test]
 fn json_in_scripts() {
     check("cjson");
 }

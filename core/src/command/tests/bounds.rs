@@ -106,12 +106,16 @@ fn the_commands_of_a_transaction_share_its_bound() {
 
 #[test]
 fn a_read_beyond_its_bound_gets_only_an_error() {
-    let leader = filled();
+    let mut leader = filled();
+    leader.line(&format!("JSON.SET doc $ [[[\"{}\"]]]", "x".repeat(600)));
+    let indented = format!("JSON.GET doc INDENT {}", "-".repeat(100));
+    let of_documents =
+        ["JSON.GET doc $..*", "JSON.MGET doc doc .", "JSON.RESP doc $..*", &indented];
     let lines = "GET string, MGET string, GETRANGE string 0 -1, LRANGE list 0 -1, SMEMBERS set, \
         SUNION set set, SRANDMEMBER set -3, SSCAN set 0, HGETALL hash, HRANDFIELD hash -3, \
         HSCAN hash 0, ZRANGE sorted 0 -1, ZUNION 2 set sorted, ZRANDMEMBER sorted -3, KEYS *, \
         SCAN 0 COUNT 100, SORT_RO list ALPHA, GEORADIUS_RO sorted -180 -85 100 km";
-    for line in lines.split(", ") {
+    for line in lines.split(", ").chain(of_documents) {
         let mut out = Vec::new();
         let found = &Cell::default();
         let now = WallTime(leader.log);
@@ -140,5 +144,30 @@ fn only_writes_that_multiply_data_raise_the_level() {
     ] {
         let found = with_args(line, |args| multiplies(resolve(args).expect("a command"), args));
         assert_eq!(found, wanted, "{line}");
+    }
+}
+
+#[test]
+fn a_path_with_many_matches_cannot_multiply_a_value_beyond_the_bound() {
+    let text = format!("\"{}\"", "x".repeat(400));
+    for line in [
+        "JSON.SET doc $[*] @",
+        "JSON.MSET other $ 1 doc $[*] @",
+        "JSON.MERGE doc $[*] {\"a\":@}",
+        "JSON.ARRAPPEND doc $[*] @",
+        "JSON.STRAPPEND doc $[*][0] @",
+        "JSON.ARRPOP doc $[*]",
+    ] {
+        for steps in [0, usize::MAX] {
+            let mut leader = Leader::new();
+            let rows = format!("[{text}],").repeat(6);
+            assert_eq!(leader.line(&format!("JSON.SET doc $ [{rows}0]")), "+OK");
+            let before = leader.store.digest();
+            let line = line.replace('@', &format!("\"{}\"", "y".repeat(900)));
+            assert_eq!(write(&mut leader, &line, Some(BOUND), steps), OVER_BUDGET, "{line}");
+            assert_eq!(leader.store.digest(), before, "{line}");
+            // The part of a document that stays as it is does not count.
+            assert_eq!(write(&mut leader, "JSON.SET doc $[6] 1", Some(BOUND), steps), "+OK");
+        }
     }
 }

@@ -38,6 +38,11 @@ const SAMPLES: &str = "APPEND text $, BITFIELD new SET u8 99999 1, BITOP NOT new
     HINCRBYFLOAT hash $ 1, HMSET hash $ 1, HPERSIST hash FIELDS 1 f, \
     HPEXPIRE hash 9000 FIELDS 1 f, HPEXPIREAT hash 9000 FIELDS 1 f, HSET hash $ 1, \
     HSETEX hash FIELDS 1 $ 1, HSETNX hash $ 1, INCR $, INCRBY $ 1, INCRBYFLOAT $ 1, \
+    JSON.ARRAPPEND doc .rows[*] \"$\", JSON.ARRINSERT doc .rows[*] 0 \"$\", JSON.ARRPOP doc .list, \
+    JSON.ARRTRIM doc .list 1 0, JSON.CLEAR doc, JSON.DEL doc .list, JSON.FORGET doc, \
+    JSON.MERGE doc .rows[*] \"$\", JSON.MSET doc .rows[*] \"$\", JSON.NUMINCRBY doc .n 0.1, \
+    JSON.NUMMULTBY doc .n 1e15, JSON.SET doc .rows[*] \"$\", JSON.STRAPPEND doc .list[*] \"$\", \
+    JSON.TOGGLE doc .on, \
     LINSERT list BEFORE $ $, LMOVE list new LEFT LEFT, LMPOP 1 list LEFT, LPOP list, \
     LPUSH list $, LPUSHX list $, LREM list 0 $, LSET list 0 $$, LTRIM list 1 0, MOVE text 1, \
     MSET new $, MSETEX 1 new $, MSETNX new $, PERSIST text, PEXPIRE text 9000, \
@@ -62,7 +67,8 @@ fn filled() -> Leader {
     let mut leader = Leader::new();
     let lines = "SET text $, RPUSH list $, SADD set $, ZADD sorted 1 $, HSET hash f $, \
         GEOADD places 1 1 m 1 1 $, XADD stream 1-1 f $, XGROUP CREATE stream g 0, \
-        XREADGROUP GROUP g c STREAMS stream >";
+        XREADGROUP GROUP g c STREAMS stream >, \
+        JSON.SET doc . {\"rows\":[[],[],[],[],[],[]],\"list\":[\"$\"],\"n\":1,\"on\":true}";
     let entries = (2..100).map(|id| format!("XADD stream 1-{id} f v"));
     for line in lines.split(", ").map(String::from).chain(entries) {
         assert!(!leader.line(&line.replace('$', &"x".repeat(LARGE))).starts_with('-'), "{line}");

@@ -209,3 +209,26 @@ fn streams() {
          XSETID s 5 -> xsetid s",
     );
 }
+
+#[test]
+fn documents() {
+    check(
+        &mut with_events("Edn"),
+        r#"JSON.SET d $ {"a":[1],"s":"","on":true} -> new d, json.set d
+         JSON.SET d $ 1 NX ->
+         JSON.MSET d $.n 1 e $ 2 d $.n 2 -> json.mset d, new e, json.mset e
+         JSON.MSET d $.n 1 f $.n 2 ->
+         JSON.MERGE d $ {"n":3} -> json.merge d
+         JSON.NUMINCRBY d $.n 1 -> json.numincrby d
+         JSON.NUMINCRBY d $.s 1 ->
+         JSON.STRAPPEND d $.s "x" -> json.strappend d
+         JSON.TOGGLE d $.on -> json.toggle d
+         JSON.ARRPOP d $.a -> json.arrpop d
+         JSON.ARRPOP d $.a ->
+         JSON.CLEAR d $.a ->
+         JSON.FORGET d $.a -> json.del d
+         JSON.DEL d $.a ->
+         JSON.DEL d -> json.del d"#,
+    );
+    check(&mut with_events("Eg$"), "JSON.SET d $ 1 ->\nDEL d -> del d");
+}

@@ -15,6 +15,7 @@ mod hash_model;
 mod hashes;
 mod hyperloglog;
 mod integer_sets;
+mod json;
 mod lists;
 mod model;
 mod operations;

@@ -8,6 +8,7 @@ mod events;
 mod eventual;
 mod hard_limit;
 mod histories;
+mod json;
 mod large;
 mod largest_items;
 mod leaders;

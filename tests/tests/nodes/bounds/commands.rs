@@ -6,7 +6,9 @@ use driftless_core::command::{Spec, every, may_join};
 use driftless_core::rdb;
 use driftless_tests::cluster::{Cluster, until};
 
-use crate::bounds::requests::{self, HASH, LIST, NEW, SET, SORTED_SET, STREAM, STRING, key_of};
+use crate::bounds::requests::{
+    self, DOCUMENT, HASH, LIST, NEW, SET, SORTED_SET, STREAM, STRING, key_of,
+};
 use crate::bounds::{BOUND, Client, LARGE, REPEATS, capped, encoded, error, serves, small_node};
 
 /// The groups of commands on data. One request of each of their rows must get past its arguments.
@@ -16,6 +18,7 @@ const DATA: &[&str] = &[
     "geo",
     "hash",
     "hyperloglog",
+    "json",
     "list",
     "pubsub",
     "set",
@@ -24,7 +27,8 @@ const DATA: &[&str] = &[
     "string",
 ];
 /// Rows of these groups that have no result.
-const ALWAYS_REFUSED: &[&str] = &["object", "object|freq", "pubsub", "xgroup", "xinfo"];
+const ALWAYS_REFUSED: &[&str] =
+    &["json.debug", "object", "object|freq", "pubsub", "xgroup", "xinfo"];
 /// These need a payload, or another keyspace in the same partition.
 const TESTED_APART: &[&str] = &["move", "restore"];
 
@@ -49,7 +53,7 @@ fn no_command_of_the_table_ends_a_node() {
 #[test]
 fn no_command_on_eventual_keys_ends_a_node() {
     let cluster = small_node(&["--eventual", "0"]);
-    let merges = |spec: &Spec| !matches!(spec.docs.group, "list" | "stream");
+    let merges = |spec: &Spec| !matches!(spec.docs.group, "json" | "list" | "stream");
     for spec in every().filter(|spec| may_join(spec) && merges(spec)) {
         walk(&cluster, spec);
     }
@@ -88,6 +92,7 @@ fn fill(client: &mut Client, spec: &Spec) {
     client.run(&["FLUSHDB"]);
     match key_of(spec) {
         LIST => _ = client.call(&[&["RPUSH", LIST, large], &[""; REPEATS][..]].concat()),
+        DOCUMENT => client.run(&["JSON.SET", DOCUMENT, "$", &format!("[[\"{large}\"]]")]),
         SET => client.run(&["SADD", SET, large]),
         HASH => client.run(&["HSET", HASH, "1", large]),
         SORTED_SET if spec.docs.group == "geo" => {

@@ -11,6 +11,7 @@ pub(crate) const SET: &str = "{t}set";
 pub(crate) const HASH: &str = "{t}hash";
 pub(crate) const SORTED_SET: &str = "{t}sorted";
 pub(crate) const STREAM: &str = "{t}stream";
+pub(crate) const DOCUMENT: &str = "{t}document";
 /// Stands for a new key, which differs for each command of a transaction.
 pub(crate) const NEW: &str = "{t}new";
 
@@ -31,6 +32,7 @@ pub(crate) fn key_of(spec: &Spec) -> &'static str {
         _ if spec.name.starts_with("sort") => LIST,
         "string" | "hash" if spec.name.contains("incr") || spec.name.contains("decr") => NEW,
         "hyperloglog" => NEW,
+        "json" => DOCUMENT,
         "list" => LIST,
         "set" => SET,
         "hash" => HASH,
@@ -92,6 +94,8 @@ impl Request<'_> {
             ("by-pattern" | "get-pattern", _) => return format!("{STRING}*"),
             ("destination" | "destkey" | "dst" | "newkey", _) if group != "list" => NEW,
             (_, "key") => key_of(self.spec),
+            ("path", _) if group == "json" => return format!("$[{}0]", "0,".repeat(self.repeats)),
+            ("value", _) if self.spec.name == "json.strappend" => "\"1\"",
             ("count" | "num-matches", _) => self.count,
             ("offset", _) if group == "string" => "500000000",
             ("id", _) if self.spec.name.starts_with("xread") => "0",

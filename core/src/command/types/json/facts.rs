@@ -3,7 +3,7 @@
 //! With a legacy path, each has its own reply to a missing key, to a missing value and to one of
 //! another kind. Those are the replies of Redis, however little they have in common.
 
-use driftless_json::{Document, Kind, Limit, Number, Steps, Value, position};
+use driftless_json::{Document, Kind, Number, Steps, Value, position};
 
 use crate::command::connection::{container, help};
 use crate::command::numbers::integer;
@@ -15,7 +15,7 @@ use crate::command::types::json::fault::{NO_KEY, type_name, wrong_kind};
 use crate::command::types::json::target::Target;
 use crate::command::types::json::work::{Read, string_len};
 use crate::command::types::json::{GROUP, KEY_AND_PATH, PATH, SINCE, TYPE, VALUE, reading};
-use crate::resp::{Args, Proto, Reply};
+use crate::resp::{Args, MOST_DEPTH, Proto, Reply};
 
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
@@ -43,7 +43,13 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     reading("json.type", -2, type_of, "Returns the types of values.").arguments(KEY_AND_PATH),
 ];
 
-type Put = Result<(), Limit>;
+/// The levels of a value in JSON.RESP. Nodes read each other's replies only to a certain depth, and
+/// a transaction adds some levels.
+const RESP_LEVELS: usize = 24;
+const TOO_DEEP: &str = "ERR JSON.RESP returns at most 24 levels: use JSON.GET";
+const _: () = assert!(RESP_LEVELS + 4 <= MOST_DEPTH);
+
+type Put = Done<'static>;
 
 /// The replies of a command that finds nothing to report. `None` stands for null.
 struct Otherwise<'a> {
@@ -77,14 +83,14 @@ fn report<'a>(
         (None, _) => otherwise.no_key.map_or_else(|| null(reply), Err),
         (Some([]), true) => otherwise.no_match.map_or_else(|| null(reply), Err),
         (Some([first, ..]), true) => match lacked(first) {
-            None => Ok(put(*first, reply)?),
+            None => put(*first, reply),
             Some(kind) if otherwise.is_wrong_type => Err(wrong_kind(kind, *first)),
             Some(kind) => Err(target.lacks(kind)),
         },
         (Some(all), false) => {
             reply.array(all.len());
             all.iter().try_for_each(|value| match lacked(value) {
-                None => Ok(put(*value, reply)?),
+                None => put(*value, reply),
                 Some(_) => null(reply),
             })
         }
@@ -117,7 +123,8 @@ fn ask<'a>(
 /// JSON.STRLEN key [path].
 fn strlen<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let put = |string: Value<'_>, steps: &mut Steps, reply: &mut Reply<'_>| {
-        string_len(string, steps).map(|len| reply.count(len as u64))
+        reply.count(string_len(string, steps)? as u64);
+        Ok(())
     };
     ask(args, view, Some(Kind::String), Otherwise::usual, put, reply)
 }
@@ -139,7 +146,8 @@ fn objlen<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 }
 
 fn put_count(value: Value<'_>, steps: &mut Steps, reply: &mut Reply<'_>) -> Put {
-    value.count(steps).map(|count| reply.count(count as u64))
+    reply.count(value.count(steps)? as u64);
+    Ok(())
 }
 
 /// JSON.OBJKEYS key [path].
@@ -164,20 +172,27 @@ fn put_names(object: Value<'_>, steps: &mut Steps, reply: &mut Reply<'_>) -> Put
 /// JSON.RESP key [path].
 fn resp<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let otherwise = |target: &Target<'a>| Otherwise { no_key: None, ..Otherwise::usual(target) };
-    ask(args, view, None, otherwise, put_value, reply)
+    let put = |value: Value<'_>, steps: &mut Steps, reply: &mut Reply<'_>| {
+        put_value(value, RESP_LEVELS, steps, reply)
+    };
+    ask(args, view, None, otherwise, put, reply)
 }
 
 /// An array or an object becomes a list that begins with its bracket.
-fn put_value(value: Value<'_>, steps: &mut Steps, reply: &mut Reply<'_>) -> Put {
+fn put_value(value: Value<'_>, levels: usize, steps: &mut Steps, reply: &mut Reply<'_>) -> Put {
     match value.kind() {
         Kind::Null => reply.null(),
         Kind::Boolean => reply.simple(if value.text() == b"true" { "true" } else { "false" }),
-        Kind::Number => put_number(value.number(), reply),
+        Kind::Number => {
+            steps.spend(Number::STEPS)?;
+            put_number(value.number(), reply);
+        }
         Kind::String => {
             steps.take(value.text().len())?;
             reply.bulk(&value.string().unwrap_or_default());
         }
         kind @ (Kind::Array | Kind::Object) => {
+            let levels = levels.checked_sub(1).ok_or(TOO_DEEP)?;
             let has_names = kind == Kind::Object;
             reply.array(1 + value.count(steps)? * if has_names { 2 } else { 1 });
             reply.simple(if has_names { "{" } else { "[" });
@@ -186,7 +201,7 @@ fn put_value(value: Value<'_>, steps: &mut Steps, reply: &mut Reply<'_>) -> Put 
                 if has_names {
                     reply.bulk(&child.name());
                 }
-                put_value(child, steps, reply)?;
+                put_value(child, levels, steps, reply)?;
             }
         }
     }

@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use driftless_json::{Layout, Limit, Steps, Value, quote};
+use driftless_json::{Layout, Limit, PATH_BYTES_MAX, Steps, Value, quote};
 
 use crate::command::run::{Done, Stop, View};
 use crate::command::spec::access::{ACCESS, RO};
@@ -28,6 +28,9 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .keys(&[KeySpec::new(Places::Range { first: 1, last: -2, step: 1 }, RO | ACCESS)])
         .arguments(&[KEY.multiple(), PATH]),
 ];
+
+/// A parsed path is far larger than its text.
+const LONG_PATHS: &str = "ERR the paths are longer than 64 KB together";
 
 /// JSON.GET key [INDENT indent] [NEWLINE newline] [SPACE space] [path ...].
 fn get<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
@@ -58,6 +61,7 @@ fn options_of_get<'a>(args: &Args<'a>) -> Result<(Layout<'a>, Vec<Target<'a>>), 
     let mut layout = Layout::default();
     let mut targets = Vec::new();
     let mut seen = BTreeSet::new();
+    let mut room = PATH_BYTES_MAX;
     let mut words = args.iter().skip(2);
     while let Some(word) = words.next() {
         let is = |option: &str| word.eq_ignore_ascii_case(option.as_bytes());
@@ -69,6 +73,7 @@ fn options_of_get<'a>(args: &Args<'a>) -> Result<(Layout<'a>, Vec<Target<'a>>), 
             layout.space = words.next().ok_or(texts::SYNTAX)?;
         } else if !is("NOESCAPE") && seen.insert(word) {
             targets.push(Target::parse(word)?);
+            room = room.checked_sub(word.len()).ok_or(LONG_PATHS)?;
         }
     }
     if targets.is_empty() {

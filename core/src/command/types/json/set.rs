@@ -140,11 +140,15 @@ fn mset<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         return Err(Stop::Arity);
     }
     afford_arguments(args, &apply)?;
-    let assignments = (1..args.len()).step_by(3).map(|at| Assignment::parse(args, at));
-    let assignments: Vec<_> = assignments.collect::<Result<_, _>>()?;
+    let places = (1..args.len()).step_by(3);
+    // A parsed path is far larger than its text, so only the values are kept.
+    let values = places.clone().map(|at| Assignment::parse(args, at).map(|it| it.value));
+    let values: Vec<_> = values.collect::<Result<_, _>>()?;
     Write::run(args, apply, |write| {
-        assignments.into_iter().try_for_each(|assignment| {
-            let absent = assignment.target.absent();
+        places.zip(values).try_for_each(|(at, value)| {
+            let target = Target::parse(args.at(at + 1))?;
+            let absent = target.absent();
+            let assignment = Assignment { name: args.at(at), target, value };
             assignment.draft(Mode::Set, write)?.then_some(()).ok_or(absent)
         })
     })?;

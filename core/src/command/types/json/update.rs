@@ -49,9 +49,6 @@ pub(in crate::command) const ROWS: &[Spec] = &[
 const OUT_OF_BOUNDS: &str = "ERR index out of bounds";
 const OVERFLOW: &str = "ERR result is not a number";
 
-/// The steps for reading a number and printing another, which take longer than their bytes.
-const ARITHMETIC_STEPS: usize = 128;
-
 /// The result at one match.
 #[derive(Debug)]
 enum Outcome {
@@ -279,7 +276,7 @@ fn calculate<'a>(
     let operand = Document::parse(args.at(3))?;
     let operand = operand.value().number().ok_or(wrong_kind(Kind::Number, operand.value()))?;
     let outcomes = Outcomes::of(args, apply, target, Kind::Number, |old, edit, steps| {
-        steps.spend(ARITHMETIC_STEPS)?;
+        steps.spend(Number::STEPS)?;
         let new = old.number().and_then(|old| operation(old, operand)).ok_or(OVERFLOW)?;
         edit.replace(old, new.to_text());
         Ok(Outcome::Number(new))

@@ -1,0 +1,22 @@
+//! Tables that pin the stored format, and properties of random documents.
+
+mod properties;
+mod tables;
+
+use driftless_json::{Document, Limit, Path, Steps};
+
+fn canonical(text: &str) -> String {
+    match Document::parse(text.as_bytes()) {
+        Ok(document) => String::from_utf8(document.into_text()).unwrap(),
+        Err(error) => error.to_string(),
+    }
+}
+
+/// The texts of the matches, and the steps that it takes to find them.
+fn select(path: &str, text: &str) -> Result<(Vec<String>, u64), Limit> {
+    let mut steps = Steps::new(u64::MAX);
+    steps.allow(text.len());
+    let matches = Path::parse(path.as_bytes()).unwrap().select(text.as_bytes(), &mut steps)?;
+    let texts = matches.iter().map(|value| String::from_utf8(value.text().into()).unwrap());
+    Ok((texts.collect(), steps.taken()))
+}

@@ -1,0 +1,120 @@
+//! Logs replay by these results, so none of them may change.
+
+use driftless_json::{Limit, Path};
+
+use crate::{canonical, select};
+
+/// Checks lines of `input -> output`.
+fn check(table: &str, function: impl Fn(&str) -> String) {
+    let inputs = table.lines().map(|line| line.trim().split_once(" ->").unwrap().0);
+    let found: Vec<_> = inputs.map(|input| format!("{input} -> {}", function(input))).collect();
+    let wanted: Vec<_> = table.lines().map(str::trim).collect();
+    assert_eq!(found.iter().map(|line| line.trim()).collect::<Vec<_>>(), wanted);
+}
+
+#[test]
+fn a_value_has_one_text() {
+    check(
+        r#"-0 -> -0.0
+        12.500 -> 12.5
+        3E3 -> 3000.0
+        0.00002 -> 0.00002
+        0.000002 -> 2e-6
+        2e15 -> 2000000000000000.0
+        2e16 -> 2e16
+        1e-999 -> 0.0
+        0.1000000000000000055 -> 0.1
+        -9223372036854775808 -> -9223372036854775808
+        18446744073709551615 -> 18446744073709551615
+        28446744073709551615 -> 2.844674407370955e19
+        "\u0041\/\u000a\u001B\u007e" -> "A/\n\u001b~"
+        "\uD834\uDD1E" -> "𝄞"
+        [ { } , [ ] ] -> [{},[]]
+        {"x":1,"y":2,"\u0078":[3]} -> {"x":[3],"y":2}"#,
+        canonical,
+    );
+}
+
+#[test]
+fn an_error_names_its_place_and_its_cause() {
+    check(
+        r#"nul -> invalid JSON at offset 0: expected a value
+        [1,] -> invalid JSON at offset 3: expected a value
+        [1 2] -> invalid JSON at offset 3: expected ',' or ']'
+        {"a" 1} -> invalid JSON at offset 5: expected ':'
+        {"a":1 -> invalid JSON at offset 6: expected ',' or '}'
+        {a:1} -> invalid JSON at offset 1: expected a name in double quotes
+        1 1 -> invalid JSON at offset 2: expected the end of the text
+        -07 -> invalid JSON at offset 3: a number has a leading zero
+        1. -> invalid JSON at offset 2: expected a digit
+        -1e309 -> invalid JSON at offset 6: a number is out of range
+        "a -> invalid JSON at offset 2: a string has no end
+        "\'" -> invalid JSON at offset 1: an invalid escape
+        "\udc00" -> invalid JSON at offset 7: an invalid \u escape"#,
+        canonical,
+    );
+    check(
+        "$x -> invalid path at offset 1: expected '.' or '['
+        $.. -> invalid path at offset 3: expected a name
+        $[1 -> invalid path at offset 3: expected ']'
+        $[x] -> invalid path at offset 2: expected an index, or a name in quotes
+        $['a',1] -> invalid path at offset 6: expected a name in quotes
+        $[9223372036854775808] -> invalid path at offset 2: expected an integer of 64 bits
+        $[::0] -> invalid path at offset 5: the step of a slice must be positive
+        $[?(1)] -> invalid path at offset 5: expected a comparison
+        $[?(@==[])] -> invalid path at offset 7: expected a path or a scalar value
+        $[?(@=~'a')] -> invalid path at offset 7: regular expressions (=~) are not supported
+        $[?(@] -> invalid path at offset 5: expected ')'
+        $[?@[?@[?@[?@[?@]]]]] -> invalid path at offset 15: filters and parentheses nest too deeply",
+        |path| Path::parse(path.as_bytes()).unwrap_err().to_string(),
+    );
+}
+
+#[test]
+fn a_path_has_fixed_matches_and_steps() {
+    let text = r#"{"n":2,"v":[1,2.0,"3",{"n":4}],"a b":{"n":[5]}}"#;
+    check(
+        r#"n -> 2 in 69
+        $['a b'].n[0] -> 5 in 244
+        .v[-1].n -> 4 in 350
+        $.v[2,0,2,9] -> "3" 1 "3" in 357
+        $.v[-9:3:2] -> 1 "3" in 275
+        $.v[3:1] -> in 127
+        $..n -> 2 4 [5] in 567
+        $.*.* -> 1 2.0 "3" {"n":4} [5] in 336
+        $.v[?(@==$.n)] -> 2.0 in 472
+        $.v[?(@>=1&&@<2||@.n)] -> 1 {"n":4} in 547
+        $.v[?(@.n!=4)] -> 1 2.0 "3" in 385
+        $.v[?(@<'4')] -> "3" in 352"#,
+        |path| {
+            let (matches, steps) = select(path, text).unwrap();
+            [matches, vec![format!("in {steps}")]].concat().join(" ")
+        },
+    );
+}
+
+#[test]
+fn the_limits_are_exact() {
+    let nested = |levels: usize| "[".repeat(levels) + &"]".repeat(levels);
+    assert_eq!(canonical(&nested(128)), nested(128));
+    let too_deep = "invalid JSON at offset 128: more than 128 levels of nesting";
+    assert_eq!(canonical(&nested(129)), too_deep);
+    assert_eq!(canonical(&"[".repeat(1 << 20)), too_deep);
+
+    assert!(Path::parse(&vec![b'a'; 64 << 10]).is_ok());
+    assert!(Path::parse(&vec![b'a'; (64 << 10) + 1]).is_err());
+
+    let zeros = |count: usize| format!("[{}0]", "0,".repeat(count - 1));
+    assert_eq!(select("$[*]", &zeros(1 << 20)).unwrap().0.len(), 1 << 20);
+    assert_eq!(select("$[*]", &zeros((1 << 20) + 1)), Err(Limit::Matches));
+    assert_eq!(select(&format!("${}.x", "..*".repeat(20)), &nested(128)), Err(Limit::Steps));
+}
+
+#[test]
+fn steps_grow_in_proportion_to_the_document() {
+    let document = |rows| format!("[{}0]", r#"{"id":7,"tags":["a","b"]},"#.repeat(rows));
+    for path in ["$[-1]", "$..id", "$[?(@.id==$[0].id)].tags[1]"] {
+        let [small, large] = [1_000, 10_000].map(|rows| select(path, &document(rows)).unwrap().1);
+        assert!((9 * small..=11 * small).contains(&large), "{path}: {small} and {large}");
+    }
+}
