@@ -224,10 +224,10 @@ fn resolve_duplicates(members: &mut [Member], out: &mut Vec<u8>) {
         return;
     }
 
-    let mut groups: Vec<&[Member]> = members.chunk_by(same_name).collect();
-    groups.sort_unstable_by_key(|group| group[0].end);
+    let mut runs: Vec<&[Member]> = members.chunk_by(same_name).collect();
+    runs.sort_unstable_by_key(|run| run[0].end);
     let mut kept = Vec::new();
-    for last in groups.iter().filter_map(|group| group.last()) {
+    for last in runs.iter().filter_map(|run| run.last()) {
         kept.extend_from_slice(&out[last.name.start..last.end]);
         kept.push(b',');
     }

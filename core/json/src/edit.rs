@@ -46,7 +46,7 @@ impl<'a> Edit<'a> {
         self.splice(old.span(), text.into(), Comma::None);
     }
 
-    /// Adds a member at the end of an object that has none of that name. The name is canonical text.
+    /// Adds a member at the end of an object that lacks it. The name is canonical text.
     pub fn add(&mut self, object: Value<'_>, name: &[u8], new: &Document) -> Result<(), Limit> {
         assert_eq!(object.kind(), Kind::Object, "only objects have members");
         check_depth(object.depth() + 1, new)?;

@@ -54,8 +54,8 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// A count that stops with [`Limit::Pause`] after `pause` steps. The caller can then begin again
-    /// in a place where it has more time.
+    /// A count that stops with [`Limit::Pause`] after `pause` steps. The caller can then begin
+    /// again in a place where it has more time.
     pub fn new(pause: u64) -> Self {
         Self { taken: 0, allowed: BASE_STEPS, pause }
     }

@@ -45,7 +45,7 @@ pub(crate) fn end(text: &[u8], start: usize) -> usize {
     text.len()
 }
 
-/// Moves the string at the start of `rest` to `out`, in canonical form. Its first byte is the quote.
+/// Moves the string at the start of `rest` to `out`, in canonical form. It begins with a quote.
 pub(crate) fn compact(rest: &mut &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
     let quote = rest[0];
     *rest = &rest[1..];

@@ -522,7 +522,9 @@ fn only_calls_of_c_need_unsafe_code() {
 /// Cargo skips the kinds of tests that a crate has switched off, because it has none.
 #[test]
 fn no_test_is_in_a_target_without_tests() {
-    for source in sources(&["core/lua/src", "core/recording/src", "tests/src/bin/page"]) {
+    for source in
+        sources(&["core/json/src", "core/lua/src", "core/recording/src", "tests/src/bin/page"])
+    {
         let path = source.path.display();
         assert!(!source.code.contains("#[test]"), "{path}: remove `test = false` from its crate");
     }

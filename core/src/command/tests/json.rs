@@ -49,7 +49,7 @@ fn several_keys_and_paths() {
          JSON.GET a n . n -> $19 {"n":2,".":{"n":2}}
          JSON.GET a n $["x"] -> $23 {"n":[2],"$[\"x\"]":[]}
          JSON.GET a n x -> -ERR Path 'x' does not exist
-         JSON.GET a $ INDENT - NEWLINE / SPACE _ -> $19 [/-{/--"n":_2/-}/]
+         JSON.GET a $ INDENT - NEWLINE / SPACE _ -> $18 [/-{/--"n":_2/-}/]
          JSON.GET a INDENT -> -ERR syntax error
          JSON.GET c $ -> $-1"#,
     );
@@ -179,7 +179,7 @@ fn a_write_counts_the_whole_document() {
             items_of_last(&mut leader, usize::MAX).expect("it has all the time")
         })
     });
-    assert_eq!(items, [[0; 3]; 2]);
+    assert_eq!(items, [[7, 393, 252], [64, 3921, 2515]]);
 }
 
 #[test]

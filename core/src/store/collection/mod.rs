@@ -165,7 +165,12 @@ impl Collection {
 
     /// Hands over the pages, to be freed little by little.
     pub(super) fn discard(self, waste: &mut Waste) {
-        if let Form::Large(large) = self.form {
+        // The text of a module is one page, which each write replaces. If it waited, a transaction
+        // would keep a copy for each of its commands.
+        let is_one_text = self.kind.kind().is_none();
+        if let Form::Large(large) = self.form
+            && !is_one_text
+        {
             large.discard(waste);
         }
     }
