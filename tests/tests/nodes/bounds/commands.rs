@@ -38,7 +38,9 @@ fn no_command_of_the_table_ends_a_node() {
     for spec in every() {
         let answers = walk(&cluster, spec);
         let has_run = |answer: &Answer| match answer {
-            Answer::Error(text) => text.contains("more than") || text.contains("exceeds"),
+            Answer::Error(text) => {
+                ["more than", "exceeds", "too many times"].iter().any(|bound| text.contains(bound))
+            }
             _ => true,
         };
         let needs_result = DATA.contains(&spec.docs.group) && !ALWAYS_REFUSED.contains(&spec.name);
