@@ -131,12 +131,15 @@ impl<'a> Piece<'a> {
     /// The items of its calls, and of the collections that they name.
     fn most_items(self, store: &Store) -> usize {
         let mut items = Call::each(self.calls()).map(|call| call.items()).sum();
+        let mut has_path = false;
         each_command(self.calls(), |it| {
+            has_path |= it.spec.is_of_documents();
             for value in keys_of(it.spec, &it.args, it.keyspace).filter_map(|key| store.get(key)) {
                 items += if let Content::Items(all) = value.content { all.len() } else { 0 };
             }
         });
-        items
+        // The cost of a path does not show before it is followed.
+        if has_path { usize::MAX } else { items }
     }
 
     /// A draft has run these calls. If one is malformed all the same, all replicas stop there.
