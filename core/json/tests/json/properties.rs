@@ -119,7 +119,7 @@ fn white_space_does_not_change_the_text() {
 fn a_float_keeps_its_bits_and_has_one_text() {
     let mut dice = Dice(1);
     for _ in 0..20 * SEEDS {
-        let digits = dice.below(1 << 30) * dice.below(1 << 30) >> dice.below(60);
+        let digits = (dice.below(1 << 30) * dice.below(1 << 30)) >> dice.below(60);
         let digits = format!("{digits:0width$}", width = 2 + dice.below(20));
         let (whole, fraction) = digits.split_at(1 + dice.below(digits.len() - 1));
         let text = format!("{}.{fraction}", whole.parse::<u64>().unwrap());
