@@ -13,6 +13,7 @@ mod merge;
 mod number;
 mod path;
 mod select;
+mod sorted;
 mod string;
 mod value;
 
@@ -23,5 +24,6 @@ pub use limit::{DEPTH_MAX, Limit, MATCHES_MAX, PATH_BYTES_MAX, Steps};
 pub use number::Number;
 pub use path::{Path, Place};
 pub use select::position;
+pub use sorted::sorted;
 pub use string::quote;
 pub use value::{Children, Kind, Value};

@@ -69,7 +69,7 @@ pub(super) fn is_of_module(spec: &Spec) -> bool {
 pub(crate) fn needs_module(spec: &Spec, args: &Args<'_>) -> Option<Level> {
     let payload = (spec.id == RESTORE).then(|| args.get(3))??;
     let (id, _) = rdb::id_in(payload).ok()?;
-    ModuleType::of_id(id).map(|row| row.level)
+    ModuleType::of_name_in(id).map(|row| row.level)
 }
 
 /// The row with which a cluster of this level runs a command.
@@ -83,6 +83,8 @@ pub(crate) fn restoring_modules<'s>(spec: &'s Spec, args: &Args<'_>, level: Leve
 }
 
 const BUSY: &str = "BUSYKEY Target key name already exists.";
+const OTHER_ENCODING: &str = "ERR Bad data format: Driftless reads ReJSON-RL only in encoding 3. \
+                              For encoding 4 and others, copy the key by JSON.GET and JSON.SET";
 const NEGATIVE_TTL: &str = "ERR Invalid TTL value, must be >= 0";
 const NEGATIVE_IDLETIME: &str = "ERR Invalid IDLETIME value, must be >= 0";
 const WRONG_FREQ: &str = "ERR Invalid FREQ value, must be >= 0 and <= 255";
@@ -213,7 +215,7 @@ impl Restored {
     }
 
     fn of_module(id: ModuleId, mut fields: Source<'_>, keys: &Keys<'_>) -> Result<Self, Refused> {
-        let row = ModuleType::of_id(id).ok_or(Malformed)?;
+        let row = ModuleType::of_id(id).ok_or(Refused(Stop::Error(OTHER_ENCODING)))?;
         let mut survey = Survey { keys, kind: None };
         let string = fields.module_string(&mut survey)?;
         if !fields.rest().is_empty() {

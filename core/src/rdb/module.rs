@@ -51,6 +51,16 @@ impl ModuleId {
         Self(number)
     }
 
+    /// The inverse of [`Self::of_number`].
+    pub fn number(self) -> u64 {
+        self.0
+    }
+
+    /// Whether both name the same type.
+    pub fn has_name_of(self, other: Self) -> bool {
+        self.0 >> ENCODING_BITS == other.0 >> ENCODING_BITS
+    }
+
     /// The name that TYPE replies with.
     pub fn name(self) -> String {
         let letter = |at| LETTERS[(self.0 >> (ENCODING_BITS + LETTER_BITS * at)) as usize % 64];

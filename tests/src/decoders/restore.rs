@@ -25,7 +25,7 @@ pub fn restore(bytes: &[u8]) {
     assert!(restores(&mut store, b"second", &again), "each value can be restored from its dump");
     let [first, second] = [&b"first"[..], b"second"].map(|name| {
         let content = store.get(Key { keyspace: Keyspace(0), name }).expect("it exists").content;
-        (content.kind(), dump(&store, name).map(|payload| payload.len()))
+        (content.value_type(), dump(&store, name).map(|payload| payload.len()))
     });
     assert_eq!(first, second, "a dump holds the whole value");
 }

@@ -27,11 +27,21 @@ pub struct ModuleType {
     pub level: Level,
     /// The encoding in which RDB files and DUMP hold the text, as one string.
     pub id: ModuleId,
-    /// The command that returns the text of a key.
+    /// The file of Redis's module, without its extension.
+    pub module: &'static str,
+    /// The command that returns the text of a key. HTTP and lines show that text as JSON.
     pub reads: &'static str,
+    /// The command that gives a missing key a text, and its argument between the two.
+    pub writes: [&'static str; 2],
     /// Checks a text of unknown origin, and appends it in the form that the store has.
     pub normalize: fn(&[u8], &mut Vec<u8>) -> Result<(), Malformed>,
+    /// The same, in a form that all copies of a value share, whichever server has kept them.
+    pub comparable: Comparable,
 }
+
+/// Takes a text, the buffer for its form, and the receiver of the numbers that the form leaves out
+/// because their last digit may differ between servers.
+pub type Comparable = fn(&[u8], &mut Vec<u8>, &mut dyn FnMut(f64)) -> Result<(), Malformed>;
 
 impl ModuleType {
     /// The row of a type. `None` for the six types that need no module.
@@ -42,6 +52,11 @@ impl ModuleType {
     /// The row that reads an encoding.
     pub fn of_id(id: ModuleId) -> Option<&'static Self> {
         MODULE_TYPES.iter().find(|row| row.id == id)
+    }
+
+    /// The row of the type that an id names, even if it cannot read that encoding.
+    pub fn of_name_in(id: ModuleId) -> Option<&'static Self> {
+        MODULE_TYPES.iter().find(|row| row.id.has_name_of(id))
     }
 }
 

@@ -28,7 +28,12 @@ pub(super) const TYPE: ModuleType = ModuleType {
     value_type: Type::Json,
     level: Level::RELEASE_0_7,
     id: ModuleId::new(Type::Json.name(), 3),
+    module: "rejson",
     reads: "JSON.GET",
+    writes: ["JSON.SET", "$"],
+    comparable: |text, out, floats| {
+        driftless_json::sorted(text, out, floats).map_err(|_| Malformed)
+    },
     normalize: |text, out| driftless_json::compact(text, out).map(drop).map_err(|_| Malformed),
 };
 
