@@ -1,10 +1,52 @@
 //! Whole values of any type, as the commands of Redis read them.
 
-use driftless_core::store::Kind;
+use driftless_core::command::types::ModuleType;
+use driftless_core::store::{Kind, Type};
 
 use crate::answer::Answer;
 
-/// The type with this name, as TYPE replies with it. `None` for a missing key or an unknown type.
+/// How the commands of Redis reach a type.
+#[derive(Clone, Copy, Debug)]
+#[doc(hidden)]
+pub enum Shape {
+    /// By the commands of one of its own types.
+    Plain(Kind),
+    /// As one text, by the commands of a module.
+    Module(&'static ModuleType),
+}
+
+impl Shape {
+    /// That of the type with this name, as TYPE replies with it. `None` for a missing key or an
+    /// unknown type.
+    pub fn named(name: &str) -> Option<Self> {
+        let value_type = Type::named(name.as_bytes())?;
+        value_type.kind().map(Self::Plain).or_else(|| ModuleType::of(value_type).map(Self::Module))
+    }
+
+    /// The inverse of [`Self::named`].
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Plain(kind) => kind.name(),
+            Self::Module(row) => row.value_type.name(),
+        }
+    }
+
+    /// The command that reads the whole value of a key. The text of a module is one element.
+    pub fn read_command(self, key: &[u8]) -> Vec<&[u8]> {
+        match self {
+            Self::Plain(kind) => read_command(kind, key),
+            Self::Module(row) => vec![row.reads.as_bytes(), key],
+        }
+    }
+}
+
+/// Whether an error says that a key has another type. The JSON module has its own text for that.
+#[doc(hidden)]
+pub fn is_wrong_type(error: &str) -> bool {
+    error.starts_with("WRONGTYPE") || error.ends_with("Existing key has wrong Redis type")
+}
+
+/// The kind with this name, as TYPE replies with it. `None` for a missing key or any other type.
 pub fn kind_named(name: &str) -> Option<Kind> {
     Kind::ALL.into_iter().find(|kind| kind.name() == name)
 }

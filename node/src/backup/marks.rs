@@ -19,6 +19,12 @@ pub(super) const HEADER: &[u8] = b"*2\r\n$4\r\nECHO\r\n$18\r\ndriftless backup 1
 /// The first word of each mark.
 pub(super) const OWNER: &[u8] = b"driftless";
 
+/// Stands before the first JSON document. Releases before 0.7.0 ignore unknown notes, and would
+/// load an RDB file without its documents. But 0.6.0 refuses a file with a wrong rule of a user,
+/// and shows that rule.
+pub(super) const DOCUMENTS: Note<'static> =
+    Note::User(b"JSON-documents", b"this-backup-needs-Driftless-0.7.0-or-later");
+
 /// The bytes that begin the records of an RDB file, other than keys.
 pub(super) mod opcode {
     /// Redis: what modules attach to a key. Valkey: slots that were arriving.
@@ -66,14 +72,16 @@ impl<'a> Note<'a> {
         }
     }
 
-    /// Reads `NAME TEXT`. `None` for a note of a later release, which this one may ignore.
+    /// Reads `NAME TEXT`. `None` for a note that may be ignored, such as one of a later release.
     pub(super) fn parse(text: &'a [u8]) -> Option<Self> {
         let (name, text) = first_word(text)?;
         let number = || str::from_utf8(text).ok()?.parse().ok();
         match name {
             b"time" => number().map(Self::Time),
             b"keys" => number().map(Self::Keys),
-            b"user" => first_word(text).map(|(name, rules)| Self::User(name, rules)),
+            b"user" => first_word(text)
+                .map(|(name, rules)| Self::User(name, rules))
+                .filter(|user| *user != DOCUMENTS),
             b"setting" => first_word(text).map(|(name, value)| Self::Setting(name, value)),
             b"ring" => first_word(text).map(|(name, value)| Self::Ring(name, value)),
             b"remark" => Some(Self::Remark(text)),

@@ -2,10 +2,8 @@
 
 use std::io;
 
-use driftless_core::rdb::Payload;
-
 use crate::backup::invalid;
-use crate::backup::script::{Fault, Script};
+use crate::backup::script::{Body, Fault, Script};
 
 /// Passes on the short commands that give a key the value in a payload of DUMP.
 pub fn each_part(
@@ -14,9 +12,8 @@ pub fn each_part(
     mut each: impl FnMut(&[&[u8]]) -> io::Result<()>,
 ) -> io::Result<()> {
     let unreadable = || invalid("the value has an unknown form");
-    let (form, body) = Payload::open(payload).and_then(Payload::body).map_err(|_| unreadable())?;
-    let mut script = Script::new(name, None, &mut each);
-    script.add(form, body).and_then(|()| script.finish()).map_err(|fault| match fault {
+    let body = Body::of(payload).map_err(|_| unreadable())?;
+    Script::new(name, None, &mut each).finish_with(body).map_err(|fault| match fault {
         Fault::Malformed => unreadable(),
         Fault::Io(error) => error,
     })

@@ -5,6 +5,7 @@
 mod commands;
 mod cut;
 mod frame;
+mod indexes;
 mod input;
 mod rdb;
 mod words;
@@ -88,7 +89,7 @@ pub struct Contents {
     pub users: Vec<User>,
     /// The place, the name and the value of each setting.
     pub settings: Vec<(Place, Vec<u8>, Vec<u8>)>,
-    /// What has no commands, by its kind, such as `keys of the module type ReJSON-RL`.
+    /// What has no commands, by its kind, such as `keys of the module type vectorset`.
     pub skipped: BTreeMap<String, Skipped>,
     /// What the person who loads the file should know.
     pub warnings: Vec<String>,

@@ -1,15 +1,18 @@
 //! The commands that create one key, from its value in the format of Redis.
 //!
 //! They replace an older key, so a load can be repeated. Unlike RESTORE, they take values of any
-//! size, and work in eventual keyspaces and in old servers.
+//! size, and work in eventual keyspaces and in old servers. Only the value of a module, such as a
+//! JSON document, always stays in one command.
 
 mod stream;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io;
 
 use driftless_core::bytes::Malformed;
-use driftless_core::rdb::{Form, HashField, Piece, Sink, Source};
+use driftless_core::command::types::ModuleType;
+use driftless_core::rdb::{Form, HashField, Payload, Piece, Sink, Source};
 
 /// Bytes of values in one command: half of the smallest request that a node may be limited to. Only
 /// a single element exceeds them.
@@ -38,6 +41,24 @@ impl From<Malformed> for Fault {
 impl From<io::Error> for Fault {
     fn from(error: io::Error) -> Self {
         Self::Io(error)
+    }
+}
+
+/// The value in a payload of DUMP.
+#[derive(Clone, Copy)]
+pub(super) enum Body<'a> {
+    Plain(Form, &'a [u8]),
+    /// The fields behind the id of a module.
+    Module(&'static ModuleType, &'a [u8]),
+}
+
+impl<'a> Body<'a> {
+    pub(super) fn of(payload: &'a [u8]) -> Result<Self, Malformed> {
+        let payload = Payload::open(payload)?;
+        if let Some((id, fields)) = payload.module() {
+            return Ok(Self::Module(ModuleType::of_id(id).ok_or(Malformed)?, fields.rest()));
+        }
+        payload.body().map(|(form, body)| Self::Plain(form, body))
     }
 }
 
@@ -76,6 +97,20 @@ impl<'a, 'e> Script<'a, 'e> {
             return stream::add(self, form, body);
         }
         decode(form, body, self)
+    }
+
+    /// Adds the whole value, and emits the last commands.
+    pub(super) fn finish_with(mut self, body: Body<'_>) -> Result<(), Fault> {
+        match body {
+            Body::Plain(form, body) => self.add(form, body)?,
+            Body::Module(row, fields) => {
+                let text = module_text(fields)?;
+                let [command, argument] = row.writes;
+                self.begin()?;
+                self.command(command, &[argument.as_bytes(), &text])?;
+            }
+        }
+        self.finish()
     }
 
     /// Emits the last commands.
@@ -189,6 +224,13 @@ pub(super) fn decode(
     let mut source = Source::new(body);
     source.value(form, sink)?;
     if source.rest().is_empty() { Ok(()) } else { Err(Fault::Malformed) }
+}
+
+/// The text in the fields of a module's value. No byte may follow them.
+pub(super) fn module_text(fields: &[u8]) -> Result<Cow<'_, [u8]>, Fault> {
+    let mut source = Source::new(fields);
+    let text = source.module_string(&mut Survey(|_: Piece<'_>| ()))?;
+    if source.rest().is_empty() { Ok(text) } else { Err(Fault::Malformed) }
 }
 
 pub(super) fn is_stream(form: Form) -> bool {

@@ -13,6 +13,8 @@ use driftless_core::rdb::{Version, checksum};
 
 /// The first version with auxiliary fields, which every backup has.
 pub(super) const LOWEST: Version = Version(7);
+/// The first version with the values of modules.
+pub(super) const MODULES: Version = Version(8);
 /// The version of Redis 5 and 6.
 pub(super) const STREAMED: Version = Version(9);
 /// The first version with libraries of functions.

@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use driftless_core::rdb::{self, Payload, Version, checksum, put_length, put_string};
+use driftless_core::rdb::{self, Version, checksum, put_length, put_string};
 
 use crate::answer::put_command;
 use crate::backup::gzip::Compressor;
-use crate::backup::marks::{HEADER, Note, OWNER, end_text, opcode, put_mark};
-use crate::backup::script::{Fault, Script};
+use crate::backup::marks::{DOCUMENTS, HEADER, Note, OWNER, end_text, opcode, put_mark};
+use crate::backup::script::{Body, Fault, Script};
 use crate::backup::sink::Sink;
 use crate::backup::{invalid, older, version};
 
@@ -55,6 +55,7 @@ pub struct Writer {
     /// The version of RDB that the contents so far need.
     needs: Version,
     keeps_active_times: bool,
+    has_documents: bool,
     keyspace: Option<u8>,
     keys: u64,
 }
@@ -105,6 +106,7 @@ impl Writer {
             out,
             needs: version::LOWEST,
             keeps_active_times: true,
+            has_documents: false,
             keyspace: None,
             keys: 0,
         };
@@ -133,34 +135,38 @@ impl Writer {
     ) -> io::Result<()> {
         let unreadable =
             || invalid(format!("the value of \"{}\" has an unknown form", name.escape_ascii()));
-        let (mut form, mut body) = open(payload).ok_or_else(unreadable)?;
+        let mut body = open(payload).ok_or_else(unreadable)?;
         let older;
-        if form == rdb::Form::Stream3 && !self.keeps_active_times {
-            older = older::without_active_times(body).map_err(|_| unreadable())?;
-            (form, body) = (rdb::Form::Stream2, &older);
+        if let Body::Plain(rdb::Form::Stream3, stream) = body
+            && !self.keeps_active_times
+        {
+            older = older::without_active_times(stream).map_err(|_| unreadable())?;
+            body = Body::Plain(rdb::Form::Stream2, &older);
+        }
+        if matches!(body, Body::Module(..)) && !std::mem::replace(&mut self.has_documents, true) {
+            self.note(DOCUMENTS)?;
         }
         self.select(keyspace);
         self.keys += 1;
-        self.needs = self.needs.max(form.version());
+        self.needs = self.needs.max(version_of(body));
         let out = &mut self.out;
         if self.form == Form::Rdb {
             if let Some(at) = expires_at_ms {
                 out.buffer.push(opcode::EXPIRE_MS);
                 out.buffer.extend(at.to_le_bytes());
             }
-            out.buffer.push(form.byte());
-            put_string(&mut out.buffer, name);
-            return body.chunks(BUFFER_BYTES).try_for_each(|part| {
-                out.buffer.extend_from_slice(part);
-                out.spill()
-            });
+            return put_head(&mut out.buffer, name, body).chunks(BUFFER_BYTES).try_for_each(
+                |part| {
+                    out.buffer.extend_from_slice(part);
+                    out.spill()
+                },
+            );
         }
         let mut emit = |words: &[&[u8]]| {
             put_command(&mut out.buffer, words);
             out.spill()
         };
-        let mut script = Script::new(name, expires_at_ms, &mut emit);
-        script.add(form, body).and_then(|()| script.finish()).map_err(|fault| match fault {
+        Script::new(name, expires_at_ms, &mut emit).finish_with(body).map_err(|fault| match fault {
             Fault::Malformed => unreadable(),
             Fault::Io(error) => error,
         })
@@ -280,10 +286,33 @@ impl Writer {
     }
 }
 
-/// The form and the body of a payload, unless only Valkey could read it.
-fn open(payload: &[u8]) -> Option<(rdb::Form, &[u8])> {
-    let (form, body) = Payload::open(payload).and_then(Payload::body).ok()?;
-    (form.version() != Version::VALKEY).then_some((form, body))
+/// The value in a payload, unless only Valkey could read it.
+fn open(payload: &[u8]) -> Option<Body<'_>> {
+    Body::of(payload).ok().filter(|body| version_of(*body) != Version::VALKEY)
+}
+
+fn version_of(body: Body<'_>) -> Version {
+    match body {
+        Body::Plain(form, _) => form.version(),
+        Body::Module(..) => version::MODULES,
+    }
+}
+
+/// Appends the start of a key's record in an RDB file. Returns the bytes that complete it.
+fn put_head<'b>(out: &mut Vec<u8>, name: &[u8], body: Body<'b>) -> &'b [u8] {
+    match body {
+        Body::Plain(form, rest) => {
+            out.push(form.byte());
+            put_string(out, name);
+            rest
+        }
+        Body::Module(row, fields) => {
+            out.push(rdb::MODULE);
+            put_string(out, name);
+            put_length(out, row.id.number());
+            fields
+        }
+    }
 }
 
 /// The bytes of a backup on their way to the file.

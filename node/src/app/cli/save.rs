@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use driftless::answer;
 use driftless::backup::{Form, Format, Writer};
-use driftless::value::{elements, kind_named, read_command};
+use driftless::value::{Shape, elements, is_wrong_type};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::rdb::{self, HashField};
 use driftless_core::store::Kind;
@@ -45,7 +45,7 @@ const ELEMENTS: usize = 1_000;
 /// A key with its value and its deadline, if it has one.
 struct Entry {
     key: Vec<u8>,
-    kind: Kind,
+    shape: Shape,
     /// See [`elements`]. A stream has one: its payload of DUMP.
     elements: Vec<Vec<u8>>,
     ends_at: Option<u64>,
@@ -232,17 +232,17 @@ fn look(
 ) -> io::Result<Vec<Entry>> {
     let keys = with_types(connection, keys, again)?;
     let mut found = Vec::with_capacity(keys.len());
-    let commands = keys.iter().flat_map(|(key, kind)| {
+    let commands = keys.iter().flat_map(|(key, shape)| {
         let deadline = || vec![b"PEXPIRETIME", &key[..]];
-        let is_stream = *kind == Kind::Stream;
-        let read = if is_stream { vec![b"DUMP", &key[..]] } else { read_command(*kind, key) };
+        let is_stream = matches!(shape, Shape::Plain(Kind::Stream));
+        let read = if is_stream { vec![b"DUMP", &key[..]] } else { shape.read_command(key) };
         [deadline(), read, deadline()]
     });
     let mut answers = connection.call_many(commands)?.into_iter();
     let mut next = || answers.next().ok_or_else(unexpected);
-    for (key, kind) in keys {
+    for (key, shape) in keys {
         let all = (next()?, next()?, next()?);
-        let has_new_type = matches!(&all.1, Answer::Error(text) if text.starts_with("WRONGTYPE"));
+        let has_new_type = matches!(&all.1, Answer::Error(text) if is_wrong_type(text));
         if has_new_type || [&all.0, &all.1, &all.2].into_iter().any(is_for_now) {
             again.push(key);
             continue;
@@ -254,7 +254,7 @@ fn look(
             (Answer::Integer(before), Answer::Integer(after)) if before == after && after >= -1 => {
                 let ends_at = u64::try_from(after).ok();
                 let fields_end = BTreeMap::new();
-                found.push(Entry { key, kind, elements, ends_at, fields_end });
+                found.push(Entry { key, shape, elements, ends_at, fields_end });
             }
             (Answer::Integer(_), Answer::Integer(_)) => again.push(key),
             _ => return Err(unexpected()),
@@ -268,7 +268,7 @@ fn with_types(
     connection: &mut Connection,
     keys: Vec<Vec<u8>>,
     again: &mut Vec<Vec<u8>>,
-) -> io::Result<Vec<(Vec<u8>, Kind)>> {
+) -> io::Result<Vec<(Vec<u8>, Shape)>> {
     let types = connection.call_many(keys.iter().map(|key| [b"TYPE", &key[..]]))?;
     let mut found = Vec::with_capacity(keys.len());
     for (key, answer) in keys.into_iter().zip(types) {
@@ -277,8 +277,8 @@ fn with_types(
             continue;
         }
         let Answer::Simple(name) = refused(answer)? else { return Err(unexpected()) };
-        match kind_named(&name) {
-            Some(kind) => found.push((key, kind)),
+        match Shape::named(&name) {
+            Some(shape) => found.push((key, shape)),
             None if name == "none" => (),
             None => return Err(io::Error::other(format!("keys of type {name} cannot be saved"))),
         }
@@ -293,7 +293,14 @@ impl Entry {
         let pairs = || self.elements.chunks_exact(2).map(|pair| (&pair[0][..], &pair[1][..]));
         let mut payload = Vec::new();
         let out = &mut payload;
-        match self.kind {
+        let kind = match self.shape {
+            Shape::Plain(kind) => kind,
+            Shape::Module(row) => {
+                rdb::put_module_payload(out, row.id, &self.elements.concat());
+                return Ok(payload);
+            }
+        };
+        match kind {
             Kind::Stream => return Ok(self.elements.concat()),
             Kind::String => {
                 rdb::put_payload(out, |out| {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use driftless_core::command::types::MODULE_TYPES;
 use driftless_core::room::parse_bytes;
 
 use super::directives::{self, Form, Row, Use};
@@ -22,7 +23,7 @@ const NOT_SHOWN: [&str; 9] = [
 ];
 
 /// The packages of Redis 8 load these for everybody, so such a line does not show that a client
-/// needs them. A key of theirs ends the start.
+/// needs them. A key of a type that Driftless lacks ends the start.
 const BUNDLED_MODULES: [&str; 4] = ["redisbloom", "redisearch", "redistimeseries", "rejson"];
 
 /// The last value of each directive, and all users.
@@ -102,7 +103,11 @@ impl Config {
             }
         }
         for module in &self.modules {
-            tracing::warn!("ignores loadmodule: the commands of {module} are missing");
+            if MODULE_TYPES.iter().any(|row| row.module == *module) {
+                tracing::info!("ignores loadmodule: the commands of {module} are built in");
+            } else {
+                tracing::warn!("ignores loadmodule: the commands of {module} are missing");
+            }
         }
         let reason = "ignores databases: there are always 16";
         match self.number::<u32>("databases") {

@@ -62,7 +62,8 @@ impl Draft {
         }
         let (release, cause) = match self.needs.0 {
             ..=7 => ("3.2", "its header"),
-            8..=9 => ("5.0", "streams"),
+            8 => ("4.0", "JSON documents, which also need the JSON module"),
+            9 => ("5.0", "streams"),
             10 => ("7.0", "functions, or streams after XGROUP or a deletion"),
             11..=12 => ("7.4", "hash fields with a TTL"),
             13.. => ("8.8", "stream entries that XNACK has released"),

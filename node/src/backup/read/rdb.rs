@@ -1,15 +1,18 @@
 //! Reading an RDB file: a magic word with a version, records, an end, and a checksum.
 //!
-//! One string or one stream is in memory at a time. Other values pass element by element.
+//! One string, stream or document is in memory at a time. Other values pass element by element.
 
 use std::io::{self, Read};
 
-use driftless_core::rdb::{Form, Piece, Source, Version, put_payload};
+use driftless_core::command::types::ModuleType;
+use driftless_core::rdb::{Form, MODULE, ModuleId, Piece, Source, Version, put_payload};
 
 use super::frame::Framer;
-use super::{Place, Reading, commands};
+use super::{Place, Reading, commands, indexes};
 use crate::backup::marks::{Note, OWNER, opcode};
-use crate::backup::script::{Fault, PART_BYTES, Script, Survey, decode, is_stream};
+use crate::backup::script::{
+    Body, Fault, PART_BYTES, Script, Survey, decode, is_stream, module_text,
+};
 use crate::backup::{invalid, resembles};
 
 /// The bytes with which all known versions begin.
@@ -18,11 +21,10 @@ const OLDEST: Version = Version(2);
 /// Earlier versions end without a checksum.
 const SUMMED: Version = Version(5);
 
-/// The types of values that have no commands here.
-const MODULE: u8 = 7;
+/// A type of values that has no commands here.
 const ARRAY: u8 = 28;
 
-/// A check decodes strings and streams up to this size, and leaves larger ones to the checksum. So
+/// A check decodes single values up to this size, and leaves larger ones to the checksum. So
 /// a length that lies takes no more memory than this.
 const CHECKED_BYTES: usize = 8 << 20;
 /// `redis-cli --rdb -` passes on this many random digits behind the file.
@@ -100,10 +102,7 @@ impl Rdb<'_, '_, '_> {
                 opcode::IDLE => self.framer.lengths(1)?,
                 opcode::RESIZE_DB => self.framer.lengths(2)?,
                 opcode::SLOT_INFO => self.framer.lengths(3)?,
-                opcode::MODULE_AUX => {
-                    let kind = format!("records of the module {}", self.module()?);
-                    self.reading.skip(place, kind, None)?;
-                }
+                opcode::MODULE_AUX => self.module_record(place)?,
                 opcode::KEY_META if self.version == Version::VALKEY => {
                     let problem = "Valkey was importing slots: save the file again when it is done";
                     return Err(invalid(format!("{place}: {problem}")).into());
@@ -135,6 +134,15 @@ impl Rdb<'_, '_, '_> {
         Ok(())
     }
 
+    fn module_record(&mut self, place: Place) -> Result<(), Fault> {
+        let name = ModuleId::of_number(self.framer.length()?).name();
+        self.framer.begin(&[], CHECKED_BYTES);
+        self.framer.module_data()?;
+        let fields = self.framer.end().filter(|_| name == indexes::MODULE);
+        self.reading.contents.warnings.extend(fields.and_then(indexes::warning));
+        Ok(self.reading.skip(place, format!("records of the module {name}"), None)?)
+    }
+
     fn key(&mut self, byte: u8, expires_at: Option<u64>) -> Result<(), Fault> {
         let (place, form) = (Place::Byte(self.start), Form::of(byte, self.version));
         let is_array = byte == ARRAY && self.version != Version::VALKEY;
@@ -150,7 +158,15 @@ impl Rdb<'_, '_, '_> {
                 return self.value(&key, form, expires_at);
             }
             None if is_array => self.framer.sparse_array().map(|()| "arrays".to_owned())?,
-            None => format!("keys of the module type {}", self.module()?),
+            None => {
+                let id = ModuleId::of_number(self.framer.length()?);
+                if let Some(row) = ModuleType::of_id(id) {
+                    self.keys += 1;
+                    return self.module_value(&key, row, expires_at);
+                }
+                self.framer.module_data()?;
+                self.kind_of_unreadable(id)
+            }
         };
         Ok(self.reading.skip(place, kind, self.key.as_deref())?)
     }
@@ -184,14 +200,40 @@ impl Rdb<'_, '_, '_> {
         })
     }
 
-    /// Passes the data of a module. Returns the name of its type: nine letters of six bits each,
-    /// which stand before a version of ten bits.
-    fn module(&mut self) -> Result<String, Fault> {
-        const LETTERS: &[u8; 64] =
-            b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-        let id = self.framer.length()?;
+    fn module_value(
+        &mut self,
+        key: &[u8],
+        row: &'static ModuleType,
+        expires_at: Option<u64>,
+    ) -> Result<(), Fault> {
+        let place = Place::Byte(self.start);
+        self.framer.begin(&[], self.most);
         self.framer.module_data()?;
-        Ok((0..9).map(|at| char::from(LETTERS[(id >> (58 - 6 * at)) as usize & 63])).collect())
+        let Some(fields) = self.framer.end() else { return Ok(()) };
+        let Reading { target: Some(target), is_check: false, .. } = &mut *self.reading else {
+            return Ok((row.normalize)(&module_text(fields)?, &mut Vec::new())?);
+        };
+        let mut emit = |words: &[&[u8]]| target.command(place, words);
+        Script::new(key, expires_at, &mut emit).finish_with(Body::Module(row, fields))
+    }
+
+    /// What keys with this id are called. If only their encoding is unknown, it adds the way out to
+    /// the warnings.
+    fn kind_of_unreadable(&mut self, id: ModuleId) -> String {
+        let name = id.name();
+        let Some(row) = ModuleType::of_name_in(id) else {
+            return format!("keys of the module type {name}");
+        };
+        let way_out = format!(
+            "Driftless reads {name} only in encoding {}. `driftless follow --scan` copies such \
+             keys from a running server in any encoding",
+            row.id.encoding()
+        );
+        let warnings = &mut self.reading.contents.warnings;
+        if !warnings.contains(&way_out) {
+            warnings.push(way_out);
+        }
+        format!("keys of the module type {name} in encoding {}", id.encoding())
     }
 
     fn checksum(&mut self) -> Result<(), Fault> {
