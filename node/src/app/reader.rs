@@ -8,6 +8,7 @@
 
 mod budget;
 pub(super) mod digest;
+mod floats;
 mod packed;
 mod pieces;
 mod sizes;
@@ -17,6 +18,9 @@ use std::collections::VecDeque;
 use std::io;
 
 use driftless::answer::is_for_now;
+use driftless::value::is_wrong_type;
+use driftless_core::command::types::ModuleType;
+use driftless_core::rdb::{MODULE, Payload, put_module_payload};
 
 use super::replay::Words;
 use super::resp::{Answer, Connection, unexpected};
@@ -196,7 +200,45 @@ impl Reader {
     }
 
     fn dumps(&self, connection: &mut Connection, keys: &[Vec<u8>]) -> io::Result<Vec<Value>> {
-        let commands = keys.iter().flat_map(|key| [self.ttl_command(key), [b"DUMP", key]]);
+        let mut values = self.values(connection, keys.iter().map(|key| [b"DUMP", &key[..]]))?;
+        self.replace_unknown_encodings(connection, keys, &mut values)?;
+        Ok(values)
+    }
+
+    /// Asks for the text of each module's value whose payload has an encoding that Driftless lacks.
+    fn replace_unknown_encodings(
+        &self,
+        connection: &mut Connection,
+        keys: &[Vec<u8>],
+        values: &mut [Value],
+    ) -> io::Result<()> {
+        let rows = values.iter().map(row_of_unknown_encoding).enumerate();
+        let rows: Vec<_> = rows.filter_map(|(at, row)| Some((at, row?))).collect();
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let reads = rows.iter().map(|(at, row)| [row.reads.as_bytes(), &keys[*at]]);
+        for ((at, row), value) in rows.iter().zip(self.values(connection, reads)?) {
+            values[*at] = match value {
+                Value::Present(Dump { payload: text, expires_at }) => {
+                    let mut payload = Vec::new();
+                    put_module_payload(&mut payload, row.id, &text);
+                    Value::Present(Dump { payload, expires_at })
+                }
+                Value::Unreadable(why) if is_wrong_type(&why) => Value::Changed,
+                value => value,
+            };
+        }
+        Ok(())
+    }
+
+    /// Runs commands that each return a string for their key, and adds the expiry times.
+    fn values<'k>(
+        &self,
+        connection: &mut Connection,
+        reads: impl Iterator<Item = [&'k [u8]; 2]>,
+    ) -> io::Result<Vec<Value>> {
+        let commands = reads.flat_map(|[name, key]| [self.ttl_command(key), [name, key]]);
         let mut answers = final_answers(connection, commands)?.into_iter();
         let pairs = std::iter::from_fn(|| answers.next().zip(answers.next()));
         pairs.map(|(ttl, dump)| self.value(ttl, dump)).collect()
@@ -249,6 +291,13 @@ impl Reader {
             _ => Err(unexpected()),
         }
     }
+}
+
+fn row_of_unknown_encoding(value: &Value) -> Option<&'static ModuleType> {
+    let Value::Present(dump) = value else { return None };
+    let is_of_module = dump.payload.first() == Some(&MODULE);
+    let (id, _) = is_of_module.then(|| Payload::open(&dump.payload).ok()?.module())??;
+    ModuleType::of_name_in(id).filter(|row| row.id != id)
 }
 
 /// Runs commands. It fails if a reply asks for another attempt, so the errors among them are final.

@@ -1,13 +1,16 @@
 //! A digest of a key that does not depend on how a server encodes its value.
 
 use driftless_core::bytes::Malformed;
-use driftless_core::rdb::{HashField, Payload, Piece, Sink, StreamId};
+use driftless_core::command::types::ModuleType;
+use driftless_core::rdb::{HashField, ModuleId, Payload, Piece, Sink, Source, StreamId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::floats::Floats;
 use super::{Value, now};
 use crate::app::replay::{HORIZON, true_time};
 
 pub(in crate::app) const ONLY_TARGET: &str = "only the target has it";
+const NO_SUCH_TYPE: &str = "Driftless has no such type";
 /// Expiry times may differ by this many milliseconds: each failover can add a message delay.
 const TOLERANCE_MS: u64 = 1_000;
 
@@ -18,8 +21,16 @@ pub(in crate::app) type Found = Result<Option<Digest>, String>;
 pub(in crate::app) struct Digest {
     /// The sum of the hashes of all pieces, and their number.
     value: (u64, u64),
+    /// The numbers of a document.
+    floats: Floats,
     /// The expiry time of the key (0) and of each field (the hash of its name), in order.
     expiries: Vec<(u64, i64)>,
+}
+
+impl Digest {
+    fn has_value_of(&self, other: &Self) -> bool {
+        self.value == other.value && self.floats.is_near(&other.floats)
+    }
 }
 
 /// How a key differs, if it does.
@@ -31,7 +42,7 @@ pub(in crate::app) fn difference(source: &Found, target: &Found) -> Option<Strin
         (_, Err(why)) => return Some(format!("cannot be read on the target: {why}")),
         (Ok(Some(_)), Ok(None)) => "only the source has it",
         (Ok(None), Ok(Some(_))) => ONLY_TARGET,
-        (Ok(Some(one)), Ok(Some(other))) if one.value != other.value => "the values differ",
+        (Ok(Some(one)), Ok(Some(other))) if !one.has_value_of(other) => "the values differ",
         (Ok(Some(Digest { expiries: one, .. })), Ok(Some(Digest { expiries: other, .. })))
             if one.len() != other.len() || !one.iter().zip(other).all(is_near) =>
         {
@@ -74,11 +85,25 @@ struct Hasher {
 
 impl Hasher {
     fn finish(mut self, payload: &[u8], expires_at: Option<i64>) -> Found {
-        let read = Payload::open(payload).and_then(|it| it.read(&mut self));
-        read.map_err(|_| "Driftless has no such type")?;
+        let payload = Payload::open(payload).map_err(|_| NO_SUCH_TYPE)?;
+        match payload.module() {
+            Some((id, fields)) => self.take_module(id, fields)?,
+            None => payload.read(&mut self).map_err(|_| NO_SUCH_TYPE)?,
+        }
         let exists = self.lives(0, expires_at) && self.digest.value.1 > 0;
         self.digest.expiries.sort_unstable();
         Ok(exists.then_some(self.digest))
+    }
+
+    fn take_module(&mut self, id: ModuleId, mut fields: Source<'_>) -> Result<(), String> {
+        let row = ModuleType::of_id(id).ok_or(NO_SUCH_TYPE)?;
+        let mut text = Vec::new();
+        let string = fields.module_string(self);
+        let mut add = |float| self.digest.floats.add(float);
+        let read = string.and_then(|string| (row.comparable)(&string, &mut text, &mut add));
+        read.map_err(|_| format!("Driftless cannot store this value of type {}", id.name()))?;
+        self.digest.value = (hash(id.number(), &[&text]), 1);
+        Ok(())
     }
 
     /// Notes an expiry time, unless it has passed.

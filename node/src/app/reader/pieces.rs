@@ -5,7 +5,7 @@
 
 use std::io;
 
-use driftless::value::{elements, kind_named};
+use driftless::value::{Shape, elements};
 use driftless_core::rdb::{self, Form, HashField};
 use driftless_core::store::Kind;
 
@@ -59,8 +59,11 @@ impl<'a> Pieces<'a> {
     /// `None` if the key is missing.
     pub(super) fn payload(mut self) -> Result<Option<Vec<u8>>, Stop> {
         let Answer::Simple(name) = self.ask("TYPE", &[])? else { return Err(unexpected().into()) };
-        let kind = match kind_named(&name) {
-            Some(kind) => kind,
+        let kind = match Shape::named(&name) {
+            Some(Shape::Plain(kind)) => kind,
+            Some(Shape::Module(_)) => {
+                return Err(Stop::Refused(format!("a value of type {name} has no pieces")));
+            }
             None if name == "none" => return Ok(None),
             None => return Err(Stop::Refused(format!("Driftless has no type {name}"))),
         };

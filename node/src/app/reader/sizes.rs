@@ -2,7 +2,7 @@
 
 use std::io;
 
-use driftless::value::kind_named;
+use driftless::value::Shape;
 use driftless_core::store::Kind;
 
 use super::{final_answers, is_error};
@@ -59,16 +59,21 @@ impl Sizes {
 
 fn by_lengths(connection: &mut Connection, keys: &[Vec<u8>]) -> io::Result<Vec<Size>> {
     let types = final_answers(connection, keys.iter().map(|key| [b"TYPE", &key[..]]))?;
-    let kind = |answer| if let Answer::Simple(name) = answer { kind_named(&name) } else { None };
+    let shape = |answer| if let Answer::Simple(name) = answer { Shape::named(&name) } else { None };
     // A missing key has the length of an empty string.
-    let kinds: Vec<_> = types.into_iter().map(|it| kind(it).unwrap_or(Kind::String)).collect();
-    let commands =
-        kinds.iter().zip(keys).map(|(kind, key)| [length_command(*kind).as_bytes(), key]);
-    let size = |(length, kind): (&Answer, &Kind)| match count(length) {
-        Some(bytes) if *kind == Kind::String => Size::Known(bytes),
-        elements => Size::Guessed(elements.unwrap_or(0).saturating_mul(ELEMENT_BYTES)),
+    let missing = Shape::Plain(Kind::String);
+    let shapes: Vec<_> = types.into_iter().map(|it| shape(it).unwrap_or(missing)).collect();
+    let command = |shape: &Shape| match shape {
+        Shape::Plain(kind) => length_command(*kind),
+        // Its text counts as one element.
+        Shape::Module(_) => "EXISTS",
     };
-    Ok(final_answers(connection, commands)?.iter().zip(&kinds).map(size).collect())
+    let commands = shapes.iter().zip(keys).map(|(shape, key)| [command(shape).as_bytes(), key]);
+    let size = |(length, shape): (&Answer, &Shape)| match (count(length), shape) {
+        (Some(bytes), Shape::Plain(Kind::String)) => Size::Known(bytes),
+        (elements, _) => Size::Guessed(elements.unwrap_or(0).saturating_mul(ELEMENT_BYTES)),
+    };
+    Ok(final_answers(connection, commands)?.iter().zip(&shapes).map(size).collect())
 }
 
 pub(super) fn length_command(kind: Kind) -> &'static str {

@@ -310,6 +310,9 @@ fn survey(input: &mut Input) -> io::Result<(u64, u64)> {
         Some(format!("{kind} ({}, such as \"{}\")", it.count, it.first.as_ref()?.escape_ascii()))
     };
     let kinds: Vec<_> = contents.skipped.iter().filter_map(describe).collect();
+    for warning in &contents.warnings {
+        progress.say(&format!("Warning: {warning}"));
+    }
     if !kinds.is_empty() {
         return Err(io::Error::other(format!("Driftless cannot store {}", kinds.join(" or "))));
     }

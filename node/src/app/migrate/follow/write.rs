@@ -2,6 +2,7 @@
 
 use std::io;
 
+use driftless::value::is_wrong_type;
 use driftless_core::command;
 use driftless_core::command::spec::flag::WRITE;
 use driftless_core::ids::KEYSPACES;
@@ -27,8 +28,7 @@ const SHOWN_BYTES: usize = 100;
 const SHOWN_KEYS: usize = 4;
 /// How the errors begin that Redis gives too if a key differs from that of its primary. A replica
 /// goes on after them.
-const OF_DIFFERENT_KEYS: [&str; 14] = [
-    "WRONGTYPE ",
+const OF_DIFFERENT_KEYS: [&str; 17] = [
     "BUSYKEY ",
     "BUSYGROUP ",
     "NOGROUP ",
@@ -42,6 +42,10 @@ const OF_DIFFERENT_KEYS: [&str; 14] = [
     "ERR The ID specified",
     "ERR The entries_added specified",
     "ERR The XGROUP subcommand requires",
+    "ERR could not perform this operation on a key",
+    "ERR new objects must be created at the root",
+    "ERR Path '",
+    "ERR index out of bounds",
 ];
 
 const MOVING: &str =
@@ -194,7 +198,7 @@ pub(super) fn with_absolute_ttl(words: &[&[u8]], arrived: i64) -> Option<Words> 
 
 /// Whether a replica of Redis could get this error too.
 pub(super) fn is_skipped_by_replicas(error: &str) -> bool {
-    OF_DIFFERENT_KEYS.iter().any(|start| error.starts_with(start))
+    is_wrong_type(error) || OF_DIFFERENT_KEYS.iter().any(|start| error.starts_with(start))
 }
 
 /// The name and the keys of a command.

@@ -10,7 +10,7 @@ use super::backlog::Backlog;
 use super::pacer::Pacer;
 use super::replacement;
 use crate::app::migrate::checkpoint::Position;
-use crate::app::migrate::contents::{databases, libraries};
+use crate::app::migrate::contents::{databases, indexes, libraries};
 use crate::app::migrate::follow::applier::share;
 use crate::app::migrate::follow::copies;
 use crate::app::migrate::follow::marker::Marker;
@@ -141,11 +141,15 @@ impl Mirror {
             is_loaded,
             written: 0,
         };
-        mirror.ask(target, |connection, _| {
+        let indexes = mirror.ask(target, |connection, _| {
             connection.ask(&["SCAN", "0", "COUNT", "1"])?;
             connection.ask(&["DUMP", ""]).err().filter(|it| !is_moved(it)).map_or(Ok(()), Err)?;
-            libraries(connection)
+            libraries(connection)?;
+            indexes(connection)
         })?;
+        for name in indexes.iter().map(|name| write::shown(name)) {
+            eprintln!("Warning: Driftless has no search, and leaves out the index \"{name}\"");
+        }
         Ok(mirror)
     }
 

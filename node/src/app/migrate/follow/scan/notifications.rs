@@ -20,6 +20,8 @@ use crate::app::resp::{Answer, Connection, unexpected};
 const SETTING: &str = "notify-keyspace-events";
 /// The classes of events that change keys. `A` stands for all of them.
 const CLASSES: &str = "g$lshzxet";
+/// The class of modules, which `A` includes too. A source without documents does not need it.
+const OF_MODULES: u8 = b'd';
 /// The memory of the keys that wait. Beyond it, a scan takes their place.
 const MOST_BYTES: usize = 64 << 20;
 /// What a key that waits takes besides its name.
@@ -192,6 +194,9 @@ impl Subscription {
 fn pattern_for(value: &[u8]) -> io::Result<&'static str> {
     let has = |letter: u8| value.contains(&letter);
     let is_complete = has(b'A') || CLASSES.bytes().all(has);
+    if is_complete && !has(b'A') && !has(OF_MODULES) {
+        eprintln!("Warning: {SETTING} lacks the letter d, so JSON documents lag until --finish");
+    }
     match (has(b'E'), has(b'K')) {
         (true, _) if is_complete => Ok("__keyevent@*__:*"),
         (_, true) if is_complete => Ok("__keyspace@*__:*"),
