@@ -21,6 +21,7 @@ mod recent_errors;
 mod recent_events;
 mod replication;
 mod start;
+mod types;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -78,6 +79,7 @@ pub struct NodeStatus {
     pub(crate) drift: drift::Drift,
     pub(crate) footprints: footprints::Footprints,
     pub(crate) loading: Loading,
+    pub(crate) module_keys: types::ModuleKeys,
     pub(crate) recent_errors: recent_errors::RecentErrors,
     pub(crate) machine_zone: machine_zone::MachineZone,
     pub(crate) start: start::Start,
@@ -182,7 +184,7 @@ pub struct ReplicaFacts {
     pub last: u64,
     /// Its keys.
     pub keys: u64,
-    /// Its keys, by [`store::Kind`].
+    /// Its keys, by [`store::Kind`]. Those of modules have no kind.
     pub keys_by_type: [u64; store::Kind::ALL.len()],
     /// Keys with a deadline.
     pub expiring: u64,
@@ -197,7 +199,7 @@ pub struct ReplicaFacts {
 pub struct KeyCounts {
     /// All keys.
     pub all: u64,
-    /// Keys by [`store::Kind`].
+    /// Keys by [`store::Kind`]. Those of modules have no kind.
     pub by_type: [u64; store::Kind::ALL.len()],
     /// Keys with a deadline.
     pub expiring: u64,
@@ -242,6 +244,7 @@ impl NodeStatus {
             vitals: (0..engines).map(|_| Mutex::default()).collect(),
             commands: Mutex::default(),
             across: Mutex::default(),
+            module_keys: types::ModuleKeys::default(),
             members: Mutex::default(),
             hosts: Mutex::default(),
             events: recent_events::RecentEvents::default(),
@@ -311,6 +314,7 @@ impl NodeStatus {
         lock(&self.across).insert(id, engine.across_counts());
         self.crossings.update(id, engine);
         self.catch_up.update(id, engine);
+        self.module_keys.update(id, engine);
         let partitions: Vec<_> = engine
             .known_partitions()
             .map(|partition| facts_of(engine, partition, self.node))

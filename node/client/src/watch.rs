@@ -57,7 +57,7 @@ pub enum ChangeKind {
     /// The key has a new or changed collection, such as a list. The elements are not reported:
     /// read them with a Redis client.
     Edited {
-        /// The type of the collection, as Redis names it: `list`, `set`, `hash`, `zset`, `stream`.
+        /// The type of the value, as TYPE names it, such as `list`, `zset` or `ReJSON-RL`.
         collection: String,
         /// When the key expires; `None`: never.
         ends_at: Option<SystemTime>,

@@ -216,7 +216,7 @@ pub struct Change {
     pub partition: u32,
     #[prost(uint64, tag = "6")]
     pub index: u64,
-    /// Only with KIND_EDITED: list, set, hash, zset or stream.
+    /// Only with KIND_EDITED: the name that TYPE replies with.
     #[prost(string, optional, tag = "7")]
     pub collection: ::core::option::Option<::prost::alloc::string::String>,
 }

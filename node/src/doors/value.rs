@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use driftless_core::command::Counting;
 use driftless_core::store::Kind;
+use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value, json};
 
 use super::text;
 use crate::answer::Answer;
 use crate::bounds::Bounds;
-use crate::local_client::{CommandError, Expiry, Session};
-use crate::value::{elements, entries, kind_named, read_command};
+use crate::local_client::{CommandError, Expiry, Session, unexpected};
+use crate::value::{Shape, elements, entries};
 
 /// Longest JSON of a collection.
 const MOST_JSON: usize = 1 << 20;
@@ -21,8 +22,8 @@ const MOST_MEMORY: i64 = 64 << 20;
 pub(super) enum Found {
     /// A string.
     Text(Vec<u8>),
-    /// A collection of this type, as JSON.
-    Collection(Kind, Value),
+    /// A collection or a document, as JSON. A document keeps its text, and so all its digits.
+    Json { type_name: &'static str, json: Box<RawValue> },
 }
 
 /// Refuses strings whose JSON would be too long.
@@ -67,22 +68,26 @@ async fn find_collection(
     let Answer::Simple(name) = session.run_uncounted(&[b"TYPE", key]).await? else {
         return Ok(None);
     };
-    let Some(kind) = kind_named(&name) else { return Ok(None) };
-    if kind == Kind::String {
+    let Some(shape) = Shape::named(&name) else { return Ok(None) };
+    if matches!(shape, Shape::Plain(Kind::String)) {
         // It has replaced the collection meanwhile.
         let found = session.get_as(Counting::Uncounted, key).await?;
         return Ok(found.map(|(value, expiry)| (Found::Text(value), expiry)));
     }
     let memory = session.run_uncounted(&["MEMORY".as_bytes(), b"USAGE", key]).await?;
     if matches!(memory, Answer::Integer(bytes) if bytes > MOST_MEMORY) {
-        return Err(too_long());
+        return Err(too_long(shape));
     }
-    let answer = session.run_uncounted(&read_command(kind, key)).await?;
+    let answer = session.run_uncounted(&shape.read_command(key)).await?;
     let expiry = match session.run_uncounted(&[b"PTTL", key]).await? {
         Answer::Integer(left @ 0..) => Expiry::After(Duration::from_millis(left.cast_unsigned())),
         // The key was deleted meanwhile.
-        Answer::Integer(-2) if kind == Kind::Stream => return Ok(None),
+        Answer::Integer(-2) if matches!(shape, Shape::Plain(Kind::Stream)) => return Ok(None),
         _ => Expiry::Never,
+    };
+    let kind = match shape {
+        Shape::Plain(kind) => kind,
+        Shape::Module(_) => return shown_document(shape, &answer, expiry),
     };
     if kind == Kind::Stream {
         return shown(kind, stream_to_json(answer), expiry);
@@ -93,7 +98,7 @@ async fn find_collection(
         return Ok(None);
     }
     if found.iter().map(|element| element.len() + 1).sum::<usize>() > MOST_JSON {
-        return Err(too_long());
+        return Err(too_long(shape));
     }
     shown(kind, to_json(kind, found), expiry)
 }
@@ -106,15 +111,35 @@ fn shown(
 ) -> Result<Option<(Found, Expiry)>, CommandError> {
     let not_text = || CommandError::Invalid("the collection has elements that are not text".into());
     let value = json.ok_or_else(not_text)?;
-    if value.to_string().len() > MOST_JSON {
-        return Err(too_long());
+    let json = to_raw_value(&value).expect("a value has a text");
+    if json.get().len() > MOST_JSON {
+        return Err(too_long(Shape::Plain(kind)));
     }
-    Ok(Some((Found::Collection(kind, value), expiry)))
+    Ok(Some((Found::Json { type_name: kind.name(), json }, expiry)))
 }
 
-fn too_long() -> CommandError {
-    let why = "a collection with more than 1 MB of JSON is not shown: read it with a Redis client";
-    CommandError::Invalid(why.to_owned())
+fn shown_document(
+    shape: Shape,
+    answer: &Answer,
+    expiry: Expiry,
+) -> Result<Option<(Found, Expiry)>, CommandError> {
+    let json = match answer {
+        // The key was deleted meanwhile.
+        Answer::Null => return Ok(None),
+        Answer::Bulk(text) if text.len() > MOST_JSON => return Err(too_long(shape)),
+        Answer::Bulk(text) => serde_json::from_slice(text).ok(),
+        _ => None,
+    };
+    let json = json.ok_or_else(|| unexpected(answer))?;
+    Ok(Some((Found::Json { type_name: shape.name(), json }, expiry)))
+}
+
+fn too_long(shape: Shape) -> CommandError {
+    let what = match shape {
+        Shape::Plain(_) => "a collection with more than 1 MB of JSON",
+        Shape::Module(_) => "a document of more than 1 MB",
+    };
+    CommandError::Invalid(format!("{what} is not shown: read it with a Redis client"))
 }
 
 /// A collection as JSON. Elements are strings, and scores are numbers. `None` if an element is not

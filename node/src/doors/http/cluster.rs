@@ -247,7 +247,8 @@ pub(super) fn own_stats(context: &Context) -> Value {
         json!({"partition": id.0, "term": term, "keys": keys, "commands": commands})
     };
     let leads: Vec<_> = leads.iter().map(claim).collect();
-    let by_type = store::Kind::ALL.map(|kind| (kind.name(), keys.by_type[kind as usize]));
+    let by_type =
+        store::Type::ALL.iter().map(|it| (it.name(), context.status.module_keys.count(*it, keys)));
     let mut stats = json!({
         "node_id": name(context.node),
         "version": driftless_core::VERSION,
@@ -263,7 +264,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "evicted": sum(|engine| engine.counts.evicted),
         "clients": engines.iter().map(|engine| engine.clients).sum::<usize>(),
         "keys": keys.all,
-        "keys_by_type": Value::from_iter(by_type),
+        "keys_by_type": by_type.collect::<Value>(),
         "keys_with_ttl": keys.expiring,
         "keys_held": held.sum::<u64>(),
         "memory_bytes": memory.sum::<u64>(),

@@ -98,9 +98,7 @@ pub(super) async fn get(
     let (found, expiry) = found.ok_or_else(|| no_such_key(&key))?;
     let wants = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     let (kind, value) = match found {
-        Found::Collection(kind, value) => {
-            (format!(r#""type":"{}","#, kind.name()), value.to_string())
-        }
+        Found::Json { type_name, json } => (format!(r#""type":"{type_name}","#), json.to_string()),
         Found::Text(value) if wants.is_some_and(|wants| wants.contains(BYTES)) => {
             return Ok(([(header::CONTENT_TYPE, BYTES)], value).into_response());
         }

@@ -1,6 +1,7 @@
 //! `GET /keys/preview`: the length and the first page of a key of any size.
 //!
-//! All commands run as the client, so its ACL applies. None of them reads the whole value.
+//! All commands run as the client, so its ACL applies. None of them reads a whole string or
+//! collection. A document has no cheaper read, so a very large one is not shown.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use crate::answer::Answer;
 use crate::doors::context::Context;
 use crate::doors::session::Sessions;
 use crate::local_client::{CommandError, Session, unexpected};
-use crate::value::{elements, entries, kind_named};
+use crate::value::{Shape, elements, entries};
 
 /// Default and largest number of rows in a page.
 const ROWS: u64 = 100;
@@ -54,7 +55,8 @@ type Row = Vec<Vec<u8>>;
 /// What is known of a key before its page is read.
 struct Outline<'a> {
     name: &'a [u8],
-    kind: Kind,
+    shape: Shape,
+    /// For a document, 0 until it is read.
     length: u64,
     /// `None` if the user may not ask for it.
     memory_bytes: Option<u64>,
@@ -89,14 +91,23 @@ async fn read(
     name: &[u8],
     count: u64,
 ) -> Result<Option<Value>, CommandError> {
-    let Some(outline) = Outline::read(session, name).await? else { return Ok(None) };
-    let rows = if outline.kind == Kind::String {
-        vec![json!([outline.start_of_string(session, count * STRING_ROW_BYTES).await?])]
-    } else {
-        outline.first_page(session, count).await?.iter().map(|row| shown_row(row)).collect()
+    let Some(mut outline) = Outline::read(session, name).await? else { return Ok(None) };
+    let bytes = count * STRING_ROW_BYTES;
+    let rows = match outline.shape {
+        Shape::Plain(Kind::String) => {
+            vec![json!([outline.start_of_string(session, bytes).await?])]
+        }
+        Shape::Plain(kind) => {
+            let page = outline.first_page(session, kind, count).await?;
+            page.iter().map(|row| shown_row(row)).collect()
+        }
+        Shape::Module(_) => match outline.start_of_document(session, bytes).await? {
+            Some(start) => vec![json!([start])],
+            None => return Ok(None),
+        },
     };
     Ok(Some(json!({
-        "type": outline.kind.name(),
+        "type": outline.shape.name(),
         "length": outline.length,
         "memory_bytes": outline.memory_bytes,
         "ttl_ms": outline.ttl_ms,
@@ -115,20 +126,17 @@ fn add_place(context: &Context, key: Key<'_>, found: &mut Value) {
 
 impl<'a> Outline<'a> {
     async fn read(session: &mut Session, name: &'a [u8]) -> Result<Option<Self>, CommandError> {
-        let kind = match session.run(&[b"TYPE", name]).await? {
-            Answer::Simple(kind) => kind_named(&kind),
+        let shape = match session.run(&[b"TYPE", name]).await? {
+            Answer::Simple(type_name) => Shape::named(&type_name),
             other => return Err(unexpected(&other)),
         };
-        let Some(kind) = kind else { return Ok(None) };
-        let command: &[u8] = match kind {
-            Kind::String => b"STRLEN",
-            Kind::List => b"LLEN",
-            Kind::Set => b"SCARD",
-            Kind::Hash => b"HLEN",
-            Kind::SortedSet => b"ZCARD",
-            Kind::Stream => b"XLEN",
+        let Some(shape) = shape else { return Ok(None) };
+        let length = match shape {
+            Shape::Plain(kind) => {
+                number(&session.run_uncounted(&[length_command(kind), name]).await?).unwrap_or(0)
+            }
+            Shape::Module(_) => 0,
         };
-        let length = number(&session.run_uncounted(&[command, name]).await?).unwrap_or(0);
         let memory_bytes = match session.run_uncounted(&[&b"MEMORY"[..], b"USAGE", name]).await {
             Ok(answer) => number(&answer),
             Err(CommandError::Forbidden(_)) => None,
@@ -137,7 +145,7 @@ impl<'a> Outline<'a> {
         let ttl = session.run_uncounted(&[b"PTTL", name]).await?;
         // The key may have been deleted meanwhile.
         let exists = ttl != Answer::Integer(-2);
-        Ok(exists.then(|| Self { name, kind, length, memory_bytes, ttl_ms: number(&ttl) }))
+        Ok(exists.then(|| Self { name, shape, length, memory_bytes, ttl_ms: number(&ttl) }))
     }
 
     async fn start_of_string(
@@ -146,13 +154,38 @@ impl<'a> Outline<'a> {
         bytes: u64,
     ) -> Result<Value, CommandError> {
         // The range has one byte more, which shows whether the cut splits a character.
-        let start = self.rows(session, bytes + 1).await?.concat().concat();
+        let start = self.rows(session, Kind::String, bytes + 1).await?.concat().concat();
         Ok(shown_word(start_of(&start, bytes as usize), self.length))
+    }
+
+    /// Also finds the length. `None` if the key was deleted meanwhile.
+    async fn start_of_document(
+        &mut self,
+        session: &mut Session,
+        bytes: u64,
+    ) -> Result<Option<Value>, CommandError> {
+        if let Some(memory) = self.memory_bytes.filter(|memory| *memory > MOST_ROW_BYTES) {
+            self.length = memory;
+            return Ok(Some(shown_word(b"", memory)));
+        }
+        match session.run_uncounted(&self.shape.read_command(self.name)).await? {
+            Answer::Bulk(text) => {
+                self.length = text.len() as u64;
+                Ok(Some(shown_word(start_of(&text, bytes as usize), self.length)))
+            }
+            Answer::Null => Ok(None),
+            other => Err(unexpected(&other)),
+        }
     }
 
     /// No command tells the size of a row before it is read. So the reads of a large key begin with
     /// one row, and grow while the page has room. Each starts anew, so a page shows one moment.
-    async fn first_page(&self, session: &mut Session, most: u64) -> Result<Vec<Row>, CommandError> {
+    async fn first_page(
+        &self,
+        session: &mut Session,
+        kind: Kind,
+        most: u64,
+    ) -> Result<Vec<Row>, CommandError> {
         let mean = self.memory_bytes.map_or(0, |bytes| bytes / self.length.max(1));
         if mean > MOST_ROW_BYTES {
             return Ok(Vec::new());
@@ -162,7 +195,7 @@ impl<'a> Outline<'a> {
         let mut count = if is_small { most } else { 1 };
         loop {
             session.forget_replies();
-            let mut rows = self.rows(session, count).await?;
+            let mut rows = self.rows(session, kind, count).await?;
             let largest = rows.iter().map(|row| row.iter().map(Vec::len).sum::<usize>()).max();
             let next = most.min(count * GROWTH).min(rows_in_a_page(largest.unwrap_or(0) as u64));
             if next <= count || rows.len() as u64 >= self.length {
@@ -174,10 +207,15 @@ impl<'a> Outline<'a> {
     }
 
     /// About the first `count` rows, or bytes of a string. Those of a stream are its newest.
-    async fn rows(&self, session: &mut Session, count: u64) -> Result<Vec<Row>, CommandError> {
+    async fn rows(
+        &self,
+        session: &mut Session,
+        kind: Kind,
+        count: u64,
+    ) -> Result<Vec<Row>, CommandError> {
         let (last, count) = ((count - 1).to_string(), count.to_string());
         let (name, last, count) = (self.name, last.as_bytes(), count.as_bytes());
-        let command: Vec<&[u8]> = match self.kind {
+        let command: Vec<&[u8]> = match kind {
             Kind::String => vec![b"GETRANGE", name, b"0", last],
             Kind::List => vec![b"LRANGE", name, b"0", last],
             Kind::Set => vec![b"SSCAN", name, b"0", b"COUNT", count],
@@ -185,8 +223,19 @@ impl<'a> Outline<'a> {
             Kind::SortedSet => vec![b"ZRANGE", name, b"0", last, b"WITHSCORES"],
             Kind::Stream => vec![b"XREVRANGE", name, b"+", b"-", b"COUNT", count],
         };
-        let rows = rows_in(self.kind, session.run_uncounted(&command).await?);
+        let rows = rows_in(kind, session.run_uncounted(&command).await?);
         rows.ok_or_else(|| CommandError::Uncertain("UNKNOWN unexpected answer of the node".into()))
+    }
+}
+
+fn length_command(kind: Kind) -> &'static [u8] {
+    match kind {
+        Kind::String => b"STRLEN",
+        Kind::List => b"LLEN",
+        Kind::Set => b"SCARD",
+        Kind::Hash => b"HLEN",
+        Kind::SortedSet => b"ZCARD",
+        Kind::Stream => b"XLEN",
     }
 }
 

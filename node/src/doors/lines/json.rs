@@ -9,9 +9,9 @@ use std::time::Duration;
 use driftless_core::command::{CommandId, Counting};
 use driftless_core::ring::Ring;
 use driftless_core::{Liveness, NodeId};
-use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::value::RawValue;
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value, json};
 
 use super::super::text;
@@ -40,6 +40,16 @@ struct Request {
     keys: Option<IgnoredAny>,
     user: Option<String>,
     password: Option<String>,
+}
+
+/// The reply to GET. A [`Value`] would change the numbers of a document, and limit its depth.
+#[derive(Serialize)]
+struct Got<'a> {
+    status: &'static str,
+    key: &'a str,
+    value: Box<RawValue>,
+    ttl: Option<Value>,
+    server_id: u32,
 }
 
 pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
@@ -81,6 +91,9 @@ async fn on_key(client: &mut Client, command: &str, key: &str, request: &Request
     if let Err(refusal) = client.check_serves(key.as_bytes(), access).await {
         return error(client.context.node, Some(key), &refusal);
     }
+    if command == "GET" {
+        return get(client, key).await;
+    }
     let done = run(&mut client.session, command, key, request).await;
     // The leader may have changed during the command.
     let server = client.context.status.server_of(key.as_bytes());
@@ -90,7 +103,31 @@ async fn on_key(client: &mut Client, command: &str, key: &str, request: &Request
     }
 }
 
-/// Runs a command on a key. Returns the fields of the answer, or the text of an error.
+async fn get(client: &mut Client, key: &str) -> String {
+    let found = value::find_shown(&mut client.session, key.as_bytes()).await;
+    // The leader may have changed during the command.
+    let server = client.context.status.server_of(key.as_bytes());
+    let (found, expiry) = match found {
+        Ok(Some(found)) => found,
+        Ok(None) => return error(server, Some(key), MISSING),
+        Err(why) => return error(server, Some(key), &explain(&why)),
+    };
+    let value = match found {
+        Found::Json { json, .. } => json,
+        Found::Text(value) => match str::from_utf8(&value) {
+            Ok(text) => to_raw_value(text).expect("a string has a JSON text"),
+            Err(_) => return error(server, Some(key), "The value is not text"),
+        },
+    };
+    let ttl = match expiry {
+        Expiry::Never => None,
+        Expiry::After(span) => Some(in_seconds(span)),
+    };
+    let got = Got { status: "success", key, value, ttl, server_id: server.0 };
+    serde_json::to_string(&got).expect("each field has a JSON text")
+}
+
+/// Runs a write to a key. Returns the fields of the answer, or the text of an error.
 async fn run(
     session: &mut Session,
     command: &str,
@@ -98,23 +135,8 @@ async fn run(
     request: &Request,
 ) -> Result<Value, String> {
     let name = key.as_bytes();
-    let missing = || "Key not found".to_owned();
+    let missing = || MISSING.to_owned();
     match command {
-        "GET" => {
-            let found = value::find_shown(session, name).await.map_err(|why| explain(&why))?;
-            let (found, expiry) = found.ok_or_else(missing)?;
-            let value = match found {
-                Found::Text(value) => {
-                    Value::from(String::from_utf8(value).map_err(|_| "The value is not text")?)
-                }
-                Found::Collection(_, value) => value,
-            };
-            let ttl = match expiry {
-                Expiry::Never => Value::Null,
-                Expiry::After(span) => in_seconds(span),
-            };
-            Ok(json!({"key": key, "value": value, "ttl": ttl}))
-        }
         "SET" => {
             let value = request.value.as_ref().ok_or("Value is required")?;
             let expiry = match request.ttl.map(text::span) {
@@ -167,6 +189,7 @@ fn invalid(problem: &serde_json::Error) -> String {
     format!("Invalid request: {problem}")
 }
 
+const MISSING: &str = "Key not found";
 const INVALID_TTL: &str = "ttl must be a number of seconds above 0";
 
 /// Whole seconds, rounded up, so that an existing key never shows 0.

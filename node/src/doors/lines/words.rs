@@ -81,7 +81,7 @@ async fn on_key(client: &mut Client, key: &str, asked: KeyCommand<'_>) -> String
             let found = value::find_shown(session, name).await;
             let shown = |(found, _)| match found {
                 Found::Text(value) => text::show(&value),
-                Found::Collection(_, value) => Some(value.to_string()),
+                Found::Json { json, .. } => Some(json.to_string()),
             };
             found.map(|found| match found.map(shown) {
                 // The value is inserted as text. Parsing it could change its numbers.

@@ -12,7 +12,7 @@ const MOST_ROWS = 1000;
 /** A longer address would not fit into the head of a request. */
 const MOST_ADDRESS = 56 << 10;
 
-/** For each type: the name of one row and of several, and the headings of its words. @type {Record<string, {one: string, many: string, headings: string[]}>} */
+/** For each type: the name of one row and of several, and the headings of its words. A text has none. @type {Record<string, {one: string, many: string, headings: string[]}>} */
 const TYPES = {
   string: { one: "byte", many: "bytes", headings: [] },
   list: { one: "element", many: "elements", headings: ["element"] },
@@ -20,7 +20,11 @@ const TYPES = {
   hash: { one: "field", many: "fields", headings: ["field", "value"] },
   zset: { one: "member", many: "members", headings: ["member", "score"] },
   stream: { one: "entry", many: "entries", headings: ["id", "fields"] },
+  "ReJSON-RL": { one: "byte", many: "bytes", headings: [] },
 };
+
+/** @param {string} type */
+const isText = (type) => !TYPES[type].headings.length;
 
 /** Counts the requests, so that a late answer does not replace a newer one. */
 let requests = 0;
@@ -60,8 +64,9 @@ function facts(found, keyspace) {
 /** Says which part of a key is shown, unless that is all of it. @param {Preview} found */
 function remainder({ type, length, rows }) {
   const { one, many } = TYPES[type];
-  const shown = type === "string" ? length - rows[0][0].more_bytes : rows.length;
+  const shown = isText(type) ? length - rows[0][0].more_bytes : rows.length;
   if (shown >= length) return "";
+  if (!shown && isText(type)) return "It is too large to show: use driftless cli.";
   if (!shown) return `Its ${many} are too large to show: use driftless cli.`;
   const which = { stream: "The newest ", set: "", hash: "" }[type] ?? "The first ";
   return `${which}${shown.toLocaleString("en")} of ${several(length, one, many)}.`;
@@ -69,7 +74,7 @@ function remainder({ type, length, rows }) {
 
 /** @param {Preview} found */
 function content({ type, length, rows }) {
-  if (type === "string") return element("pre", "", readableLines(indented(rows[0][0].start)));
+  if (isText(type)) return element("pre", "", readableLines(indented(rows[0][0].start)));
   if (!rows.length) return length ? "" : remark("The stream has no entries.");
   const [first, second] = TYPES[type].headings;
   /** @type {Column<Word[]>[]} */
