@@ -37,6 +37,7 @@ mod help;
 mod hostile;
 mod http;
 mod init;
+mod json_keys;
 mod kept_settings;
 mod key_range;
 mod kinds;

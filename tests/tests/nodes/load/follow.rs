@@ -266,7 +266,7 @@ fn obstacles_stop_the_follower_with_their_names() {
     for (reply, says, keys) in [
         (b"-ERR unknown command\r\n".to_vec(), "PSYNC is refused", "0"),
         (snapshot("redis-8.8.rdb"), "module type vectorset", "0"),
-        (then(&["SET a 1", "JSON.SET j $ 1", "SET b 1"]), "cannot apply JSON.SET \"j\"", "2"),
+        (then(&["SET a 1", "BF.ADD j 1", "SET b 1"]), "cannot apply BF.ADD \"j\"", "2"),
         (then(&["SELECT 16", "SET a 1"]), "database 16", "1"),
         (then(&[&format!("XADD s {0}-{0} f v", u64::MAX), "XADD s * f v"]), "XADD \"s\": ERR", "1"),
     ] {

@@ -24,6 +24,8 @@ pub(super) struct Hosted {
 pub(super) struct Filter {
     /// Commands that are unknown.
     hidden: Vec<&'static str>,
+    /// Commands that get this reply, and not that of the node.
+    pub(super) replies: Vec<(&'static str, Vec<u8>)>,
     pub(super) free_bytes: usize,
     /// Before each command that begins with the first line, another client runs the second.
     pub(super) race: Option<(&'static str, &'static str)>,
@@ -87,6 +89,9 @@ impl Filter {
         }
         if self.hidden.iter().any(|name| line.starts_with(name)) {
             return Ok(b"-ERR unknown command\r\n".to_vec());
+        }
+        if let Some((_, reply)) = self.replies.iter().find(|(command, _)| line == *command) {
+            return Ok(reply.clone());
         }
         if !line.starts_with("INFO") {
             return call(node, command);

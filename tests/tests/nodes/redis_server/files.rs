@@ -7,6 +7,7 @@ use driftless::answer::put_command;
 use driftless_tests::cluster::{Cluster, binary, until};
 
 use super::{Dir, assert_has, sample};
+use crate::load::json;
 use crate::ulimit;
 
 pub(super) const AOF: &str = "--appendonly yes";
@@ -52,6 +53,28 @@ fn the_first_start_loads_the_files_that_redis_would_load_once() {
 }
 
 #[test]
+fn documents_come_from_the_files_of_redis_and_go_into_the_dump() {
+    for (line, text) in [("", "[1]"), (AOF, "[1,2]")] {
+        let dir = Dir::new();
+        dir.write("dump.rdb", json::rdb(3, "[1]"));
+        write_aof(&dir, &arrays(["JSON.ARRAPPEND order $ 2"]));
+        dir.write("appendonlydir/appendonly.aof.1.base.rdb", json::rdb(3, "[1]"));
+        let server = dir.start(&format!("{line} --loadmodule /lib/rejson.so"));
+        assert_has(&server.output(), "the commands of rejson are built in");
+        assert_has(&server.output(), "leaves out the index \"orders\"");
+        assert_eq!(server.ask("save"), "OK");
+        let next = Dir::new();
+        next.write("dump.rdb", dir.read("dump.rdb"));
+        for server in [server, next.start("")] {
+            assert_eq!(
+                server.ask("json.get order; expiretime order"),
+                format!("{text} 4000000000")
+            );
+        }
+    }
+}
+
+#[test]
 fn a_dump_loads_in_full_whatever_maxmemory_is() {
     let dir = Dir::new();
     let fill = "eval redis.call('set','a',string.rep('x',3000000)) 0; set b 1; save";
@@ -71,7 +94,8 @@ fn what_cannot_be_loaded_ends_the_start_by_name() {
         ("dump.rdb", &whole[..whole.len() - 20], "", "dump.rdb"),
         ("dump.rdb", b"", "", "no RDB file"),
         ("dump.rdb", &sample("redis-8.8.rdb"), "", "the key \"array\""),
-        ("appendonly.aof", &arrays(["SET a 1", "JSON.SET b $ 1"]), AOF, "JSON.SET"),
+        ("appendonly.aof", &arrays(["SET a 1", "BF.ADD b 1"]), AOF, "BF.ADD"),
+        ("dump.rdb", &json::rdb(4, "1"), "", "ReJSON-RL in encoding 4"),
         ("appendonly.aof", &arrays(["SELECT 16", "SET a 1"]), AOF, "16"),
         ("appendonly.aof", &cut, "--appendonly yes --aof-load-truncated no", "is cut"),
         ("appendonly.aof", large, AOF, "limit of 64 MB: run BGREWRITEAOF in Redis"),

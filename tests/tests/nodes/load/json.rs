@@ -1,0 +1,160 @@
+//! JSON documents in the files of Redis, in its stream of writes, and in scans.
+
+use std::fs;
+use std::process::Command;
+
+use driftless_core::rdb::{MODULE, ModuleId, checksum, put_length, put_string};
+use driftless_tests::cluster::binary;
+use driftless_tests::info::connect;
+use redis::cmd;
+
+use super::follow::{Primary, Tool, wait_for};
+use super::hosted::Hosted;
+use super::{Node, arrays};
+
+const ORDER: &str = r#"{"n":1,"items":["a"]}"#;
+const INDEX: &str = "leaves out the index \"orders\"";
+
+/// An RDB file with the index `orders`, and this text in the key `order`, which has a deadline.
+pub(crate) fn rdb(encoding: u16, text: &str) -> Vec<u8> {
+    let mut file = b"REDIS0012\xF7".to_vec();
+    put_length(&mut file, ModuleId::new("ft_index0", 23).number());
+    file.extend(b"\x02\x01\x02\x01\x05\x07orders\0\x02\x09\0");
+    file.extend(b"\xFE\0\xFC");
+    file.extend(4_000_000_000_000_u64.to_le_bytes());
+    file.push(MODULE);
+    put_string(&mut file, b"order");
+    put_length(&mut file, ModuleId::new("ReJSON-RL", encoding).number());
+    file.push(5);
+    put_string(&mut file, text.as_bytes());
+    file.extend(b"\0\xFF");
+    file.extend(checksum(0, &file).to_le_bytes());
+    file
+}
+
+fn snapshot(rdb: &[u8]) -> Vec<u8> {
+    [format!("+FULLRESYNC one 0\r\n${}\r\n", rdb.len()).as_bytes(), rdb].concat()
+}
+
+#[test]
+fn a_load_takes_documents_and_names_what_it_leaves_out() {
+    let node = Node::start();
+    node.load(&node.write("dump.rdb", &rdb(3, "{\"n\":")), false, "damaged, in the key \"order\"");
+    let later = node.write("dump.rdb", &rdb(4, ORDER));
+    node.load(&later, true, "Skipped keys of the module type ReJSON-RL in encoding 4: 1");
+    node.load(&later, true, "`driftless follow --scan` copies such keys");
+    assert_eq!(node.ask("dbsize"), "0");
+    node.load(&node.write("dump.rdb", &rdb(3, ORDER)), true, INDEX);
+    assert_eq!(node.ask("json.get order"), ORDER);
+    assert_eq!(node.ask("pexpiretime order"), "4000000000000");
+}
+
+#[test]
+fn only_a_backup_with_documents_has_the_note_that_older_releases_refuse() {
+    let node = Node::start();
+    for (write, is_marked) in [("set text 1", false), ("json.set order $ 1", true)] {
+        node.ask(write);
+        for name in ["backup.resp", "backup.rdb"] {
+            let path = node.write(name, b"");
+            assert!(node.cli(&["--save", &path.to_string_lossy()]).1);
+            let saved = String::from_utf8_lossy(&fs::read(&path).unwrap()).into_owned();
+            assert_eq!(saved.contains("user JSON-documents this-backup-needs"), is_marked);
+            node.load(&path, true, "Users: 0.");
+        }
+    }
+}
+
+#[test]
+fn a_follower_takes_documents_from_the_snapshot_and_the_stream() {
+    let (primary, node) = (Primary::start(), Node::start());
+    let follower = Tool::start(&node, &["follow", &primary.address]);
+    let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(4, ORDER))]);
+    follower.says("follow --scan");
+    follower.ends(false, "ReJSON-RL in encoding 4 (1, such as \"order\")");
+
+    let follower = Tool::start(&node, &["follow", &primary.address]);
+    let stream = arrays(&[
+        "JSON.NUMINCRBY order $.n 2",
+        "MULTI",
+        "JSON.ARRAPPEND order $.items \"b\" \"c\"",
+        "JSON.ARRPOP order $.items 0",
+        "EXEC",
+        "JSON.TOGGLE absent $.on",
+        "JSON.MSET one $ {} two $ [2]",
+        "JSON.MERGE one $ {\"a\":1}",
+    ]);
+    let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(3, ORDER)), &stream]);
+    wait_for(&node, "json.mget one two .", "{\"a\":1} [2]");
+    follower.says(INDEX);
+    follower.says("skipped JSON.TOGGLE \"absent\" in keyspace 0, as a replica does");
+    Tool::start(&node, &["follow", "--finish"]).ends(true, "");
+    assert_eq!(node.ask("json.get order"), r#"{"n":3,"items":["b","c"]}"#);
+    assert_eq!(node.ask("pexpiretime order"), "4000000000000");
+}
+
+#[test]
+fn a_scan_follows_the_changes_of_documents() {
+    let (source, node) = (Node::start(), Node::start());
+    source.ask("config set notify-keyspace-events EA");
+    source.load(&source.write("dump.rdb", &rdb(3, ORDER)), true, "");
+    let follower = Tool::start(&node, &["follow", "--scan", &source.0.url(0)]);
+    follower.says("has scanned");
+    assert_eq!(node.ask("json.get order"), ORDER);
+    source.ask("json.set order $.n 5");
+    wait_for(&node, "json.get order .n", "5");
+    assert_eq!(node.ask("pexpiretime order"), "4000000000000");
+}
+
+#[test]
+fn scans_read_documents_of_a_later_encoding_as_text() {
+    let (source, node) = (Hosted::start(&[]), Node::start());
+    source.node.load(&node.write("dump.rdb", &rdb(3, ORDER)), true, "");
+    let mut payload = vec![MODULE];
+    put_length(&mut payload, ModuleId::new("ReJSON-RL", 4).number());
+    payload.extend(b"\x05\x03???\0\x0E\0");
+    payload.extend(checksum(0, &payload).to_le_bytes());
+    let restored = cmd("RESTORE").arg("order").arg(0).arg(&payload).clone();
+    let why = restored.exec(&mut connect(&node.0.url(0)).unwrap()).unwrap_err().to_string();
+    assert!(why.contains("ReJSON-RL only in encoding 3"), "{why}");
+
+    let dump = [format!("${}\r\n", payload.len()).as_bytes(), &payload, b"\r\n"].concat();
+    source.filter().replies = vec![("DUMP order", dump), ("FT._LIST", b"*1\r\n+orders\r\n".into())];
+    let follower = Tool::start(&node, &["follow", &source.address]);
+    follower.says(INDEX);
+    follower.says("has scanned");
+    Tool::start(&node, &["compare", &source.address]).ends(true, "Keys: 1.");
+
+    let (backup, loaded) = (node.write("backup.rdb", b""), Node::start());
+    let mut save = Command::new(binary());
+    save.args(["cli", "-p", source.address.trim_start_matches("127.0.0.1:"), "--save"]);
+    let saved = save.arg(&backup).output().unwrap();
+    assert!(saved.status.success(), "{saved:?}");
+    loaded.load(&backup, true, "Keys: 1.");
+    for copy in [&node, &loaded] {
+        assert_eq!(copy.ask("json.get order"), ORDER);
+        assert_eq!(copy.ask("pexpiretime order"), "4000000000000");
+    }
+}
+
+#[test]
+fn compare_ignores_how_a_server_writes_a_document() {
+    let (source, target) = (Node::start(), Node::start());
+    for (one, other, is_same) in [
+        (r#"{"a":1,"b":{"c":2,"d":3}}"#, r#"{"b":{"d":3,"c":2},"a":1}"#, true),
+        ("[2,0,100,17000000000]", "[2.0,-0.0,1e2,1.7e10]", true),
+        ("[0.12345678901234566,0.9999999999999999]", "[0.12345678901234568,1.0]", true),
+        ("[0.12345678901234566]", "[0.12345678901235]", false),
+        ("[0.12345678901234566,1]", "[0.12345678901234566,2]", false),
+        ("[0.12345678901234566,9007199254740992]", "[0.12345678901234566,9007199254740993]", false),
+        ("[1,2]", "[2,1]", false),
+        ("[1.5]", "[-1.5]", false),
+        (r#"{"a":1,"b":2}"#, r#"{"a":2,"b":1}"#, false),
+        (r#"{"a":[]}"#, r#"{"a":{}}"#, false),
+        ("1", "\"1\"", false),
+    ] {
+        assert_eq!(source.ask(&format!("json.set order $ {one}")), "OK");
+        assert_eq!(target.ask(&format!("json.set order $ {other}")), "OK");
+        let says = if is_same { "Keys: 1." } else { "\"order\": the values differ" };
+        Tool::start(&target, &["compare", &source.0.url(0)]).ends(is_same, says);
+    }
+}
