@@ -85,6 +85,7 @@ pub(crate) fn restoring_modules<'s>(spec: &'s Spec, args: &Args<'_>, level: Leve
 const BUSY: &str = "BUSYKEY Target key name already exists.";
 const OTHER_ENCODING: &str = "ERR Bad data format: Driftless reads ReJSON-RL only in encoding 3. \
                               For encoding 4 and others, copy the key by JSON.GET and JSON.SET";
+const TOO_LONG_FOR_TYPE: &str = "ERR the value exceeds the largest size of its type";
 const NEGATIVE_TTL: &str = "ERR Invalid TTL value, must be >= 0";
 const NEGATIVE_IDLETIME: &str = "ERR Invalid IDLETIME value, must be >= 0";
 const WRONG_FREQ: &str = "ERR Invalid FREQ value, must be >= 0 and <= 255";
@@ -224,6 +225,9 @@ impl Restored {
         survey.claim(string.len() / EXPANDED_PER_ITEM, 0)?;
         let mut text = Vec::new();
         (row.normalize)(&string, &mut text)?;
+        if text.len() > row.most_bytes {
+            return Err(Refused(Stop::Error(TOO_LONG_FOR_TYPE)));
+        }
         survey.claim(0, text.len().saturating_sub(string.len()))?;
         Ok(Self::Module { value_type: row.value_type, text })
     }

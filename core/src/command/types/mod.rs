@@ -27,6 +27,8 @@ pub struct ModuleType {
     pub level: Level,
     /// The encoding in which RDB files and DUMP hold the text, as one string.
     pub id: ModuleId,
+    /// The size of the longest text.
+    pub most_bytes: usize,
     /// The file of Redis's module, without its extension.
     pub module: &'static str,
     /// The command that returns the text of a key. HTTP and lines show that text as JSON.

@@ -65,6 +65,22 @@ fn only_a_backup_with_documents_has_the_note_that_older_releases_refuse() {
 }
 
 #[test]
+fn the_largest_document_fits_into_one_command_of_a_backup() {
+    let mut node = Node::start();
+    node.restart(&["--max-result-bytes=268435456", "--patience-ms=60s"]);
+    let text = format!("\"{}\"", "x".repeat((63 << 20) - 2));
+    let client = &mut connect(&node.0.url(0)).unwrap();
+    cmd("JSON.SET").arg(&["order", "$", &text]).exec(client).unwrap();
+    let why = node.ask("json.strappend order $ \"x\"");
+    assert!(why.contains("the document would have more than 63 MB"), "{why}");
+    let path = node.write("backup", b"");
+    assert!(node.cli(&["--save", &path.to_string_lossy()]).1);
+    node.ask("del order");
+    node.load(&path, true, "Keys: 1.");
+    assert_eq!(node.ask("json.strlen order"), (text.len() - 2).to_string());
+}
+
+#[test]
 fn a_follower_takes_documents_from_the_snapshot_and_the_stream() {
     let (primary, node) = (Primary::start(), Node::start());
     let follower = Tool::start(&node, &["follow", &primary.address]);

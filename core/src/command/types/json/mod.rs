@@ -28,6 +28,7 @@ pub(super) const TYPE: ModuleType = ModuleType {
     value_type: Type::Json,
     level: Level::RELEASE_0_7,
     id: ModuleId::new(Type::Json.name(), 3),
+    most_bytes: work::DOCUMENT_MOST,
     module: "rejson",
     reads: "JSON.GET",
     writes: ["JSON.SET", "$"],

@@ -22,9 +22,9 @@ const STEPS_OF_WRITE_ITEM: u64 = 1024;
 /// The steps for parsing a byte of an argument.
 const STEPS_OF_PARSED_BYTE: usize = 2;
 
-/// The size of a document: that of the longest string.
-const DOCUMENT_MOST: usize = 512 << 20;
-const TOO_LONG: &str = "ERR the document would have more than 512 MB";
+/// The size of a document. A backup restores it by one command, which has at most 64 MB.
+pub(super) const DOCUMENT_MOST: usize = 63 << 20;
+const TOO_LONG: &str = "ERR the document would have more than 63 MB";
 
 /// One read.
 pub(super) struct Read<'v> {
