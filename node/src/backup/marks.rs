@@ -20,8 +20,8 @@ pub(super) const HEADER: &[u8] = b"*2\r\n$4\r\nECHO\r\n$18\r\ndriftless backup 1
 pub(super) const OWNER: &[u8] = b"driftless";
 
 /// Stands before the first JSON document. Releases before 0.7.0 ignore unknown notes, and would
-/// load an RDB file without its documents. But 0.6.0 refuses a file with a wrong rule of a user,
-/// and shows that rule.
+/// load an RDB file without its documents. But from 0.4.0 on, they refuse a file with a wrong rule
+/// of a user, and show that rule.
 pub(super) const DOCUMENTS: Note<'static> =
     Note::User(b"JSON-documents", b"this-backup-needs-Driftless-0.7.0-or-later");
 
