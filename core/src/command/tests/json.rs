@@ -48,6 +48,7 @@ fn several_keys_and_paths() {
          JSON.MGET a b n -> *2 $1 2 $-1
          JSON.GET a n . n -> $19 {"n":2,".":{"n":2}}
          JSON.GET a n $["x"] -> $23 {"n":[2],"$[\"x\"]":[]}
+         JSON.GET a n n -> $7 {"n":2}
          JSON.GET a n x -> -ERR Path 'x' does not exist
          JSON.GET a $ INDENT - NEWLINE / SPACE _ -> $18 [/-{/--"n":_2/-}/]
          JSON.GET a INDENT -> -ERR syntax error

@@ -56,11 +56,10 @@ fn get<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> 
     })
 }
 
-/// The layout, and the different paths, of which there is at least one.
+/// The layout, and the paths, of which there is at least one.
 fn options_of_get<'a>(args: &Args<'a>) -> Result<(Layout<'a>, Vec<Target<'a>>), Stop<'a>> {
     let mut layout = Layout::default();
     let mut targets = Vec::new();
-    let mut seen = BTreeSet::new();
     let mut room = PATH_BYTES_MAX;
     let mut words = args.iter().skip(2);
     while let Some(word) = words.next() {
@@ -71,7 +70,7 @@ fn options_of_get<'a>(args: &Args<'a>) -> Result<(Layout<'a>, Vec<Target<'a>>), 
             layout.newline = words.next().ok_or(texts::SYNTAX)?;
         } else if is("SPACE") {
             layout.space = words.next().ok_or(texts::SYNTAX)?;
-        } else if !is("NOESCAPE") && seen.insert(word) {
+        } else if !is("NOESCAPE") {
             targets.push(Target::parse(word)?);
             room = room.checked_sub(word.len()).ok_or(LONG_PATHS)?;
         }
@@ -118,10 +117,11 @@ struct Text<'t, 'r> {
 }
 
 impl Text<'_, '_> {
-    /// Adds an object with a member for each path. One `$` path makes all values lists.
+    /// Adds an object with a member for each different path. One `$` path makes all values lists.
     fn add_object<'a>(&mut self, document: &[u8], targets: &[Target<'a>]) -> Done<'a> {
         let is_legacy = targets.iter().all(Target::is_legacy);
-        for (at, target) in targets.iter().enumerate() {
+        let mut seen = BTreeSet::new();
+        for (at, target) in targets.iter().filter(|it| seen.insert(it.text)).enumerate() {
             let mut name = Vec::from(if at == 0 { b"{" } else { b"," });
             quote(&String::from_utf8_lossy(target.text), &mut name);
             name.push(b':');
