@@ -99,6 +99,8 @@ fn scalars() {
          JSON.TOGGLE d [0] -> -ERR Path '[0]' does not exist or not a bool
          JSON.TYPE d $[:4] -> *4 $7 integer $6 number $6 string $7 boolean
          JSON.RESP d $[0,1,3] -> *3 :6 $1 5 +true
+         JSON.SET zero $ -0.0 -> +OK
+         JSON.RESP zero -> $2 -0
          JSON.GET d -> $39 [6,5.0,"é\t",true,9223372036854775807]"#,
     );
 }

@@ -213,6 +213,8 @@ pub(super) fn put_number(number: Option<Number>, reply: &mut Reply<'_>) {
     match number {
         None => reply.null(),
         Some(Number::Integer(integer)) => reply.integer(integer),
+        // A score has no negative zero, but a document has.
+        Some(Number::Float(zero @ 0.0)) if zero.is_sign_negative() => reply.double("-0"),
         Some(Number::Float(float)) => reply.double(ScoreText::of(float).as_str()),
     }
 }
