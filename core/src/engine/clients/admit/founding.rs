@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::eventual::is_founded;
 use crate::resp::Reply;
+use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// How long commands are refused after a wait in vain. Later ones wait again.
@@ -35,7 +36,9 @@ impl Founding {
             command.spec.scope,
             Scope::Connection | Scope::Unsubscribe(_) | Scope::WriteRing
         );
-        if needs_no_data || Flaw::WatchBeforeFounding.active(context.flaw) {
+        // Only the founded ring tells whether this level still needs an upgrade.
+        let needs_level = command.spec.level >= Level::RELEASE_0_7;
+        if needs_no_data && !needs_level || Flaw::WatchBeforeFounding.active(context.flaw) {
             return Ok(());
         }
         let now = context.now.mono;
