@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use driftless_core::store::{Content, Field, Kind, Store, Value, score_of};
+use driftless_core::store::{Content, Field, Store, Type, Value, score_of};
 use driftless_core::{Index, Keyspace, NodeId, PartitionId, ReplicaView, WallTime};
 
 use super::show_bytes;
@@ -20,7 +20,7 @@ pub struct Keys(BTreeMap<(u8, Vec<u8>), Held>);
 /// A copy of a value. A string is one element.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Held {
-    kind: Kind,
+    kind: Type,
     elements: Vec<Vec<u8>>,
     expires_at: Option<WallTime>,
     version: u64,
@@ -84,7 +84,7 @@ fn contrast(one: Option<&Held>, other: Option<&Held>) -> [String; 2] {
     };
     let (equal, fit) = match (one.kind, other.kind) {
         _ if one.elements == other.elements => (0, 1),
-        (Kind::String, Kind::String) => (common(&one.elements[0], &other.elements[0]), 48),
+        (Type::String, Type::String) => (common(&one.elements[0], &other.elements[0]), 48),
         _ if one.kind == other.kind => (common(&one.elements, &other.elements), MOST_ELEMENTS),
         _ => (0, 1),
     };
@@ -102,13 +102,13 @@ impl Held {
             Content::Items(items) => items.iter().map(<[u8]>::to_vec).collect(),
         };
         let Value { content, expires_at, version } = value;
-        Self { kind: content.kind(), elements, expires_at, version: version.0 }
+        Self { kind: content.value_type(), elements, expires_at, version: version.0 }
     }
 
     /// The value from a byte of a string on, or from an element of a collection.
     fn show(&self, from: usize) -> String {
         let skipped = if from > 0 { format!("({from} equal)...") } else { String::new() };
-        if self.kind == Kind::String {
+        if self.kind == Type::String {
             let text = show_bytes(&self.elements[0][from..]);
             return format!("{skipped}{text}{}", until(self.expires_at));
         }
@@ -123,15 +123,15 @@ impl Held {
 
     fn element(&self, item: &[u8]) -> String {
         match self.kind {
-            Kind::Hash => {
+            Type::Hash => {
                 let Field { name, value, expires_at } = Field::of(item);
                 format!("{}={}{}", show_bytes(name), show_bytes(value), until(expires_at))
             }
-            Kind::SortedSet => {
+            Type::SortedSet => {
                 let (score, name) = score_of(item);
                 format!("{}={}", show_bytes(name), score.number())
             }
-            Kind::String | Kind::List | Kind::Set | Kind::Stream => show_bytes(item),
+            _ => show_bytes(item),
         }
     }
 }
@@ -187,7 +187,7 @@ impl Comparison {
 mod tests {
     use super::*;
 
-    fn keys(kind: Kind, elements: &[&str], version: u64) -> Keys {
+    fn keys(kind: Type, elements: &[&str], version: u64) -> Keys {
         let elements = elements.iter().map(|it| it.as_bytes().to_vec()).collect();
         Keys([((0, b"k".to_vec()), Held { kind, elements, expires_at: None, version })].into())
     }
@@ -197,22 +197,22 @@ mod tests {
         let check = |one: &Keys, other: &Keys, wanted: &str| {
             assert_eq!(one.difference(other, ["here", "there"]).as_deref(), Some(wanted));
         };
-        let text = |text: &str| keys(Kind::String, &[text], 1);
+        let text = |text: &str| keys(Type::String, &[text], 1);
         assert_eq!(text("1").difference(&text("1"), ["", ""]), None);
         check(&text("1"), &text("2"), "key k is 1 here, but 2 there");
         check(&Keys::default(), &text("2"), "key k is missing here, but 2 there");
         check(
             &text("1"),
-            &keys(Kind::String, &["1"], 2),
+            &keys(Type::String, &["1"], 2),
             "key k is 1 of version 1 here, but 1 of version 2 there",
         );
         let long = |end: &str| text(&("x".repeat(100) + end));
         check(&long("a"), &long("b"), "key k is (100 equal)...a here, but (100 equal)...b there");
         check(
-            &keys(Kind::List, &["a"; 21], 1),
-            &keys(Kind::List, &["a"; 20], 1),
+            &keys(Type::List, &["a"; 21], 1),
+            &keys(Type::List, &["a"; 20], 1),
             "key k is list [(20 equal)...a] here, but list [(20 equal)...] there",
         );
-        check(&keys(Kind::Set, &["a"], 1), &text("a"), "key k is set [a] here, but a there");
+        check(&keys(Type::Set, &["a"], 1), &text("a"), "key k is set [a] here, but a there");
     }
 }

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use driftless_core::engine::{frames, kind_of_frame};
 use driftless_core::placement::Partitioning;
 use driftless_core::ring::{Change, Participant};
-use driftless_core::store::{Content, Field, Kind, Value};
+use driftless_core::store::{Content, Field, Type, Value};
 use driftless_core::{Epoch, Index, Keyspace, Outputs, PartitionId, ReplicaView, Term, WallTime};
 
 use crate::check::as_modelled::item_of;
@@ -178,16 +178,16 @@ fn keys_of(view: &ReplicaView<'_>) -> Keys {
 fn hash_of(value: Value<'_>) -> u64 {
     match value.content {
         Content::Text(text) => hash::of_bytes(&text.to_vec()),
-        Content::Items(items) if items.kind() == Kind::Stream => {
+        Content::Items(items) if items.value_type() == Type::Stream => {
             let mut stream = item_of(value);
             stream.each_time(|_, time| *time = 0);
             hash::of_bytes(format!("{:?}", stream.value).as_bytes())
         }
         Content::Items(items) => {
-            let kind = items.kind();
-            let lasts = |item: &&[u8]| kind != Kind::Hash || Field::of(item).expires_at.is_none();
+            let kind = items.value_type();
+            let lasts = |item: &&[u8]| kind != Type::Hash || Field::of(item).expires_at.is_none();
             // Only lists have an order that a copy has to keep.
-            let weight = if kind == Kind::List { 31 } else { 1 };
+            let weight = if kind == Type::List { 31 } else { 1 };
             let add = |sum: u64, item| sum.wrapping_mul(weight).wrapping_add(hash::of_bytes(item));
             items.iter().filter(lasts).fold(kind as u64, add)
         }

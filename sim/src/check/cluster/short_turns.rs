@@ -13,7 +13,7 @@ use std::cell::RefCell;
 use driftless_core::config::Limits;
 use driftless_core::effort::{self, Effort, Task};
 use driftless_core::ids::KEYSPACES;
-use driftless_core::store::{Content, Kind};
+use driftless_core::store::{Content, Type};
 use driftless_core::{Engine, Keyspace};
 
 use crate::excuse::Excuse;
@@ -67,7 +67,7 @@ fn longest_list(engine: &Engine) -> usize {
         for keyspace in (0..KEYSPACES).map(Keyspace) {
             view.store().scan(keyspace, 0, usize::MAX, &mut |_, value| {
                 if let Content::Items(items) = value.content
-                    && items.kind() == Kind::List
+                    && items.value_type() == Type::List
                 {
                     longest = longest.max(items.len());
                 }

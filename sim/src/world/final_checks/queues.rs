@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use driftless_core::store::{Content, Kind};
+use driftless_core::store::{Content, Type};
 use driftless_core::{Key, Keyspace};
 
 use crate::check::{OperationId, liveness, popped};
@@ -128,7 +128,7 @@ fn elements_left(world: &World) -> BTreeSet<usize> {
         let key = Key { keyspace: Keyspace(0), name: name.as_bytes() };
         let value = view.as_ref().and_then(|view| view.store().get(key));
         let Some(Content::Items(items)) = value.map(|value| value.content) else { continue };
-        assert_eq!(items.kind(), Kind::List);
+        assert_eq!(items.value_type(), Type::List);
         let numbers =
             items.iter().filter_map(|item| str::from_utf8(item).ok()?.parse::<usize>().ok());
         left.extend(numbers);
