@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use driftless_core::bytes::{Malformed, Reader};
 use driftless_core::engine::kind_of_frame;
-use driftless_core::store::{Kind, Store};
+use driftless_core::store::{Store, Type};
 use driftless_core::{Keyspace, NodeId};
 
 use super::formats::{self, Field, Format};
@@ -18,7 +18,8 @@ static COMMANDS: LazyLock<BTreeMap<u32, (&str, u8)>> = LazyLock::new(|| {
         let level = level.parse().expect("a level is a number");
         names.split(' ').map(move |name| (code_of(name.as_bytes()), (name, level)))
     });
-    rows.collect()
+    // RESTORE of a document has this code in a log, and this name in a call across partitions.
+    rows.chain([(code_of(b"restore module"), ("restore module", 16))]).collect()
 });
 
 /// Describes the part that a node cannot read.
@@ -58,7 +59,7 @@ impl Decoder {
 
     /// Looks at the types and hidden keys of a store, which its snapshots hold too.
     pub(super) fn store(&mut self, store: &Store) -> Read {
-        for kind in Kind::ALL.into_iter().filter(|kind| store.len_of(*kind) > 0) {
+        for kind in Type::ALL.iter().copied().filter(|kind| store.len_of_type(*kind) > 0) {
             self.whole(&[formats::TYPE], &[kind as u8])?;
         }
         if store.len(Keyspace::SCRIPTS) > 0 {
@@ -232,6 +233,8 @@ impl Decoder {
                 .filter(|(row, _)| *row == name || row.split('|').next() == Some(&name));
             // All releases refuse a name that none of them knows.
             let level = rows.map(|(_, level)| *level).min().unwrap_or(0);
+            // Release 0.3 accepts rules on the commands of modules, although it has none of those.
+            let level = if name.starts_with("json.") { 12 } else { level };
             self.knows(Some(level), format_args!("a rule on {name}"))?;
         }
         Ok(())

@@ -136,8 +136,17 @@ const ORDERS: &[Variant] = &[
     ([1, 4], 12, &[Fixed(20), Bytes, Within(&[PIECE])]), // Finish, Probe, Remind, Continue
 ];
 const PIECE: Field = IfAny(&[Fixed(8), CALLS]);
-const CALLS: Field = Each(&[OneOf("action of a call", ACTIONS), Fixed(2), Bytes, Bytes]);
-const ACTIONS: &[Variant] = &[([0, 8], 12, &[]), ([9, 11], 13, &[]), ([12, 14], 14, &[])];
+const CALLS: Field = Each(&[OneOf("action of a call", ACTIONS), Bytes]);
+const ACTIONS: &[Variant] = &[
+    ([0, 1], 12, CALLED_COMMAND), // Run, Try
+    ([2, 8], 12, CALLED_WORDS),
+    ([9, 10], 13, CALLED_WORDS),
+    ([11, 11], 13, CALLED_COMMAND), // Formed
+    ([12, 13], 14, CALLED_COMMAND), // Derive, Replace
+    ([14, 14], 14, CALLED_WORDS),
+];
+const CALLED_COMMAND: Format = &[Fixed(2), Within(&[Command])];
+const CALLED_WORDS: Format = &[Fixed(2), Bytes];
 
 const FINDINGS: &[Variant] = &[
     ([0, 0], 0, &[QUESTION, Fixed(12)]), // NotLeader
@@ -221,7 +230,8 @@ const OPERATION: Field = OneOf(
 );
 
 pub(super) const KEYSPACE: Field = OneOf("keyspace", &[([0, 19], 0, &[]), ([20, 20], 9, &[])]);
-pub(super) const TYPE: Field = OneOf("type of value", &[([0, 4], 0, &[]), ([5, 5], 8, &[])]);
+pub(super) const TYPE: Field =
+    OneOf("type of value", &[([0, 4], 0, &[]), ([5, 5], 8, &[]), ([6, 6], 16, &[])]);
 
 /// The word before each command of a transaction.
 pub(super) const QUEUED: Format = &[
@@ -230,7 +240,7 @@ pub(super) const QUEUED: Format = &[
         &[([0, 15], 0, &[]), ([128, 143], 12, &[]), ([64, 79], 14, &[]), ([192, 207], 14, &[])],
     ),
     Fixed(4),
-    IfAny(&[OneOf("mark of an option", &[([1, 1], 7, &[]), ([2, 2], 14, &[])])]),
+    IfAny(&[OneOf("mark of an option", &[([1, 1], 7, &[]), ([2, 2], 14, &[]), ([3, 3], 16, &[])])]),
 ];
 /// The state of a watched key.
 pub(super) const WATCHED: Format =
