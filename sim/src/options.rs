@@ -200,7 +200,8 @@ pub struct Workload {
     /// Commands in 100 that are WAIT or WAITAOF.
     pub waits: u64,
     /// Commands in 100 that are transactions. The digits above the last three hold the settings
-    /// `crossing`, `atomic_multi_key`, `timers`, `cluster_wide`, `shortages` and `whole_driver`.
+    /// `crossing`, `atomic_multi_key`, `timers`, `cluster_wide`, `shortages`, `whole_driver` and
+    /// `documents`.
     pub transactions: u64,
     /// Commands in 100 on a few collections, which no model follows.
     pub collections: u64,
@@ -266,6 +267,8 @@ pub(crate) struct TransactionMix {
     pub(crate) shortages: bool,
     /// Whether engines get all inputs that a node gives them, such as those of its own connections.
     pub(crate) whole_driver: bool,
+    /// Whether the clients of the model use JSON documents too.
+    pub(crate) documents: bool,
 }
 
 /// The workload in eventual keyspaces.
@@ -461,6 +464,11 @@ impl Workload {
         }
     }
 
+    /// Whether the clients of the model use JSON documents too.
+    pub fn has_documents(&self) -> bool {
+        self.transaction_mix().documents
+    }
+
     pub(crate) fn transaction_mix(&self) -> TransactionMix {
         TransactionMix {
             share: self.transactions % 1_000,
@@ -470,6 +478,7 @@ impl Workload {
             cluster_wide: self.transactions / 100_000_000 % 10 == 1,
             shortages: self.transactions / 1_000_000_000 % 10 == 1,
             whole_driver: self.transactions / 10_000_000_000 % 10 == 1,
+            documents: self.transactions / 100_000_000_000 % 10 == 1,
         }
     }
 
@@ -482,7 +491,8 @@ impl Workload {
             + u64::from(mix.timers) * 10_000_000
             + u64::from(mix.cluster_wide) * 100_000_000
             + u64::from(mix.shortages) * 1_000_000_000
-            + u64::from(mix.whole_driver) * 10_000_000_000;
+            + u64::from(mix.whole_driver) * 10_000_000_000
+            + u64::from(mix.documents) * 100_000_000_000;
     }
 }
 

@@ -66,6 +66,9 @@ pub(crate) struct Swarm {
     /// Plays only the seeds in which a model follows clients of all commands
     #[arg(long)]
     modelled: bool,
+    /// Plays only the seeds in which those clients also use JSON documents.
+    #[arg(long)]
+    documents: bool,
     /// Plays only the seeds in which nodes accept a loss, and most lose their disks.
     #[arg(long)]
     accepted_loss: bool,
@@ -141,6 +144,7 @@ impl Swarm {
                 && (!self.accepted_loss || options.phases.accepts_loss)
                 && (!self.backups || options.workload.backups > 0)
                 && (!self.modelled || options.workload.modelled > 0)
+                && (!self.documents || options.workload.has_documents())
                 && (!self.lost_writes || options.may_lose_writes())
                 && (!self.scripts || options.workload.scripts > 0)
         })
@@ -195,6 +199,7 @@ impl Swarm {
         let chooses = [full_nodes, streams, caches, accepted_loss, backups, scripts, modelled];
         self.changes.words().is_empty()
             && !chooses.contains(&true)
+            && !self.documents
             && !self.lost_writes
             && !self.older_nodes
             && !self.slow_links

@@ -4,6 +4,7 @@ use driftless_core::command::spec::{category, flag};
 use driftless_core::command::{Scope, Spec};
 use driftless_core::resp::{Value, decode};
 use driftless_core::ring::Level;
+use driftless_core::store::Type;
 use driftless_core::{Event, Key};
 
 use crate::connections::Clients;
@@ -80,6 +81,11 @@ impl Clients<'_> {
                 Rare::BackupInResharding.count_if(ring.reshard().is_some());
                 Rare::BackupInMove.count_if(ring.rows().any(|(_, row)| row.is_moving()));
             }
+            "json.set" => {
+                let founded = self.connections.model.level;
+                Rare::DocumentAfterUpgrade.count_if(founded < Some(Level::RELEASE_0_7));
+                Rare::DocumentInResharding.count_if(ring.reshard().is_some());
+            }
             _ => {}
         }
     }
@@ -91,6 +97,9 @@ impl Clients<'_> {
         let leader = self.machines.leader(home).and_then(|node| self.machines.view(node, home));
         Rare::EvictedInSnapshot.count_if(leader.is_some_and(|it| it.sends_snapshot_to().is_some()));
         Rare::EvictedInRepair.count_if(leader.is_some_and(|it| it.damaged_followers().count() > 0));
+        let value = leader.as_ref().and_then(|it| it.store().get(key));
+        Rare::DocumentEvicted
+            .count_if(value.is_some_and(|it| it.content.value_type() == Type::Json));
         Rare::EvictedAtOlderLevel.count_if(ring.level() < Level::SPOKEN);
     }
 

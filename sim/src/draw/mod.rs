@@ -135,6 +135,9 @@ fn draw_features(root: Seed, options: &mut Options) {
     small::draw(&mut Chance::new(root, stream::SMALL), options);
     let whole_driver = Chance::new(root, stream::WHOLE_DRIVER).chance(1, 3);
     options.workload.change_transaction_mix(|mix| mix.whole_driver = whole_driver);
+    let documents =
+        Chance::new(root, stream::DOCUMENTS).chance(1, 3) && options.workload.modelled > 0;
+    options.workload.change_transaction_mix(|mix| mix.documents = documents);
     let overlap = &mut Chance::new(root, stream::OVERLAP);
     options.disk.set_snapshot_sync(pick(overlap, &[0, MS / 20, MS, 8 * MS]));
 }

@@ -130,6 +130,8 @@ pub(crate) const PARKING: u64 = 164;
 pub(crate) const FULL_DISK: u64 = 906;
 /// Whether volumes are mounted late at the end, and which.
 pub(crate) const LATE_VOLUMES: u64 = 937;
+/// Whether the clients of the model use JSON documents.
+pub(crate) const DOCUMENTS: u64 = 1_090;
 /// What happens to the files of stopped nodes, from this number on by the moment.
 pub(crate) const OFFLINE: u64 = 1 << 56;
 /// Settings of each run of a node, from this number on.

@@ -13,6 +13,8 @@
 //! | `{a}`, `@{a}` | one to three times; now and then many times |
 //! | `#{a}`, `={a}` | with the count in front; as often as the last repetition |
 //!
+//! In a run with documents, a rule `name_of_documents` often takes the place of `name`.
+//!
 //! A line that begins with a space continues the one before, and `;` begins a comment.
 
 use std::collections::BTreeMap;

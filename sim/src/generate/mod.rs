@@ -27,6 +27,9 @@ pub const KEYSPACES: [u8; 2] = [5, 6];
 const TYPES: [&str; 9] =
     ["string", "bitmap", "hyperloglog", "hash", "list", "set", "sorted-set", "geo", "stream"];
 
+/// The group of the commands on documents. Only [`Generator::add_documents`] adds it.
+const DOCUMENTS: &str = "json";
+
 /// Words that are wrong in most places. None is a keyspace, or a timeout without end.
 const WRONG: [&str; 6] = ["x", "", "-1", "1.5", "nan", "9223372036854775807"];
 
@@ -76,7 +79,7 @@ impl Generator {
             let Spec { name, docs, .. } = *row.spec;
             let class = match row.sender {
                 Sender::Wraps | Sender::Others | Sender::Internal | Sender::Node => continue,
-                _ if !admits(row.spec) => continue,
+                _ if !admits(row.spec) || docs.group == DOCUMENTS => continue,
                 _ if !database::knows(name) => 2,
                 _ if !TYPES.contains(&docs.group) => 1,
                 _ if types.contains(&docs.group) => 0,
@@ -111,6 +114,21 @@ impl Generator {
     #[must_use]
     pub fn with_repeats(self, count: u64) -> Self {
         Self { repeats: Some(count), ..self }
+    }
+
+    /// Adds documents. They get about as many keys and commands as all other types together.
+    pub(crate) fn add_documents(&mut self, admits: impl Fn(&Spec) -> bool) {
+        let rows = GRAMMAR.rows.values();
+        let rows = rows.filter(|row| row.spec.docs.group == DOCUMENTS && admits(row.spec));
+        let rows = rows.flat_map(|row| std::iter::repeat_n(row, row.weight));
+        let (keyless, rows): (Vec<_>, Vec<_>) = rows.partition(|row| row.spec.keys.is_empty());
+        self.rows[2].extend(keyless);
+        self.rows[0].extend(rows.repeat(self.rows[0].len().div_ceil(rows.len())));
+        self.types.extend([DOCUMENTS].repeat(self.types.len()));
+    }
+
+    fn has_documents(&self) -> bool {
+        self.types.contains(&DOCUMENTS)
     }
 
     /// Adds scripts with other ways to call and to end. If `may_loop`, one runs into its limit.

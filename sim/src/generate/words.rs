@@ -7,7 +7,7 @@ use driftless_core::rng::Chance;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::grammar::{GRAMMAR, Part, Repeat, Row};
-use super::{Command, Generator, TYPES, pick, script};
+use super::{Command, DOCUMENTS, Generator, TYPES, pick, script};
 use crate::check::model::database::{Bytes, Field, Value, payload};
 
 /// The number of ids that the generator remembers.
@@ -118,6 +118,8 @@ impl<'a> Words<'a> {
     pub(super) fn key(&mut self, group: &str) -> Bytes {
         let letter = match group {
             _ if self.chance.chance(1, 60) => return self.key_of_any(&TYPES),
+            _ if self.generator.has_documents() && self.chance.chance(1, 40) => 'j',
+            DOCUMENTS => 'j',
             "string" | "bitmap" => 's',
             "hyperloglog" => 'p',
             "hash" => 'h',
@@ -151,6 +153,13 @@ impl<'a> Words<'a> {
                 // So many elements make a HyperLogLog dense.
                 let count = if self.chance.chance(1, 30) { 2_500 } else { 30 };
                 out.extend((0..count).map(|number| number.to_string().into()));
+            }
+            Part::Name(name)
+                if self.generator.has_documents()
+                    && let Some(rule) = GRAMMAR.rules.get(&*format!("{name}_of_documents"))
+                    && self.chance.chance(1, 3) =>
+            {
+                self.expand(rule, group, out);
             }
             Part::Name(name) => match GRAMMAR.rules.get(name) {
                 Some(rule) => self.expand(rule, group, out),
@@ -191,6 +200,7 @@ impl<'a> Words<'a> {
         match name {
             "key" => self.key(group),
             "list" | "set" | "zset" | "names" => self.key(name),
+            "document" => self.key(DOCUMENTS),
             "tag" => self.tag.into(),
             "member" if chance.chance(1, 40) => pick(chance, &LOOKALIKES).into(),
             "member" if self.repeats > 3 => chance.up_to(2 * self.repeats).to_string().into(),
@@ -202,6 +212,10 @@ impl<'a> Words<'a> {
             "text" => (0..pick(chance, &[9, 44, 45, 65, 300]))
                 .map(|_| pick(chance, b"abc\0\xFF"))
                 .collect(),
+            "prose" => "ab".repeat(pick(chance, &[10, 40, 600])).into(),
+            "apostrophe" => "'".into(),
+            "tower" => ["[", "]"].map(|it| it.repeat(127)).concat().into(),
+            "document_payload" => payload::encode(&Value::document(self.rule("whole").concat())),
             "digest" => format!("{:016x}", xxh3_64(pick(chance, &[b"0", b"1", b"a"]))).into(),
             "unix_millis" => self.moment().to_string().into(),
             "unix_seconds" => (self.moment() / 1_000).to_string().into(),

@@ -303,6 +303,7 @@ const WORKLOAD: &[Row] = &[
     row!("ack", workload.ack),
     row!("modelled", workload.modelled),
     row!("mixed_commands", workload.mixed_commands),
+    mix_row!("documents", documents),
     row!("lost_answers", workload.lost_answers),
     row!("client_patience", workload.patience as Time),
     special("eventual_clients", |it| Some(it.workload.eventual?.clients.show()), set_eventual),

@@ -99,6 +99,9 @@ impl Modelled {
         let chance = &mut chance;
         let mut generator = Generator::new(chance, admits);
         generator.avoids_revised = options.older_node;
+        if workload.has_documents() {
+            generator.add_documents(admits);
+        }
         generator.crosses = workload.transaction_mix().crossing > 0;
         generator.add_bodies(chance, options.limits.script_steps <= MOST_STEPS);
         let awaiting = chance.chance(1, 2).then(|| generator.add_queues(chance));

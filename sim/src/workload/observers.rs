@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use driftless_core::command::Spec;
 use driftless_core::command::spec::flag;
 use driftless_core::resp::{Value, decode};
 use driftless_core::rng::{Chance, Seed};
@@ -199,8 +200,11 @@ impl Observers {
         let chance =
             &mut Chance::new(Seed::from_number(options.seed), stream::MIXED_COMMANDS + 1_000);
         let generator = (options.workload.caches > 0).then(|| {
-            let mut generator =
-                Generator::new(chance, |spec| !spec.keys.is_empty() && !spec.has(flag::BLOCKING));
+            let admits = |spec: &Spec| !spec.keys.is_empty() && !spec.has(flag::BLOCKING);
+            let mut generator = Generator::new(chance, admits);
+            if options.workload.has_documents() {
+                generator.add_documents(admits);
+            }
             generator.avoids_revised = options.older_node;
             generator
         });
@@ -325,7 +329,9 @@ pub(crate) fn check_cache(client: usize, clients: &mut Clients<'_>) {
 /// Markers need the class `$`, and the subscribers of channels need `Es`.
 fn choose_classes(client: usize, clients: &mut Clients<'_>) {
     let chance = &mut clients.machines.chances.caches;
-    let letters: String = "AAglhzxetn".chars().filter(|_| chance.chance(1, 2)).collect();
+    let has_documents = clients.options.workload.has_documents();
+    let all = "AAglhzxetn".chars().chain(has_documents.then_some('d'));
+    let letters: String = all.filter(|_| chance.chance(1, 2)).collect();
     clients.send_untagged(
         client,
         &words_of(&format!("CONFIG SET notify-keyspace-events KE$s{letters}")),

@@ -2,7 +2,7 @@
 //!
 //! It follows the list of events in the documentation of Redis, and uses nothing of the core.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::database::{Answer, Bytes, Database, Place, Value};
@@ -51,6 +51,7 @@ impl Notification {
                 letter @ (b'l' | b's' | b'h' | b'z') => letter,
                 b'g' => b'z',
                 b'x' => b't',
+                b'j' => b'd',
                 _ => b'g',
             },
         };
@@ -68,6 +69,7 @@ impl<'a> Write<'a> {
             events.of_collections(key);
             events.of_hashes(key);
             events.of_streams(key);
+            events.of_documents(key);
         }
         events.list
     }
@@ -284,6 +286,24 @@ impl Events<'_> {
                     }
                 }
             }
+            _ => {}
+        }
+    }
+
+    fn of_documents(&mut self, key: &[u8]) {
+        let write @ Write { name, args, .. } = self.write;
+        // A write counts even if it stores the same text again.
+        let stores = |key: &[u8]| write.keeps(key) && write.sets(key);
+        match name {
+            "json.del" | "json.forget" if write.succeeds() => {
+                self.add(write.place(key), &["json.del"]);
+            }
+            "json.arrpop" | "json.arrtrim" => self.edit_changed(name),
+            "json.mset" => {
+                let keys: BTreeSet<_> = args.iter().step_by(3).collect();
+                keys.into_iter().for_each(|key| self.edit(key, &[name]));
+            }
+            _ if name.starts_with("json.") && stores(key) => self.edit(key, &[name]),
             _ => {}
         }
     }

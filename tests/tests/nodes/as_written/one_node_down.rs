@@ -223,6 +223,9 @@ fn among_keys(mut command: Command) -> Vec<Command> {
             b'm' => format!("SADD {key} 1"),
             b'z' | b'n' | b'g' => format!("ZADD {key} 0 0 0 1 0 2"),
             b'x' => format!("XADD {key} 1-1 a 1"),
+            b'j' => {
+                format!(r#"JSON.SET {key} $ {{"n":1,"s":"a","on":true,"row":[0,1],"in":{{}}}}"#)
+            }
             _ => format!("SET {key} 7"),
         }));
         after.push(words(&format!("UNLINK {key}")));

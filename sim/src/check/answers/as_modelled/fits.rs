@@ -15,6 +15,7 @@ pub(super) enum Way {
 impl Way {
     pub(super) fn fits(self, answer: &Answer, got: &Value<'_>) -> bool {
         let is_resp3 = self == Self::Direct(Proto::Resp3);
+        let answer = answer.in_protocol(is_resp3);
         match (answer, got) {
             (Answer::Any, _) | (Answer::Null, Value::Null) => true,
             (Answer::Status(start), Value::Simple(text))

@@ -8,7 +8,7 @@ use driftless_core::command::may_join;
 use driftless_core::store::{Store, Version};
 
 use super::lock_set::LockSet;
-use super::request::{Request, Watched, Work};
+use super::request::{RESTORE_MODULE, Request, Watched, Work};
 use super::state::{Site, State};
 use super::stored;
 use crate::check::model::database::{Answer, Database, Item, LATEST, Place, Value};
@@ -85,7 +85,11 @@ impl Call {
         let mut foreign = Reader::new(behind_mark.unwrap_or(foreign));
         let gap = behind_mark.map(|_| foreign.u64()).transpose()?;
         let words = (0..words.u32()?).map(|_| words.bytes().map(Vec::from));
-        let request = Request::new(keyspace, words.collect::<Result<_, _>>()?).ok_or(Malformed)?;
+        let mut words: Vec<_> = words.collect::<Result<_, _>>()?;
+        if let Some(name) = words.first_mut().filter(|it| *it == RESTORE_MODULE.as_bytes()) {
+            *name = "restore".into();
+        }
+        let request = Request::new(keyspace, words).ok_or(Malformed)?;
         let mut copies = Vec::new();
         while !foreign.is_empty() {
             let place = (foreign.u8()?, foreign.short()?.to_vec());

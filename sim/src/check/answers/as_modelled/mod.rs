@@ -314,9 +314,11 @@ impl AsModelled {
         if self.level < Some(Level::RELEASE_0_3) {
             session.watches_all_since = Moment(u64::MAX);
         }
+        let may_lack_documents = self.level < Some(Level::RELEASE_0_7);
         session.must_cross = self.must_cross && !reader.in_cluster_mode;
         session.has_eventual = self.has_eventual;
         session.has_no_limits = session.must_cross && self.level >= Some(Level::RELEASE_0_4);
+        session.may_lack_documents = may_lack_documents;
         let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {
             let got =
@@ -342,6 +344,13 @@ impl AsModelled {
                 else {
                     return Ok(());
                 };
+                // No log has the level of a script that has run as a read, or at the coordinator.
+                let older = work.without_documents().filter(|_| may_lack_documents);
+                if let Some(older) = &older
+                    && self.judge(client, reader, sent.at, (older, &watched), &answer).is_ok()
+                {
+                    return Ok(());
+                }
                 let may_roam = work.requests.iter().any(Request::may_roam);
                 if !may_roam
                     && !session::spans(work.requests.iter().chain(&watched), &partitionings)
@@ -350,7 +359,14 @@ impl AsModelled {
                     return Err(wrong(shown(), right));
                 }
                 let (span, complaint) = ([sent.at, at], [wrong(shown(), String::new()).1, right]);
-                self.undecided.push(across::Reply { work, bytes: answer, way, span, complaint });
+                self.undecided.push(across::Reply {
+                    work,
+                    older,
+                    bytes: answer,
+                    way,
+                    span,
+                    complaint,
+                });
                 Ok(())
             }
             Due::Timeout(request, millis) => {

@@ -2,7 +2,7 @@
 
 use driftless_core::command::spec::flag;
 
-use super::request::{Request, Work};
+use super::request::{Request, Work, needs_documents};
 use super::state::{Site, State};
 use crate::check::model::database::{Answer, Bytes, Value};
 use crate::excuse::Excuse;
@@ -49,6 +49,9 @@ pub(super) fn run(state: &mut State, request: &Request, site: Site<'_>) -> Answe
     let replies: Result<Vec<_>, _> = calls
         .into_iter()
         .map(|words| {
+            if request.lacks_documents && words[0].to_ascii_lowercase().starts_with(b"json.") {
+                return unknown(body);
+            }
             let error = abort((request, body), words, site);
             let may_leave = request.limits.is_some_and(|limits| limits.may_leave);
             let is_locked = error.is_none() && meets_lock(state, (request, body), words, site);
@@ -125,7 +128,11 @@ fn call(
             None if *lacks_room && call.spec.has(flag::DENYOOM) => Answer::Error("OOM"),
             None => {
                 *lacks_room &= !call.spec.has(flag::WRITE);
-                state.run_one(&call, site, state.skew)
+                if script.lacks_documents && needs_documents(words) {
+                    failed_restore(state, &call, site)
+                } else {
+                    state.run_one(&call, site, state.skew).in_protocol(false).clone()
+                }
             }
         },
     };
@@ -138,6 +145,25 @@ fn call(
         (Calling::Caught, Answer::Error(error)) => Ok(Answer::Text(vec![error.into()])),
         (Calling::Caught, answer) if answer.may_be_error() => Ok(Answer::Any),
         (_, answer) => Ok(answer),
+    }
+}
+
+/// What a script keeps of a command of a later level. `Err` ends the script.
+fn unknown(body: &Body) -> Result<Answer, &'static str> {
+    const UNKNOWN: &str = "ERR Unknown Redis command";
+    match body.calling() {
+        Calling::Protected => Ok(Answer::Error(UNKNOWN)),
+        Calling::Raising => Err(UNKNOWN),
+        Calling::Caught => Ok(Answer::Text(vec![UNKNOWN.into()])),
+        Calling::Checked => Err("ERR Invalid command"),
+    }
+}
+
+/// The reply to the RESTORE of a document below its level. Other errors come first.
+fn failed_restore(state: &State, call: &Request, site: Site<'_>) -> Answer {
+    match state.clone().run_one(call, site, state.skew) {
+        error @ Answer::Error(_) => error,
+        _ => Answer::Error("ERR Bad data format"),
     }
 }
 
@@ -180,6 +206,7 @@ fn size(state: &State, request: &Request) -> usize {
         // These commands visit all registers.
         _ if word.to_ascii_uppercase().starts_with(b"PF") => 60,
         Some(item) if let Value::String(bytes) = &item.value => 1 + bytes.len(),
+        Some(item) if let Some(text) = item.value.document_text() => 1 + text.len(),
         item => 1 + item.map_or(0, |item| item.value.elements()),
     };
     request.words.iter().map(size).sum()

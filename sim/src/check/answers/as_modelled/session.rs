@@ -10,7 +10,7 @@ use super::aborts::Abort;
 use super::fits::Way;
 use super::judge::{Floors, array_of};
 use super::logins;
-use super::request::{Limits, Request, Work};
+use super::request::{Limits, Request, Work, needs_documents};
 use super::scripts::TOO_MANY_STEPS;
 use super::texts::Texts;
 use super::users::{Rights, Users};
@@ -22,7 +22,10 @@ use crate::check::observe::Moment;
 use crate::excuse::Excuse;
 use crate::generate::body::Ending;
 use crate::generate::{Command, KEYSPACES, script};
+use crate::rare::Rare;
 use crate::rows::RowCounts;
+
+const NOT_UPGRADED: &str = "ERR this command needs `driftless ring upgrade` first";
 
 /// What is left to check of an answer.
 #[derive(Debug)]
@@ -66,6 +69,8 @@ pub(super) struct Session {
     pub(super) has_eventual: bool,
     /// Whether that also goes for patterns, undeclared keys and commands on all keys.
     pub(super) has_no_limits: bool,
+    /// Whether its engine may go by a level without documents.
+    pub(super) may_lack_documents: bool,
     connection: Connection,
     pub(super) watched: Vec<Request>,
     /// When it sent the first of these.
@@ -88,6 +93,7 @@ impl Default for Session {
             must_cross: false,
             has_eventual: false,
             has_no_limits: false,
+            may_lack_documents: false,
             user: "default".into(),
             connection,
             watched: Vec::new(),
@@ -170,6 +176,12 @@ impl Session {
             }
             _ if is_error(answer, &REFUSALS)
                 || self.is_misplaced(&request, answer, partitionings) =>
+            {
+                Due::Refused(vec![request])
+            }
+            _ if self.may_lack_documents
+                && needs_documents(words)
+                && Rare::DocumentAboveLevel.count_if(is_error(answer, &[NOT_UPGRADED])) =>
             {
                 Due::Refused(vec![request])
             }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use driftless_core::store::{self, Content, Kind, Store, StreamId, score_of};
+use driftless_core::store::{self, Content, Store, StreamId, Type, score_of};
 use driftless_core::{Key, Keyspace, WallTime};
 
 use crate::check::model::database::{
@@ -66,12 +66,14 @@ fn value(content: Content<'_>) -> Value {
         (it.name.to_vec(), Field { value: it.value.to_vec(), deadline: it.expires_at.map(time) })
     };
     let member = |(score, name): (store::Score, &[u8])| (name.to_vec(), score.number());
-    match items.kind() {
-        Kind::List | Kind::String => Value::List(items.iter().map(<[u8]>::to_vec).collect()),
-        Kind::Set => Value::Set(items.iter().map(<[u8]>::to_vec).collect()),
-        Kind::Hash => Value::Hash(items.iter().map(store::Field::of).map(field).collect()),
-        Kind::SortedSet => Value::SortedSet(items.iter().map(score_of).map(member).collect()),
-        Kind::Stream => Value::Stream(stream(store::Stream::of(items))),
+    match items.value_type() {
+        Type::List => Value::List(items.iter().map(<[u8]>::to_vec).collect()),
+        Type::Set => Value::Set(items.iter().map(<[u8]>::to_vec).collect()),
+        Type::Hash => Value::Hash(items.iter().map(store::Field::of).map(field).collect()),
+        Type::SortedSet => Value::SortedSet(items.iter().map(score_of).map(member).collect()),
+        Type::Stream => Value::Stream(stream(store::Stream::of(items))),
+        Type::Json => Value::document(items.iter().collect::<Vec<_>>().concat()),
+        other => panic!("the model has no collection of the type {}", other.name()),
     }
 }
 

@@ -127,6 +127,22 @@ impl Answer {
         if all.is_empty() { Self::Null } else { Self::OneOf(all) }
     }
 
+    /// One answer for RESP2, and one for RESP3. This type cannot get another variant, so an empty
+    /// choice marks the pair.
+    pub(super) fn by_protocol(resp2: Self, resp3: Self) -> Self {
+        Self::OneOf(vec![Self::OneOf(Vec::new()), resp2, resp3])
+    }
+
+    /// The answer in one of the two protocols.
+    pub(crate) fn in_protocol(&self, is_resp3: bool) -> &Self {
+        match self {
+            Self::OneOf(all) if all.first() == Some(&Self::OneOf(Vec::new())) => {
+                &all[1 + usize::from(is_resp3)]
+            }
+            _ => self,
+        }
+    }
+
     /// Whether it allows an error.
     pub(crate) fn may_be_error(&self) -> bool {
         match self {
@@ -183,6 +199,9 @@ impl fmt::Display for Answer {
                 write!(out, "{count} of [{}]", list(&mut rows.iter().flatten()))
             }
             Self::Page(rows, _) => write!(out, "a page of [{}]", list(&mut rows.iter().flatten())),
+            Self::OneOf(_) if self.in_protocol(false) != self => {
+                write!(out, "{}, or in RESP3 {}", self.in_protocol(false), self.in_protocol(true))
+            }
             Self::OneOf(all) => write!(out, "one of [{}]", list(&mut all.iter())),
             Self::Scripted(answer) => answer.fmt(out),
         }

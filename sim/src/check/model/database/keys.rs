@@ -197,6 +197,7 @@ fn encoding(value: &Value) -> Answer {
         Value::Set(_) | Value::Hash(_) => "hashtable",
         Value::SortedSet(set) if set.len() <= 128 && set.keys().all(is_short) => "listpack",
         Value::SortedSet(_) => "skiplist",
+        Value::Stream(_) if value.document_text().is_some() => "raw",
         Value::Stream(_) => "stream",
     })
 }

@@ -11,6 +11,7 @@ mod answer;
 mod args;
 mod bits;
 mod deadlines;
+mod documents;
 mod geo;
 mod groups;
 mod hashes;
@@ -49,9 +50,11 @@ type Commands = &'static [(&'static str, fn(Args<'_>, &mut Keys<'_>) -> Outcome)
 /// A later deadline of a key becomes this one.
 pub(crate) const LATEST: i64 = (1 << 48) - 2;
 
-const FAMILIES: [Commands; 15] = [
+const FAMILIES: [Commands; 17] = [
     bits::COMMANDS,
     deadlines::COMMANDS,
+    documents::reads::COMMANDS,
+    documents::writes::COMMANDS,
     geo::COMMANDS,
     groups::COMMANDS,
     hashes::COMMANDS,
@@ -270,6 +273,22 @@ mod tests {
             5 xclaim x g bob 1 1 JUSTID -> []
             5 xclaim x g bob 0 1 JUSTID -> ["1-0"]
             3 xautoclaim x g ann 0 - JUSTID -> ["0-0", ["1-0"], []]"#,
+        );
+    }
+
+    #[test]
+    fn a_document_is_a_key_with_a_deadline_and_no_stream() {
+        check(
+            r#"0 json.set d $ {"n":1e2,"in":[{"n":1},{"n":true}]} -> +OK
+            0 pexpire d 9 -> 1
+            1 json.numincrby d $..n 1 -> "[101.0,2,null]", or in RESP3 ["101", 2, nil]
+            1 json.mset d .in 0 none .n 0 -> -ERR
+            2 json.del d $.in[?(@.n==2)] -> 1
+            2 json.arrlen d .in -> 1
+            3 type d -> +ReJSON-RL
+            3 xlen d -> -WRONGTYPE Operation against a key holding the wrong kind of value
+            4 json.set d . [] -> +OK
+            9 json.get d -> nil"#,
         );
     }
 

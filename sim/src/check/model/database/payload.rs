@@ -2,14 +2,20 @@
 //! fields have other forms, which the model does not read.
 
 use super::args::float;
-use super::{Bytes, Field, Value};
+use super::{Bytes, Field, Value, documents};
 
 const VERSION: [u8; 2] = [6, 0];
 /// The version and the checksum.
 const FOOTER: usize = 10;
+/// The start of a document: a module's value, the id of `ReJSON-RL` in encoding 3, and a string.
+pub(crate) const DOCUMENT: &[u8] = b"\x07\x81\x45\xE2\x52\x38\xDF\x91\x2C\x03\x05";
 
 /// The payload of a value. Panics for a stream.
 pub fn encode(value: &Value) -> Bytes {
+    if let Some(text) = value.document_text() {
+        // The mark that ends its fields looks like an empty string.
+        return seal(DOCUMENT, &[text.clone(), Bytes::new()]);
+    }
     let (kind, strings): (u8, Vec<Bytes>) = match value.clone() {
         Value::String(text) => (0, vec![text]),
         Value::List(list) => (1, list),
@@ -48,7 +54,7 @@ pub fn is_sealed(payload: &[u8]) -> bool {
 /// Whether DUMP writes a value in a plain form.
 pub fn is_plain(value: &Value) -> bool {
     match value {
-        Value::Stream(_) => false,
+        Value::Stream(_) => value.document_text().is_some(),
         Value::Hash(hash) => hash.values().all(|field| field.deadline.is_none()),
         _ => true,
     }
@@ -57,6 +63,9 @@ pub fn is_plain(value: &Value) -> bool {
 /// The value in a payload, if it has a plain form.
 pub fn decode(payload: &[u8]) -> Option<Value> {
     let mut reader = Reader(payload.get(..payload.len().checked_sub(FOOTER)?)?);
+    if let Some(fields) = reader.0.strip_prefix(DOCUMENT) {
+        return documents::normalize(&Reader(fields.strip_suffix(&[0])?).string()?);
+    }
     let kind = reader.take(1)?[0];
     let all = 0..if kind == 0 { 1 } else { reader.length()? };
     let value = match kind {

@@ -63,7 +63,8 @@ pub enum Value {
     Hash(Hash),
     /// The score of each member.
     SortedSet(SortedSet),
-    /// Entries and groups.
+    /// Entries and groups, or a JSON document. This type cannot get another variant, so a document
+    /// is the entry 0-0, which no stream has.
     Stream(Stream),
 }
 
@@ -150,7 +151,8 @@ macro_rules! types {
     ($($variant:ident($inner:ty)),*) => {$(
         impl Type for $inner {
             fn of(value: &Value) -> Option<&Self> {
-                if let Value::$variant(inner) = value { Some(inner) } else { None }
+                let Value::$variant(inner) = value else { return None };
+                value.document_text().is_none().then_some(inner)
             }
 
             fn into_value(self) -> Value {
@@ -163,6 +165,17 @@ macro_rules! types {
 types!(String(Bytes), List(List), Set(Set), Hash(Hash), SortedSet(SortedSet), Stream(Stream));
 
 impl Value {
+    /// A JSON document with this compact text.
+    pub(crate) fn document(text: Bytes) -> Self {
+        Self::Stream(Stream { entries: [((0, 0), vec![text])].into(), ..Stream::default() })
+    }
+
+    /// Its text, if it is a JSON document.
+    pub(crate) fn document_text(&self) -> Option<&Bytes> {
+        let Self::Stream(stream) = self else { return None };
+        stream.entries.get(&(0, 0))?.first()
+    }
+
     /// The answer of TYPE.
     pub fn type_name(&self) -> &'static str {
         match self {
@@ -171,6 +184,7 @@ impl Value {
             Self::Set(_) => "set",
             Self::Hash(_) => "hash",
             Self::SortedSet(_) => "zset",
+            Self::Stream(_) if self.document_text().is_some() => "ReJSON-RL",
             Self::Stream(_) => "stream",
         }
     }
@@ -206,6 +220,7 @@ impl fmt::Display for Item {
             Value::SortedSet(set) => {
                 set.iter().map(|(name, score)| format!("{}: {score}", text(name))).collect()
             }
+            value if let Some(json) = value.document_text() => vec![text(json)],
             Value::Stream(stream) => vec![format!("{stream:?}")],
         };
         write!(
