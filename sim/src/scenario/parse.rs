@@ -465,15 +465,21 @@ fn set_network<T: Copy + 'static>(value: T, field: fn(&mut NetworkSettings) -> &
     on_world(move |world| *field(world.network_settings()) = value)
 }
 
-/// The words of a command. Double quotes keep words together.
+/// The words of a command. Double quotes keep words together, but stay within a word, as in JSON.
 pub(super) fn command_words(command: &str) -> Parsed<Vec<String>> {
     let mut words = Vec::new();
-    for (at, part) in command.split('"').enumerate() {
-        if at % 2 == 1 {
-            words.push(part.to_string());
+    let mut rest = command.trim_start();
+    while !rest.is_empty() {
+        let after = if let Some(quoted) = rest.strip_prefix('"') {
+            let (word, after) = quoted.split_once('"').unwrap_or((quoted, ""));
+            words.push(word.to_owned());
+            after
         } else {
-            words.extend(part.split_whitespace().map(repeated));
-        }
+            let (word, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
+            words.push(repeated(word));
+            after
+        };
+        rest = after.trim_start();
     }
     if words.is_empty() { Err("expected a command after `:`".into()) } else { Ok(words) }
 }
