@@ -25,6 +25,17 @@ pub fn thread_times(process: u32) -> BTreeMap<PathBuf, Duration> {
     threads.flatten().filter_map(|thread| time_of(thread.path())).collect()
 }
 
+/// How often the present threads of a process have slept, and so were woken. That includes their
+/// waits for a disk.
+pub fn wake_ups(process: u32) -> u64 {
+    let count = |thread: PathBuf| {
+        let status = fs::read_to_string(thread.join("status")).ok()?;
+        let line = status.lines().find_map(|it| it.strip_prefix("voluntary_ctxt_switches:"))?;
+        line.trim().parse::<u64>().ok()
+    };
+    thread_times(process).into_keys().filter_map(count).sum()
+}
+
 /// Processor time of the children of a process that have ended.
 pub fn time_of_children(process: u32) -> Duration {
     let path = format!("/proc/{process}/stat");

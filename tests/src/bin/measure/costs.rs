@@ -141,7 +141,8 @@ pub(crate) fn costs_of(
     loads.into_iter().map(|load| load.cost(requests)).collect()
 }
 
-fn benchmark(port: u16, requests: u64, arguments: &[&str]) -> Command {
+/// The command that sends a load.
+pub(crate) fn benchmark(port: u16, requests: u64, arguments: &[&str]) -> Command {
     let mut command = Command::new("redis-benchmark");
     command.args(["-p", &port.to_string(), "-n", &requests.to_string(), "-c", "50", "-q"]);
     command.args(arguments);

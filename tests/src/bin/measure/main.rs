@@ -22,6 +22,7 @@ mod key_range;
 mod loads;
 mod machine;
 mod power_cuts;
+mod proxied;
 mod publish_cost;
 mod rdb_files;
 mod recording;
@@ -113,6 +114,8 @@ enum Command {
     /// Compares processor time, throughput and latency with those of redis-server and its like,
     /// or of etcd.
     BesideRedis(beside_redis::BesideRedis),
+    /// Measures commands through TLS, a password and the proxy of `init`. It needs `haproxy`.
+    Proxied(proxied::Proxied),
     /// Counts the instructions of the main loads against a baseline. It needs `valgrind`.
     Instructions(instructions::Instructions),
     /// Counts how often a value of 4 KB is copied, and written to disk. It needs `valgrind`.
@@ -186,6 +189,7 @@ impl Command {
             | Self::Regions(regions::Regions { program, .. })
             | Self::VersusSentinel(versus::VersusSentinel { program, .. })
             | Self::BesideRedis(beside_redis::BesideRedis { program, .. })
+            | Self::Proxied(proxied::Proxied { program, .. })
             | Self::Instructions(instructions::Instructions { program, .. })
             | Self::KeyRange(key_range::KeyRange { program, .. })
             | Self::Undo(undo::Undo { program, .. })
@@ -256,6 +260,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Slips(table) => table.run(),
         Command::OneSlip(cell) => cell.run(),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
+        Command::Proxied(arguments) => proxied::run(&arguments),
         Command::Instructions(arguments) => instructions::run(&arguments),
         Command::Copies(arguments) => copies::run(&arguments),
         Command::KeyRange(arguments) => key_range::run(&arguments),

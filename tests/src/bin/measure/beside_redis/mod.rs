@@ -1,6 +1,7 @@
 //! `measure beside-redis`: processor time, throughput and latency of commands, compared with other
 //! servers on the same machine.
 
+mod ordinary;
 mod promises;
 mod setting;
 mod threads;
@@ -43,6 +44,10 @@ pub(crate) struct BesideRedis {
     /// Compares only the CPU time by thread, with and without I/O threads and TLS
     #[arg(long, conflicts_with_all = ["settings", "loads", "rounds", "baseline"])]
     threads: bool,
+    /// Compares only commands without pipelines, at the leader and at a follower. Counts their
+    /// system calls, wake-ups and messages, which needs `perf`
+    #[arg(long, conflicts_with_all = ["settings", "loads", "requests", "threads", "is_wanted"])]
+    ordinary: bool,
     #[command(flatten)]
     promises: promises::Promises,
 }
@@ -147,6 +152,9 @@ pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
     if arguments.threads {
         return threads::run(arguments);
     }
+    if arguments.ordinary {
+        return ordinary::run(arguments);
+    }
     let is_chosen = |it: &Setting| arguments.settings.is_empty() || arguments.settings.contains(it);
     let settings: Vec<Setting> = Setting::ALL.into_iter().filter(is_chosen).collect();
     check_loads(&arguments.loads, &settings)?;
@@ -231,14 +239,24 @@ fn measure(
 ) -> Result<Vec<Figures>, Failure> {
     let options = all.iter().try_fold(Vec::new(), |_, service| load.arguments(service.port))?;
     let options: Vec<&str> = options.iter().map(String::as_str).collect();
-    let rounds = (0..rounds.max(1) as usize).map(|round| costs_of(all, round, requests, &options));
-    let mut rounds = rounds.collect::<Result<Vec<_>, _>>()?;
-    rounds.sort_by(|one, other| ratio(one).total_cmp(&ratio(other)));
-    let costs = rounds.swap_remove(rounds.len() / 2);
+    let costs = median_costs(all, requests, &options, rounds)?;
     let figures = |(service, cost): (&Service, f64)| {
         Ok(Figures { cost, speed: speed_of(service.port, requests, &options)? })
     };
     all.iter().zip(costs).map(figures).collect()
+}
+
+/// The cost of a command in each service, in the round with the median ratio.
+fn median_costs(
+    all: &[Service],
+    requests: u64,
+    options: &[&str],
+    rounds: u32,
+) -> Result<Vec<f64>, Failure> {
+    let rounds = (0..rounds.max(1) as usize).map(|round| costs_of(all, round, requests, options));
+    let mut rounds = rounds.collect::<Result<Vec<_>, _>>()?;
+    rounds.sort_by(|one, other| ratio(one).total_cmp(&ratio(other)));
+    Ok(rounds.swap_remove(rounds.len() / 2))
 }
 
 /// The last cost, as a multiple of the least of the others.

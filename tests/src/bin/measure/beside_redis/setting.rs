@@ -90,6 +90,13 @@ impl Contenders {
         });
         others.chain(self.baseline.iter().chain([&self.own]).map(Build::service)).collect()
     }
+
+    /// The URLs of the nodes of each program, in the same order. Only Driftless has any.
+    pub(super) fn node_urls(&self) -> Vec<Vec<String>> {
+        let urls = |it: &Build| (0..it.cluster.len()).map(|at| it.cluster.url(at)).collect();
+        let builds = self.baseline.iter().chain([&self.own]).map(urls);
+        self.others.iter().map(|_| Vec::new()).chain(builds).collect()
+    }
 }
 
 /// The nodes of one build of Driftless.
