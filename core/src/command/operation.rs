@@ -308,11 +308,16 @@ pub fn is_import(op: &[u8]) -> bool {
     command_of(op).is_some_and(|command| command.spec.id == RING_IMPORT)
 }
 
-/// The first argument of a command, which is a key for nearly all of them.
+/// The argument that is the first key of nearly all commands and scripts.
 #[inline(always)]
 pub(crate) fn first_key(op: &[u8]) -> Option<Key<'_>> {
-    let Command { keyspace, bytes, start, .. } = Command::of(op).ok()??;
-    Some(Key { keyspace, name: Reader::new(&bytes[start..]).short().ok()? })
+    let Command { spec, keyspace, bytes, start, .. } = Command::of(op).ok()??;
+    let mut arguments = Reader::new(&bytes[start..]);
+    if spec.runs_script() {
+        let _script = arguments.short().ok()?;
+        let _key_count = arguments.short().ok()?;
+    }
+    Some(Key { keyspace, name: arguments.short().ok()? })
 }
 
 /// Whether an operation seals a store.
