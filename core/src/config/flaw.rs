@@ -348,6 +348,10 @@ pub enum Flaw {
     SegmentsHideLives,
     /// A voter lets a returning disk resume before it has heard the new life of that disk.
     UnheardLifeResumes,
+    /// A leader without further entries does not tell its followers of a commit.
+    NoticeHasNoTimer,
+    /// A follower gets the reply to a write that it has forwarded, but not the commit index.
+    ReplyLeavesWithoutNotice,
 }
 
 impl Flaw {

@@ -4,11 +4,12 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, AppendEntries, AppendRefused, AppendReply, Message};
 use crate::peers::Peers;
+use crate::raft::notice::Notices;
 use crate::raft::progress::{Disk, Progress, State};
 use crate::raft::transfer::Transfer;
 use crate::raft::{Context, Journal, Raft, Role};
@@ -35,6 +36,7 @@ pub(crate) struct Leading {
     pub(super) hold_until: Instant,
     /// The newest round that followers should confirm.
     pub(super) round: u64,
+    pub(super) notices: Notices,
     pub(super) transfer: Option<Transfer>,
 }
 
@@ -55,6 +57,7 @@ impl Leading {
             commit_time: None,
             hold_until,
             round: 0,
+            notices: Notices::default(),
             transfer: None,
         }
     }
@@ -67,7 +70,7 @@ impl Leading {
         config: &EngineConfig,
         peers: &Peers,
     ) -> Option<Instant> {
-        let mut at: Option<Instant> = None;
+        let mut at = self.notices.deadline();
         let mut sooner = |other: Instant| at = Some(at.map_or(other, |at| at.min(other)));
         let last = raft.log.last();
         for follower in &self.progress {
@@ -273,11 +276,15 @@ impl Raft {
         // Learners wait for the first commit: see the invariants of `membership`.
         let to_all = leading.has_committed();
         let to_all = planted!(to_all, context.config.bug, LearnerGetsNewTerm => true);
+        let notices_are_due = leading.notices.are_due(context.now);
+        let mut owes_notices = false;
         for follower in &mut leading.progress {
             if to_all || self.config().is_voter(follower.node) {
                 self.send_to(follower, round, context);
+                owes_notices |= self.send_notice(follower, round, notices_are_due, context);
             }
         }
+        leading.notices.plan(owes_notices, context.now, context.flaw);
         self.transfer_if_ready(&mut leading, context);
         self.leading = Some(leading);
     }
@@ -306,7 +313,7 @@ impl Raft {
                         follower.moved_at = context.now;
                     }
                     self.send_append(follower, round, false, context);
-                } else if follower.commit_sent < self.commit || follower.round_sent < round {
+                } else if follower.round_sent < round {
                     self.send_empty(follower, round, context);
                 }
             }
@@ -323,6 +330,28 @@ impl Raft {
                 }
             }
         }
+    }
+
+    /// Sends a [notice](super::notice) to a follower that needs one, unless that should wait.
+    /// Returns whether it waits.
+    #[inline]
+    fn send_notice<J: Journal>(
+        &self,
+        follower: &mut Progress,
+        round: u64,
+        is_due: bool,
+        context: &mut Context<'_, J>,
+    ) -> bool {
+        if follower.state != State::Pipeline || follower.commit_sent >= self.commit {
+            return false;
+        }
+        let has_company = context.sends.len(follower.node.0) > 0;
+        let has_company = has_company && !Flaw::ReplyLeavesWithoutNotice.active(context.flaw);
+        let waits = !is_due && !has_company;
+        if !waits {
+            self.send_empty(follower, round, context);
+        }
+        waits
     }
 
     /// Whether a follower can get more entries now. A pipeline does not wait for replies (Ongaro's

@@ -17,7 +17,7 @@
 //! | When does a replica campaign, and when has it won? | [`election`] |
 //! | When is a vote refused? | [`vote`] |
 //! | How do entries reach the followers? | [`lead`], [`progress`], [`resend`], [`follow`] |
-//! | When is an entry committed? | [`commit`] |
+//! | When is an entry committed, and when do followers learn of it? | [`commit`], [`notice`] |
 //! | When may a leader answer a read? | [`lease`], and [the four conditions of a read][reads] |
 //! | Where are the entries? | [`log`], [`append`] |
 //! | How do the voters or the leader change by plan? | [`membership`], [`transfer`] |
@@ -58,6 +58,7 @@ mod lead;
 mod lease;
 mod log;
 mod membership;
+mod notice;
 mod progress;
 mod repair;
 mod resend;

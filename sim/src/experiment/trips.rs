@@ -1,5 +1,5 @@
 //! The trips experiment: counts the round trips between nodes that a request waits for, the log
-//! entries that reads append, and the work of requests that cross partitions.
+//! entries that reads append, and the work of lone commands and of requests that cross partitions.
 //!
 //! Links are slow, and all else is quick. So the time of a request tells its round trips.
 
@@ -17,6 +17,8 @@ const ROUND_TRIP: Time = 100 * MS;
 const TRIES: usize = 5;
 /// The same for counts of work. Each try has other keys.
 const WORK_TRIES: u64 = 20;
+/// The same for lone commands, so that the first ones hardly count.
+const LONE_TRIES: u64 = 200;
 /// The pause in which the work that follows a reply ends.
 const REST: Time = 350 * MS;
 /// The limit of every wait.
@@ -24,6 +26,7 @@ const PATIENCE: Time = 30 * SECOND;
 const INCR_ALL: &str = "for\t_,key\tin\tipairs(KEYS)do\tredis.call('INCR',key)end";
 
 /// Commands that a client sends at once, after a pause.
+#[derive(Clone)]
 struct Request {
     name: &'static str,
     pause: Time,
@@ -52,6 +55,7 @@ pub fn measure() -> Result<String, String> {
     ));
 
     lines.push(format!("\nWork of all nodes for one request, as the mean of {WORK_TRIES}"));
+    lines.extend(lone_table(&mut start(3, 1)?)?);
     lines.extend(work_table("3 nodes, 1 partition", &mut start(3, 1)?)?);
     lines.extend(work_table("5 nodes, 16 partitions", &mut start(5, 16)?)?);
     Ok(lines.join("\n"))
@@ -168,23 +172,55 @@ fn cell(fleet: &mut Fleet, node: NodeId, request: &Request) -> Result<String, St
     Ok(format!("{first:.1} {last:>4.1}"))
 }
 
-/// The lines of a table with the work of ordinary requests, also that after their replies.
-fn work_table(title: &str, fleet: &mut Fleet) -> Result<Vec<String>, String> {
-    send(fleet, NodeId(1), &request("setting", REST, ["RING SET atomic-multi-key yes"]))?;
-    let heads = ["messages", "packets", "entries", "syncs"].map(|it| format!("{it:>10}"));
-    let mut lines = vec![format!("\n{title:<30}{}", heads.concat())];
-    for (row, Request { name, .. }) in ordinary_requests(0).iter().enumerate() {
-        fleet.run(SECOND, |_| false);
-        let before = work_of(fleet);
-        for number in 0..WORK_TRIES {
-            send(fleet, NodeId(1), &ordinary_requests(number)[row])?;
+/// The lines of a table with the work of a client that sends one command at a time.
+fn lone_table(fleet: &mut Fleet) -> Result<Vec<String>, String> {
+    let leader = fleet.nodes[0].engine.leader_of(PartitionId(1)).ok_or("no node leads")?;
+    let mut lines = vec![work_heads(&format!("3 nodes, {LONE_TRIES} lone commands"))];
+    for (name, pause, command) in
+        [("SET", 0, "SET a 1"), ("rare SET", 50 * MS, "SET a 1"), ("GET", 0, "GET a")]
+    {
+        let tries: Vec<_> = (0..LONE_TRIES).map(|_| request(name, pause, [command])).collect();
+        for (place, node) in [("the leader", leader), ("a follower", NodeId(leader.0 % 3 + 1))] {
+            let title = format!("{name} at {place}");
+            lines.push(work_row(&title, fleet, node, &tries)?);
         }
-        fleet.run(REST, |_| false);
-        let counts = work_of(fleet).into_iter().zip(before).map(|(now, before)| now - before);
-        let means = counts.map(|count| format!("{:>10.1}", count as f64 / WORK_TRIES as f64));
-        lines.push(format!("  {name:<28}{}", means.collect::<Vec<_>>().concat()));
     }
     Ok(lines)
+}
+
+/// The lines of a table with the work of ordinary requests.
+fn work_table(title: &str, fleet: &mut Fleet) -> Result<Vec<String>, String> {
+    send(fleet, NodeId(1), &request("setting", REST, ["RING SET atomic-multi-key yes"]))?;
+    let mut lines = vec![work_heads(title)];
+    for (row, Request { name, .. }) in ordinary_requests(0).iter().enumerate() {
+        let nth = |number| ordinary_requests(number)[row].clone();
+        let tries: Vec<_> = (0..WORK_TRIES).map(nth).collect();
+        lines.push(work_row(name, fleet, NodeId(1), &tries)?);
+    }
+    Ok(lines)
+}
+
+fn work_heads(title: &str) -> String {
+    let heads = ["messages", "packets", "entries", "syncs"].map(|it| format!("{it:>10}"));
+    format!("\n{title:<30}{}", heads.concat())
+}
+
+/// The mean work of requests to a node, also that after their replies.
+fn work_row(
+    title: &str,
+    fleet: &mut Fleet,
+    node: NodeId,
+    tries: &[Request],
+) -> Result<String, String> {
+    fleet.run(SECOND, |_| false);
+    let before = work_of(fleet);
+    for request in tries {
+        send(fleet, node, request)?;
+    }
+    fleet.run(REST, |_| false);
+    let counts = work_of(fleet).into_iter().zip(before).map(|(now, before)| now - before);
+    let means = counts.map(|count| format!("{:>10.1}", count as f64 / tries.len() as f64));
+    Ok(format!("  {title:<28}{}", means.collect::<Vec<_>>().concat()))
 }
 
 /// The messages, packets, entries and syncs so far. An entry counts once for all its replicas.

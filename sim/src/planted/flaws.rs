@@ -209,6 +209,8 @@ const WITNESSES: &[Witness] = &[
     witness!(TrustedLifeIgnored, "RepairIsNew", "repair/a_disk_that_has_returned_outdates_its_copy"),
     witness!(SegmentsHideLives, "LeaderCompleteness", "repair/a_repaired_substitute_outdates_the_real_disk"),
     witness!(UnheardLifeResumes, "RepairIsNew", "repair/a_disk_resumes_only_before_a_witness"),
+    witness!(NoticeHasNoTimer, "NoStepIsMissed", "replication/followers_learn_of_a_commit"),
+    witness!(ReplyLeavesWithoutNotice, "NoStepIsMissed", "replication/followers_learn_of_a_commit"),
 ];
 
 thread_local! {

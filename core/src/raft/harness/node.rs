@@ -246,6 +246,8 @@ fn finish(raft: &mut Raft, context: &mut Context<'_, Disk>) {
     }
     raft.advance_commit(context);
     raft.acknowledge(context);
+    // Stories delay messages by themselves.
+    raft.hasten_notices(context.now);
     raft.send_appends(context);
     raft.check();
 }

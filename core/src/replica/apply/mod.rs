@@ -5,11 +5,13 @@
 //! * `large_replies`: replies to writes that have no room yet.
 //! * `scripts`: scripts that take several turns.
 //! * `script_caches`: the size of the script caches.
+//! * `urgency`: the entries that followers should apply at once.
 
 mod large_replies;
 pub(super) mod long_commands;
 pub(super) mod script_caches;
 pub(super) mod scripts;
+mod urgency;
 
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -25,6 +27,7 @@ use crate::ids::{Index, Term};
 use crate::message::Fate;
 use crate::raft::Log;
 use crate::replica::apply::large_replies::{Receivers, Twin, is_on_its_way};
+use crate::replica::apply::urgency::Urgency;
 use crate::replica::base::Base;
 use crate::replica::forwarding::{LARGE_ANSWER, Outbox, Verdict};
 use crate::replica::read::changes::version_of;
@@ -87,6 +90,7 @@ pub(super) struct Applying {
     /// Reused memory for the places of a command's arguments.
     pub(super) arguments: ArgsBuffer,
     pub(super) twin: Twin,
+    urgency: Urgency,
 }
 
 impl Applying {
@@ -226,6 +230,9 @@ impl Replica {
         self.look_up(Position::after(index), context);
         if kind == Kind::Check {
             self.scrub.note_digest(&self.base, &self.snapshot, index, context);
+        }
+        if self.base.raft.leads() && self.applying.urgency.judge(kind, &self.base) {
+            self.base.raft.hasten_notices(context.now.mono);
         }
     }
 

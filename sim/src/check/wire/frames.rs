@@ -10,6 +10,7 @@ const APPEND_REFUSED: u8 = 6;
 const REQUEST_VOTE: u8 = 7;
 const REQUEST_VOTE_REPLY: u8 = 8;
 const TIMEOUT_NOW: u8 = 11;
+const ANSWER: u8 = 15;
 const RELAY: u8 = 22;
 const PIECE: u8 = 23;
 const EVENTUAL: u8 = 32;
@@ -39,6 +40,8 @@ pub(super) enum Body {
     TimeoutNow {
         last: Index,
     },
+    /// The outcome of a forwarded command.
+    Answer,
     Summary {
         digest: u64,
     },
@@ -107,8 +110,8 @@ fn take(link: Link, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed>
     let whole = reader.take(length as usize)?;
     let reader = &mut Reader::new(whole);
     let kind = reader.u8()?;
-    if !matches!(kind, APPEND_ENTRIES..=REQUEST_VOTE_REPLY | TIMEOUT_NOW | RELAY | PIECE | EVENTUAL)
-    {
+    let is_of_raft = matches!(kind, APPEND_ENTRIES..=REQUEST_VOTE_REPLY | TIMEOUT_NOW);
+    if !is_of_raft && !matches!(kind, ANSWER | RELAY | PIECE | EVENTUAL) {
         return Ok(None);
     }
     if xxh3_64(whole) as u32 != checksum {
@@ -119,6 +122,7 @@ fn take(link: Link, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed>
     Ok(match kind {
         RELAY => take_relayed(link.own, reader)?,
         PIECE => Some(frame(PartitionId(0), Term(0), Body::Piece)),
+        ANSWER => Some(frame(PartitionId(reader.u32()?), Term(0), Body::Answer)),
         EVENTUAL => {
             let (_version, partition) = (reader.u8()?, PartitionId(reader.u32()?));
             take_eventual(reader)?.map(|body| frame(partition, Term(0), body))

@@ -32,6 +32,8 @@ pub(crate) struct Wire {
 #[derive(Debug, Default)]
 struct Traffic {
     now: Instant,
+    /// When the engine wants its next turn.
+    wake_at: Option<Instant>,
     received: Vec<Frame>,
     sent: Vec<Frame>,
     /// The nodes to which a connection has broken.
@@ -115,6 +117,7 @@ impl Wire {
         for (peer, bytes) in out.sends.filled() {
             frames::read(Link { own, peer: NodeId(peer) }, bytes, &mut self.turn.sent);
         }
+        self.turn.wake_at = out.wake_at.map(|(at, _)| at);
         let disturbs = |event: &Event| {
             matches!(
                 event,

@@ -4,16 +4,18 @@
 //! * A voter without a leader takes the term of each candidate.
 //! * A leader commits what a majority has, once no earlier lease can last. After a transfer there
 //!   is none.
-//! * It passes a new commit index to the followers that keep up, and a new round to all voters.
+//! * It passes a new commit index to the followers that keep up: beside a reply to their commands,
+//!   and otherwise within 10 ms. It passes a new round to all voters.
 //! * It stops counting a follower that reports damage, and probes one whose connection has broken.
 //! * It goes back in its log no further than a follower has asked, and appends nothing behind
 //!   `TimeoutNow`.
 //!
-//! Finds: `TransferAwaitsLease`, `TransferAmidLargeWrite`.
+//! Finds: `TransferAwaitsLease`, `TransferAmidLargeWrite`, `NoticeHasNoTimer`,
+//! `ReplyLeavesWithoutNotice`.
 
 use std::collections::BTreeMap;
 
-use driftless_core::{Index, Instant, Life, NodeId, Role, Term};
+use driftless_core::{Index, Instant, Life, NodeId, Role, Span, Term};
 
 use super::frames::{Append, Body, Frame};
 use super::{Details, Step, require};
@@ -21,6 +23,9 @@ use crate::check::observe::NodeSet;
 
 /// The name in violations.
 pub(crate) const NAME: &str = "NoStepIsMissed";
+
+/// The longest time until a leader tells a follower of a commit.
+const NOTICE_WITHIN: Span = Span::millis(10);
 
 /// What a replica owes.
 #[derive(Debug, Default)]
@@ -55,6 +60,14 @@ struct Follower {
     lowest: Option<Index>,
     round_sent: u64,
     needs_probe: bool,
+    notice: Option<Notice>,
+}
+
+/// A commit index that a follower has not been sent yet.
+#[derive(Clone, Copy, Debug)]
+struct Notice {
+    commit: Index,
+    due: Instant,
 }
 
 impl Duties {
@@ -78,6 +91,7 @@ impl Duties {
         leadership.hears(step)?;
         leadership.sends(step, details.sends_snapshot)?;
         leadership.hands_over(step, details.has_ordered)?;
+        leadership.spreads_commit(step, details.sends_snapshot)?;
         if step.traffic.is_disturbed {
             return Ok(());
         }
@@ -86,7 +100,7 @@ impl Duties {
         if has_asked && step.before().term == new.term {
             leadership.round = details.rounds.asked_round;
         }
-        spreads_commit(step)
+        Ok(())
     }
 }
 
@@ -180,6 +194,43 @@ impl Leadership {
         Ok(())
     }
 
+    /// The follower whose reply has just arrived keeps up, unless it needs entries from files.
+    fn spreads_commit(&mut self, step: &Step<'_>, sends_snapshot: bool) -> Result<(), String> {
+        let (old, new) = (step.before(), step.after());
+        let has_committed = new.commit > old.commit && old.role == Role::Leader;
+        for &(node, matched) in step.observed.matched {
+            let owed = &mut self.followers.entry(node).or_default().notice;
+            let has_advanced = step.replica.matched.iter().any(|it| it.0 == node && it.1 < matched);
+            let is_new = has_committed && has_advanced && matched >= new.commit;
+            if is_new {
+                let due = owed.map_or(step.traffic.now.plus(NOTICE_WITHIN), |it| it.due);
+                *owed = Some(Notice { commit: new.commit, due });
+            }
+            let Some(Notice { commit, due }) = *owed else { continue };
+            let is_told = appends(step).any(|it| it.0 == node && it.1.commit >= commit);
+            let refuses = |it: &Frame| it.peer == node && matches!(it.body, Body::Refusal(_));
+            let is_disturbed = step.traffic.is_disturbed
+                || step.received().any(refuses)
+                || step.traffic.resets.contains(&node);
+            // It has lost entries, or gets a copy instead of appends.
+            let starts_over = matched < commit || (sends_snapshot && !is_new);
+            if is_told || is_disturbed || starts_over {
+                *owed = None;
+                continue;
+            }
+            let replies = |it: &Frame| it.peer == node && matches!(it.body, Body::Answer);
+            require!(
+                !(is_new && step.sent().any(replies)),
+                "replies to node {} without its commit index {}",
+                node.0,
+                commit.0
+            );
+            let is_planned = step.traffic.wake_at.is_some_and(|at| at <= due);
+            require!(is_planned, "does not tell node {} of its commit index {}", node.0, commit.0);
+        }
+        Ok(())
+    }
+
     /// A round may begin after the appends of its turn, and then leaves with the next.
     fn spreads_round(&mut self, step: &Step<'_>) -> Result<(), String> {
         let round = std::mem::take(&mut self.round);
@@ -205,24 +256,6 @@ fn takes_term(step: &Step<'_>) -> Result<(), String> {
         let is_due = is_free && !ask.is_pre;
         let candidate = frame.peer.0;
         require!(!is_due || new.term >= frame.term, "ignores the candidacy of node {candidate}");
-    }
-    Ok(())
-}
-
-/// The follower whose reply has just arrived keeps up, unless it needs entries from files.
-fn spreads_commit(step: &Step<'_>) -> Result<(), String> {
-    let (old, new) = (step.before(), step.after());
-    if new.commit == old.commit || old.role != Role::Leader {
-        return Ok(());
-    }
-    for &(node, matched) in step.observed.matched {
-        let has_advanced = step.replica.matched.iter().any(|it| it.0 == node && it.1 < matched);
-        let refuses = |it: &Frame| it.peer == node && matches!(it.body, Body::Refusal(_));
-        let is_disturbed = step.received().any(refuses) || step.traffic.resets.contains(&node);
-        if has_advanced && matched >= new.commit && !is_disturbed {
-            let is_told = appends(step).any(|it| it.0 == node && it.1.commit == new.commit);
-            require!(is_told, "does not tell node {} of its commit index {}", node.0, new.commit.0);
-        }
     }
     Ok(())
 }
