@@ -219,7 +219,9 @@ impl DiskQueue {
             let is_busy = |state: &mut State| state.working || !state.waiting.is_empty();
             let mut state = self.lock();
             state.is_awaited = is_busy(&mut state);
-            drop(self.idle.wait_timeout_while(state, most, is_busy));
+            let waited = self.idle.wait_timeout_while(state, most, is_busy);
+            let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            state.is_awaited = false;
         }
     }
 

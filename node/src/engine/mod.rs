@@ -22,13 +22,12 @@ mod requests;
 mod rescue;
 mod saturation;
 mod stream;
+mod timer;
 
 use std::collections::BTreeSet;
-use std::future::{Future as _, poll_fn};
-use std::pin::Pin;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
 
 use driftless_core::budget::{Holder, Report};
 use driftless_core::command::connection::Process;
@@ -37,7 +36,6 @@ use driftless_core::{
 };
 use driftless_recording::{Input, Recorder};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Sleep;
 
 pub(crate) use io_threads::IoThreads;
 pub(crate) use recover::{explain, lost_file, recover_recorded};
@@ -68,6 +66,7 @@ use inputs::Inputs;
 use io_threads::Pace;
 use peers::Peers;
 use stream::Stream;
+use timer::Timer;
 
 /// Longest time for the transfer of leaderships before the node stops.
 const RETIRE: Span = Span::millis(3_000);
@@ -164,7 +163,7 @@ pub(crate) async fn drive_recorded(
             driver.stop_disk().await;
             return driver.end();
         }
-        driver.arm();
+        driver.arm(now.mono);
     }
 }
 
@@ -201,10 +200,9 @@ struct Driver {
     /// Take a turn even if no source is ready.
     soon: bool,
     turns_in_a_row: u32,
-    /// When the engine needs its next turn, and when the timer fires at the latest.
+    /// When the engine needs its next turn.
     due: Option<Moment>,
-    armed: Option<Moment>,
-    timer: Pin<Box<Sleep>>,
+    timer: Timer,
     retire_by: Option<Moment>,
     shutdown: mpsc::Sender<bool>,
     passwords: Passwords,
@@ -275,8 +273,7 @@ impl Driver {
             soon: false,
             turns_in_a_row: 0,
             due: None,
-            armed: None,
-            timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
+            timer: Timer::new(),
             retire_by: None,
             shutdown: parts.shutdown,
             passwords: parts.passwords,
@@ -331,26 +328,17 @@ impl Driver {
         if self.inbox.ready_queue().poll(context.waker(), &mut self.tokens).is_ready() {
             return Poll::Ready(());
         }
-        if self.armed.is_some() && self.timer.as_mut().poll(context).is_ready() {
-            self.armed = None;
+        if self.timer.poll(context).is_ready() {
             return Poll::Ready(());
         }
         self.turns_in_a_row = 0;
         Poll::Pending
     }
 
-    /// Sets the timer for the engine's next turn. An early timer is harmless, so it is only moved
-    /// if it would fire too late.
-    fn arm(&mut self) {
-        let due = match (self.due, self.retire_by) {
-            (Some(due), Some(by)) => Some(due.min(by)),
-            (due, by) => due.or(by),
-        };
-        if let Some(due) = due
-            && self.armed.is_none_or(|armed| due < armed)
-        {
-            self.timer.as_mut().reset(self.clock.system(due).into());
-            self.armed = Some(due);
+    /// Sets the timer for the engine's next turn.
+    fn arm(&mut self, now: Moment) {
+        if let Some(due) = self.due.into_iter().chain(self.retire_by).min() {
+            self.timer.arm(due, now, &self.clock);
         }
     }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 
@@ -240,22 +240,25 @@ pub fn run_on_thread<T: Send + 'static>(
     name: String,
     future: impl Future<Output = T> + Send + 'static,
 ) -> io::Result<oneshot::Receiver<T>> {
-    run_on(thread::Builder::new().name(name), future)
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    run_on(thread::Builder::new().name(name), runtime, future)
 }
 
-/// The same for a future that runs no commands, and so needs little stack.
+/// The same for a future that uses no socket and runs no commands. It needs little stack, and its
+/// thread sleeps without a reactor, which makes each wake-up cheaper.
 pub(crate) fn run_on_small_thread<T: Send + 'static>(
     name: String,
     future: impl Future<Output = T> + Send + 'static,
 ) -> io::Result<oneshot::Receiver<T>> {
-    run_on(thread::Builder::new().name(name).stack_size(system::SMALL_STACK), future)
+    let runtime = Builder::new_current_thread().enable_time().build()?;
+    run_on(thread::Builder::new().name(name).stack_size(system::SMALL_STACK), runtime, future)
 }
 
 fn run_on<T: Send + 'static>(
     thread: thread::Builder,
+    runtime: Runtime,
     future: impl Future<Output = T> + Send + 'static,
 ) -> io::Result<oneshot::Receiver<T>> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
     let (done, result) = oneshot::channel();
     thread.spawn(move || {
         // A spawned task can be woken by its own thread without a system call; a blocked-on one
