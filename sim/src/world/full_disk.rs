@@ -211,13 +211,14 @@ impl Trial<'_> {
             // It now lacks more than a leader sends to a full disk in any case.
             (KEYS..4 * KEYS).try_for_each(|key| self.write(leader, key))?;
         }
+        let before = self.last_index();
         for node in &lost {
             self.world.stop(*node, Stop::Killed);
         }
         self.world.run_until(self.world.now() + 2 * NOTICED_WITHIN);
         let refusal = self.set(leader, 0);
         let deleted = if can_catch_up {
-            self.delete(leader, 0)
+            self.delete_when_level(leader, before)
         } else {
             self.answers_without_majority(leader)
         };
@@ -230,6 +231,15 @@ impl Trial<'_> {
         }
         Rare::FullDiskNeeded.count_if(can_catch_up);
         deleted
+    }
+
+    /// The full node is needed, and must have begun to catch up from the index `before`. A delete
+    /// can commit only once it has all entries.
+    fn delete_when_level(&mut self, leader: usize, before: u64) -> Result<(), String> {
+        if self.last_index() > before {
+            self.await_level(self.node, "although it is needed")?;
+        }
+        self.delete(leader, 0)
     }
 
     fn await_level(&mut self, node: usize, when: &str) -> Result<(), String> {
