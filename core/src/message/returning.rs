@@ -1,7 +1,8 @@
 //! The messages of a disk that returns after a substitute. They need the level of release 0.7.
 //!
 //! A question is `partition u32 | life u64 | previous u64`. A reply goes on with
-//! `term u64 | last | is known u8 | none after`, where both entries are `term u64 | index u64`.
+//! `term u64 | commit u64 | last | is known u8 | none after`, where both entries are
+//! `term u64 | index u64`.
 
 use alloc::vec::Vec;
 
@@ -32,6 +33,7 @@ pub(crate) struct AskRepairs {
 pub(crate) struct Repairs {
     pub(crate) question: AskRepairs,
     pub(crate) term: Term,
+    pub(crate) commit: Index,
     pub(crate) last: EntryId,
     /// If the voter knows: no later entry up to `last` has repaired the receiver, or changed the
     /// voters.
@@ -77,6 +79,7 @@ impl Repairs {
     pub(super) fn put(&self, buffer: &mut Vec<u8>) -> usize {
         let start = self.question.put_as(REPAIRS, buffer);
         put_u64(buffer, self.term.0);
+        put_u64(buffer, self.commit.0);
         self.last.put(buffer);
         put_u8(buffer, u8::from(self.none_after.is_some()));
         self.none_after.unwrap_or_default().put(buffer);
@@ -86,9 +89,10 @@ impl Repairs {
     pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let question = AskRepairs::take(reader)?;
         let term = Term(reader.u64()?);
+        let commit = Index(reader.u64()?);
         let last = EntryId::take(reader)?;
         let is_known = flag(reader.u8()?)?;
         let none_after = is_known.then_some(EntryId::take(reader)?);
-        Ok(Self { question, term, last, none_after })
+        Ok(Self { question, term, commit, last, none_after })
     }
 }

@@ -103,7 +103,8 @@ fn messages_between_engines_come_back() {
     check(&Message::AskRepairs(question));
     let last = EntryId { term: Term(3), index: Index(8) };
     for none_after in [None, Some(EntryId { term: Term(2), index: Index(5) })] {
-        check(&Message::Repairs(Repairs { question, term: Term(4), last, none_after }));
+        let reply = Repairs { question, term: Term(4), commit: Index(2), last, none_after };
+        check(&Message::Repairs(reply));
     }
     check(&Message::Digest {
         partition: PARTITION,

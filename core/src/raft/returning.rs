@@ -36,8 +36,10 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(super) struct Returning {
     generation: u64,
-    /// The configuration at its commit index, and its newest. A repair may have used either.
+    /// The configuration at its commit index, and its newest.
     configs: [Config; 2],
+    /// The entry that has brought the newest voters.
+    last_change: Index,
     replies: Vec<(NodeId, Repairs)>,
     asked_at: Option<Instant>,
 }
@@ -52,6 +54,19 @@ pub(super) struct LastLeader {
 }
 
 impl Returning {
+    /// The configurations that a repair may have used. A start knows only the commit index of its
+    /// snapshot, so the voters of that time count until a reply shows that they have ended. `own`
+    /// is the last entry on the disk that has returned.
+    fn possible_configs(&self, own: EntryId) -> &[Config] {
+        // Both logs are then part of one leader's, and that leader has committed the change.
+        let shows_commit = |(_, reply): &(NodeId, Repairs)| {
+            reply.term == own.term
+                && reply.last.term == own.term
+                && reply.commit >= self.last_change
+        };
+        if self.replies.iter().any(shows_commit) { &self.configs[1..] } else { &self.configs }
+    }
+
     /// Whether a node has shown that it holds no entry that has repaired a substitute. `own` is the
     /// last entry on the disk that has returned.
     fn is_cleared_by(&self, node: NodeId, own: EntryId, flaw: Flaw) -> bool {
@@ -78,14 +93,20 @@ impl Raft {
             return Some(Returning { replies: Vec::new(), asked_at: None, ..*earlier });
         }
         let configs = [self.config_at(self.commit).clone(), self.config().clone()];
-        let needs_others = |config: &Config| config.is_voter(self.me) && config.smallest_set() >= 3;
-        let has_same_voters = self.configs.last_change() <= self.started_with.index;
-        (has_same_voters && configs.iter().all(needs_others)).then(|| Returning {
+        let last_change = self.configs.last_change();
+        let has_same_voters = last_change <= self.started_with.index;
+        (has_same_voters && self.may_resume_in(self.config())).then(|| Returning {
             generation: self.term.generation(),
             configs,
+            last_change,
             replies: Vec::new(),
             asked_at: None,
         })
+    }
+
+    /// Whether a substitute can have promised nothing without an entry at other voters.
+    fn may_resume_in(&self, config: &Config) -> bool {
+        config.is_voter(self.me) && config.smallest_set() >= 3
     }
 
     /// Whether this replica still asks the other voters for repairs of its substitutes.
@@ -142,7 +163,10 @@ impl Raft {
         let clears = |node| {
             node == self.me || returning.is_cleared_by(node, self.started_with, context.flaw)
         };
-        let is_cleared = returning.configs.iter().all(|it| it.quorum(context.config.bug, clears));
+        let is_cleared = returning
+            .possible_configs(self.started_with)
+            .iter()
+            .all(|config| self.may_resume_in(config) && config.quorum(context.config.bug, clears));
         // An unclean election has given up this disk.
         let is_passed_over = self.term.generation() > returning.generation;
         if is_cleared && !is_passed_over && !self.following.repair_asked {
@@ -197,7 +221,7 @@ impl Raft {
                 leader.last_repair.filter(|_| !Flaw::RepairsUnreported.active(context.flaw));
             self.bound_in_last_term(repair.unwrap_or_default().max(self.configs.last_change()))
         });
-        let reply = Repairs { question, term: self.term, last, none_after };
+        let reply = Repairs { question, term: self.term, commit: self.commit, last, none_after };
         message::send(context.sends, from.0, &Message::Repairs(reply));
     }
 

@@ -98,7 +98,7 @@ const MESSAGES: &[Variant] = &[
     ([47, 47], 15, &[Fixed(18)]),         // Permit
     ([48, 48], 16, &[Fixed(33), Bytes]),  // Clients
     ([49, 49], 16, &[Fixed(20)]),         // AskRepairs
-    ([50, 50], 16, &[Fixed(61)]),         // Repairs
+    ([50, 50], 16, &[Fixed(69)]),         // Repairs
 ];
 
 const POLICY: Field = OneOf("policy", &[([0, 7], 5, &[])]);
