@@ -74,9 +74,9 @@ impl Raft {
     /// votes. It waits longer for those than after a split vote.
     pub(super) fn may_yet_win<J>(&self, context: &Context<'_, J>) -> bool {
         let disks = context.peers.disks(self.me, context.now);
-        let is_slow = |node| {
-            disks.of(node).is_some_and(|it| it.sync_time() > context.config.timing.disk_stall)
-        };
+        // A vote takes several syncs, so it can outlast the timeout long before a disk stalls.
+        let usual = context.config.timing.heartbeat_every;
+        let is_slow = |node| disks.of(node).is_some_and(|it| it.sync_time() > usual);
         let is_awaited = |node| {
             is_slow(node) && context.peers.fit(node) && !self.electing.refusals.contains(&node)
         };
