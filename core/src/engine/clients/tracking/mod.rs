@@ -321,9 +321,11 @@ impl Tracking {
         }
     }
 
+    /// A stream has ended, perhaps for a step that was lost long ago. So the clients that still
+    /// wait for their reply ask again, in a new one.
     fn lose_targets(&mut self, ids: Vec<u64>, context: &mut Context<'_>) {
         for id in ids {
-            self.settle_target(id, Target::Refused(SILENT_NODE), context);
+            self.settle_target(id, Target::Unasked, context);
         }
     }
 
