@@ -2,7 +2,7 @@
 //!
 //! They replace an older key, so a load can be repeated. Unlike RESTORE, they take values of any
 //! size, and work in eventual keyspaces and in old servers. Only the value of a module, such as a
-//! JSON document, always stays in one command.
+//! JSON document, is one RESTORE: it cannot be split, and a refusal then leaves the older key.
 
 mod stream;
 
@@ -12,7 +12,7 @@ use std::io;
 
 use driftless_core::bytes::Malformed;
 use driftless_core::command::types::ModuleType;
-use driftless_core::rdb::{Form, HashField, Payload, Piece, Sink, Source};
+use driftless_core::rdb::{Form, HashField, Payload, Piece, Sink, Source, put_module_payload};
 
 /// Bytes of values in one command: half of the smallest request that a node may be limited to. Only
 /// a single element exceeds them.
@@ -104,10 +104,10 @@ impl<'a, 'e> Script<'a, 'e> {
         match body {
             Body::Plain(form, body) => self.add(form, body)?,
             Body::Module(row, fields) => {
-                let text = module_text(fields)?;
-                let [command, argument] = row.writes;
-                self.begin()?;
-                self.command(command, &[argument.as_bytes(), &text])?;
+                let mut payload = Vec::new();
+                put_module_payload(&mut payload, row.id, &module_text(fields)?);
+                let time = self.expires_at.take().unwrap_or(0).to_string();
+                self.command("RESTORE", &[time.as_bytes(), &payload, b"REPLACE", b"ABSTTL"])?;
             }
         }
         self.finish()

@@ -52,6 +52,8 @@ fn several_keys_and_paths() {
          JSON.GET a n x -> -ERR Path 'x' does not exist
          JSON.GET a $ INDENT - NEWLINE / SPACE _ -> $18 [/-{/--"n":_2/-}/]
          JSON.GET a INDENT -> -ERR syntax error
+         JSON.GET a FORMAT EXPAND $ -> -ERR the option FORMAT is not supported
+         JSON.GET a format -> -ERR Path 'format' does not exist
          JSON.GET c $ -> $-1"#,
     );
 }
@@ -85,10 +87,10 @@ fn arrays() {
 fn scalars() {
     check_story(
         r#"JSON.SET d $ [1,0.5,"\u00e9",true,9223372036854775807] -> +OK
-         JSON.NUMINCRBY d $[*] 1 -> -ERR result is not a number
+         JSON.NUMINCRBY d $[*] 1 -> -ERR result is not a number: it overflows
          JSON.NUMINCRBY d $[:3] 2 -> $12 [3,2.5,null]
          JSON.NUMMULTBY d [:3] 2 -> $3 5.0
-         JSON.NUMMULTBY d [1] 1e308 -> -ERR result is not a number
+         JSON.NUMMULTBY d [1] 1e308 -> -ERR result is not a number: it overflows
          JSON.NUMINCRBY d [2] 1 -> -ERR Path '[2]' does not exist or not a number
          JSON.NUMINCRBY d [0] "1" -> -WRONGTYPE wrong type of path value - expected number but found string
          JSON.STRAPPEND d $[1:3] "\t" -> *2 $-1 :3

@@ -33,8 +33,6 @@ pub struct ModuleType {
     pub module: &'static str,
     /// The command that returns the text of a key. HTTP and lines show that text as JSON.
     pub reads: &'static str,
-    /// The command that gives a missing key a text, and its argument between the two.
-    pub writes: [&'static str; 2],
     /// Checks a text of unknown origin, and appends it in the form that the store has.
     pub normalize: fn(&[u8], &mut Vec<u8>) -> Result<(), Malformed>,
     /// The same, in a form that all copies of a value share, whichever server has kept them.

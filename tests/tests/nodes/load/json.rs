@@ -50,6 +50,27 @@ fn a_load_takes_documents_and_names_what_it_leaves_out() {
 }
 
 #[test]
+fn a_refused_document_leaves_the_older_key() {
+    let mut node = Node::start();
+    node.restart(&["--max-result-bytes=1048576"]);
+    node.ask("set order older");
+    let large = node.write("dump.rdb", &rdb(3, &format!("\"{}\"", "x".repeat(2 << 20))));
+    let (said, is_loaded) = node.cli(&["--load", &large.to_string_lossy()]);
+    assert!(!is_loaded && said.contains("\"order\""), "{said}");
+    assert_eq!(node.ask("get order"), "older");
+    assert_eq!(node.ask("ttl order"), "-1");
+}
+
+#[test]
+fn a_follower_stops_at_a_write_that_misses_its_path() {
+    let (primary, node) = (Primary::start(), Node::start());
+    let follower = Tool::start(&node, &["follow", &primary.address]);
+    let stream = arrays(&["JSON.MSET order $.n 2 order $.x.y 1"]);
+    let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(3, ORDER)), &stream]);
+    follower.ends(false, "cannot apply JSON.MSET");
+}
+
+#[test]
 fn only_a_backup_with_documents_has_the_note_that_older_releases_refuse() {
     let node = Node::start();
     for (write, is_marked) in [("set text 1", false), ("json.set order $ 1", true)] {

@@ -32,6 +32,9 @@ pub(in crate::command) const ROWS: &[Spec] = &[
 /// A parsed path is far larger than its text.
 const LONG_PATHS: &str = "ERR the paths are longer than 64 KB together";
 
+const FORMATS: [&str; 4] = ["STRING", "STRINGS", "EXPAND", "EXPAND1"];
+const NO_FORMAT: &str = "ERR the option FORMAT is not supported";
+
 /// JSON.GET key [INDENT indent] [NEWLINE newline] [SPACE space] [path ...].
 fn get<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     Read::run(args, view, reply, |read, reply| {
@@ -61,7 +64,7 @@ fn options_of_get<'a>(args: &Args<'a>) -> Result<(Layout<'a>, Vec<Target<'a>>), 
     let mut layout = Layout::default();
     let mut targets = Vec::new();
     let mut room = PATH_BYTES_MAX;
-    let mut words = args.iter().skip(2);
+    let mut words = args.iter().skip(2).peekable();
     while let Some(word) = words.next() {
         let is = |option: &str| word.eq_ignore_ascii_case(option.as_bytes());
         if is("INDENT") {
@@ -70,6 +73,8 @@ fn options_of_get<'a>(args: &Args<'a>) -> Result<(Layout<'a>, Vec<Target<'a>>), 
             layout.newline = words.next().ok_or(texts::SYNTAX)?;
         } else if is("SPACE") {
             layout.space = words.next().ok_or(texts::SYNTAX)?;
+        } else if is("FORMAT") && words.peek().copied().is_some_and(is_format) {
+            return Err(NO_FORMAT.into());
         } else if !is("NOESCAPE") {
             targets.push(Target::parse(word)?);
             room = room.checked_sub(word.len()).ok_or(LONG_PATHS)?;
@@ -79,6 +84,11 @@ fn options_of_get<'a>(args: &Args<'a>) -> Result<(Layout<'a>, Vec<Target<'a>>), 
         targets.push(Target::parse(Target::DEFAULT)?);
     }
     Ok((layout, targets))
+}
+
+/// Before any other word, `format` is the name of a member.
+fn is_format(word: &[u8]) -> bool {
+    FORMATS.iter().any(|format| word.eq_ignore_ascii_case(format.as_bytes()))
 }
 
 /// JSON.MGET key [key ...] path. A key of another type counts as missing.

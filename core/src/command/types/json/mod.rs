@@ -31,7 +31,6 @@ pub(super) const TYPE: ModuleType = ModuleType {
     most_bytes: work::DOCUMENT_MOST,
     module: "rejson",
     reads: "JSON.GET",
-    writes: ["JSON.SET", "$"],
     comparable: |text, out, floats| {
         driftless_json::sorted(text, out, floats).map_err(|_| Malformed)
     },

@@ -47,7 +47,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
 ];
 
 const OUT_OF_BOUNDS: &str = "ERR index out of bounds";
-const OVERFLOW: &str = "ERR result is not a number";
+const OVERFLOW: &str = "ERR result is not a number: it overflows";
 
 /// The result at one match.
 #[derive(Debug)]

@@ -11,6 +11,8 @@ use crate::app::resp::{Answer, Answers};
 
 /// Largest number of errors that are shown.
 const MOST_SHOWN: u64 = 10;
+const TOO_LARGE: &str =
+    "; the value exceeds the request limit, which --max-result-bytes of the server sets";
 
 /// Outcomes of the commands.
 #[derive(Debug)]
@@ -117,7 +119,8 @@ impl Tally {
         (self.failed, self.shown) = (self.failed + 1, self.shown + 1);
         self.was_full |= problem.starts_with("OOM ");
         if self.shown <= MOST_SHOWN {
-            self.progress.say(&format!("{}: {problem}", self.name(sent)));
+            let advice = if problem.ends_with("invalid bulk length") { TOO_LARGE } else { "" };
+            self.progress.say(&format!("{}: {problem}{advice}", self.name(sent)));
         }
         if sent.role == Role::Select { Err(self.stop_at(sent)) } else { Ok(()) }
     }

@@ -28,7 +28,7 @@ const SHOWN_BYTES: usize = 100;
 const SHOWN_KEYS: usize = 4;
 /// How the errors begin that Redis gives too if a key differs from that of its primary. A replica
 /// goes on after them.
-const OF_DIFFERENT_KEYS: [&str; 17] = [
+const OF_DIFFERENT_KEYS: [&str; 15] = [
     "BUSYKEY ",
     "BUSYGROUP ",
     "NOGROUP ",
@@ -44,8 +44,6 @@ const OF_DIFFERENT_KEYS: [&str; 17] = [
     "ERR The XGROUP subcommand requires",
     "ERR could not perform this operation on a key",
     "ERR new objects must be created at the root",
-    "ERR Path '",
-    "ERR index out of bounds",
 ];
 
 const MOVING: &str =
