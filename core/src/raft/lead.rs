@@ -347,7 +347,8 @@ impl Raft {
         }
         let has_company = context.sends.len(follower.node.0) > 0;
         let has_company = has_company && !Flaw::ReplyLeavesWithoutNotice.active(context.flaw);
-        let waits = !is_due && !has_company;
+        let has_readers = context.now < follower.has_readers_until;
+        let waits = !is_due && !has_company && !has_readers;
         if !waits {
             self.send_empty(follower, round, context);
         }

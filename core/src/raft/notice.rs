@@ -2,10 +2,11 @@
 //!
 //! Every append names the commit index. An append only for that purpose, a *notice*, wakes its
 //! follower, although a busy client causes the next append a moment later. So a notice waits,
-//! with two exceptions:
+//! with three exceptions:
 //!
 //! * It joins other messages to that node, such as the reply to a command that it has forwarded.
 //! * The replica hastens it for an entry that followers act on, such as a change of the ring.
+//! * It leaves at once to a follower whose clients read there after READONLY.
 //!
 //! **Invariant: no promise depends on the time of a notice.** The leader itself serves subscribers,
 //! tracking and blocked clients, and WAIT counts entries on disk. A follower passes a read of a key
@@ -13,6 +14,7 @@
 //! client that watches changes at a follower gets them later.
 
 use crate::config::Flaw;
+use crate::ids::NodeId;
 use crate::raft::Raft;
 use crate::time::{Instant, Span};
 
@@ -48,6 +50,15 @@ impl Notices {
 }
 
 impl Raft {
+    /// Clients read at a follower. It asks how fresh it is as long as they do, at least once in
+    /// `max_staleness`.
+    pub(crate) fn note_readers(&mut self, node: NodeId, now: Instant, max_staleness: Span) {
+        let mut followers = self.leading.iter_mut().flat_map(|leading| &mut leading.progress);
+        if let Some(follower) = followers.find(|follower| follower.node == node) {
+            follower.has_readers_until = now.plus(max_staleness).plus(max_staleness);
+        }
+    }
+
     /// Lets no notice wait in this turn.
     pub(crate) fn hasten_notices(&mut self, now: Instant) {
         if let Some(leading) = &mut self.leading {

@@ -40,6 +40,8 @@ pub(crate) struct Progress {
     /// Its commit index, as it has reported, and the newest one sent to it.
     pub(super) commit: Index,
     pub(super) commit_sent: Index,
+    /// Until then, clients may read at it, so no [notice](super::notice) for it waits.
+    pub(super) has_readers_until: Instant,
     /// The newest round that it has confirmed, and the newest one sent to it.
     pub(super) round: u64,
     pub(super) round_sent: u64,
@@ -72,6 +74,7 @@ impl Progress {
             next,
             commit: Index(0),
             commit_sent: Index(0),
+            has_readers_until: Instant(0),
             round: 0,
             round_sent: 0,
             waiting: false,

@@ -179,7 +179,11 @@ impl Replica {
             Question::Replicas { ticket, wanted, hold } => {
                 (Question::Replicas { ticket, wanted, hold }, hold.min(MOST_HOLD))
             }
-            Question::LastChange { asked } => (Question::LastChange { asked }, MOST_HOLD),
+            Question::LastChange { asked } => {
+                let max_staleness = context.config.timing.max_staleness;
+                self.base.raft.note_readers(from, context.now.mono, max_staleness);
+                (Question::LastChange { asked }, MOST_HOLD)
+            }
             Question::Kept { term, index } => (Question::Kept { term, index }, MOST_HOLD),
             Question::Users { known } => (Question::Users { known }, MOST_HOLD),
             // Only eventual replicas have dots.
