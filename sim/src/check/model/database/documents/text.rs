@@ -112,9 +112,17 @@ impl Layout {
 
 /// The fewest digits that tell a float from all others, with a point or an exponent.
 fn float(number: Option<f64>) -> String {
-    match number.expect("it is a float") {
-        number if number != 0.0 && !(1e-5..1e16).contains(&number.abs()) => format!("{number:e}"),
-        number if number.fract() == 0.0 => format!("{number}.0"),
-        number => number.to_string(),
+    let number = number.expect("it is a float");
+    let has_exponent = number != 0.0 && !(1e-5..1e16).contains(&number.abs());
+    if !has_exponent && number.fract() == 0.0 {
+        return format!("{number}.0");
     }
+    let shortest = if has_exponent { format!("{number:e}") } else { number.to_string() };
+    // Of two texts that are equally near, Redis prints the even one. So does Rust, but only with a
+    // given precision.
+    let fraction = shortest.chars().skip_while(|it| *it != '.').skip(1);
+    let places = fraction.take_while(char::is_ascii_digit).count();
+    let even =
+        if has_exponent { format!("{number:.places$e}") } else { format!("{number:.places$}") };
+    if even.parse() == Ok(number) { even } else { shortest }
 }
