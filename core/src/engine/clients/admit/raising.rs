@@ -172,10 +172,14 @@ impl Raising {
     /// At each heartbeat: the change to ask for, while commands wait.
     pub(in crate::engine) fn tick(&mut self, context: &mut Context<'_>) -> Option<Change> {
         let wanted = self.wanted.take().filter(|rise| rise.level() > context.ring.level());
-        self.since = wanted.is_some().then(|| self.since.unwrap_or(context.now.mono));
         let before = core::mem::take(&mut self.asked);
         // The ring may have got another member since the command was held back.
-        let rise = wanted.filter(|rise| obstacle(rise.level(), context).is_none())?;
+        let is_possible = |rise: &Rise| obstacle(rise.level(), context).is_none();
+        // While a member is in the way, nothing waits for the ring, so that time does not count.
+        let waits =
+            wanted.as_ref().is_some_and(|it| context.ring.epoch().0 == 0 || is_possible(it));
+        self.since = waits.then(|| self.since.unwrap_or(context.now.mono));
+        let rise = wanted.filter(is_possible)?;
         self.asked = rise.level();
         if self.asked != before && context.ring.epoch().0 > 0 {
             context.extra.events.push(ExtraEvent::Rise(rise));
