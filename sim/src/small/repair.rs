@@ -209,9 +209,11 @@ impl RepairWorld {
             (facts.state == EventualState::Filled).then_some(facts.digest)
         };
         let digests: Vec<_> = self.engines.running().map(digest).collect();
-        // Consensus holds the ring and the users, so those replicas need their repair too.
+        // Consensus holds the ring and the users, so those replicas need their repair too, and
+        // a node that has just started needs their leader.
         let is_intact = |engine: &Engine| {
-            [0, 1].iter().all(|id| engine.view(PartitionId(*id)).is_some_and(|it| !it.damaged))
+            let mut views = [0, 1].into_iter().map(|id| engine.view(PartitionId(id)));
+            views.all(|view| view.is_some_and(|it| !it.damaged && it.leader.is_some()))
         };
         digests.iter().all(|digest| digest.is_some() && *digest == digests[0])
             && self.engines.running().all(is_intact)
