@@ -187,6 +187,10 @@ impl Raft {
         // The logs agree, so probing is over. But a follower goes on waiting for its snapshot until
         // the log in memory continues its own.
         if follower.state != State::Snapshot || self.log.term(follower.matched).is_some() {
+            // A snapshot does not tell the time of the log, so an append has to follow it.
+            if follower.state == State::Snapshot {
+                follower.commit_sent = Index(0);
+            }
             let is_in_memory = follower.next > self.log.before();
             follower.state = if is_in_memory { State::Pipeline } else { State::Files };
         }
