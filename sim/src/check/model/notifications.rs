@@ -301,7 +301,9 @@ impl Events<'_> {
             "json.arrpop" | "json.arrtrim" => self.edit_changed(name),
             "json.mset" => {
                 let keys: BTreeSet<_> = args.iter().step_by(3).collect();
-                keys.into_iter().for_each(|key| self.edit(key, &[name]));
+                for key in keys {
+                    self.edit(key, &[name]);
+                }
             }
             _ if name.starts_with("json.") && stores(key) => self.edit(key, &[name]),
             _ => {}
